@@ -18,6 +18,8 @@ pub enum Kind {
     Crashes(u64),
     /// It takes minutes.
     Slow,
+    /// It is sound, and takes exactly this long.
+    Takes(Duration),
 }
 
 /// The exit code of [`Kind::Fatal`].
@@ -45,6 +47,7 @@ impl Kind {
         };
         let took = random.between(least, most);
         let ending = match self {
+            Self::Takes(took) => return (took, Some(Ending::Exit(0).into())),
             Self::Fails => Ending::Exit(1),
             Self::Flaky(times) if before < times => {
                 if random.chance(30) {

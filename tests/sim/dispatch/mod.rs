@@ -1,185 +1,170 @@
-//! Fair dispatch and `--prefetch auto`: the worker's core against a model of one queue, with ways and
-//! run times that are known, so that what would be ideal is known, too. No faults here.
+//! Fair dispatch and `--prefetch auto`, in a world without faults. Latency and run times are known, so the ideal is, too.
 
-mod queue;
 mod tests;
-mod worker;
 
-use queue::Queue;
+use crate::actors::{Kind, Mode, Order, Sender, SenderPlan, WorkerActor, WorkerPlan};
+use crate::broker::{Broker, Series, Settings};
+use crate::fault::WORK;
+use crate::ledger::{Ledger, Make, body};
+use crate::random::Random;
+use crate::world::{Mark, Trace, Turn, World};
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
-use std::num::NonZeroU16;
-use std::time::{Duration, Instant, SystemTime};
-use work_queue::amqp::Prefetch;
-use work_queue::worker::core::{Moment, Prefetching};
-use worker::ModelWorker;
+use std::collections::{BTreeMap, BinaryHeap};
+use std::rc::Rc;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+use work_queue::queues::{Care, Destination, QueueType};
+use work_queue::task::{TaskOptions, Template};
+use work_queue::worker::core::{OnFailure, Prefetching};
 
 const MS: Duration = Duration::from_millis(1);
 
-/// What happens, and to which worker.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Happens {
-    /// Something reaches the broker.
-    ToBroker(usize, queue::Request),
-    /// Something reaches the worker.
-    ToWorker(usize, worker::News),
-    /// A worker begins.
-    Begins(usize),
-    /// A worker looks at the clock.
-    Wakes(usize),
-}
-
-/// A task that has begun: when it came there, when it began, where.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Begun {
-    task: usize,
-    came: Duration,
-    at: Duration,
-    worker: usize,
-}
-
-/// One run.
-struct Model {
-    now: Duration,
-    agenda: BinaryHeap<Reverse<(Duration, u64, Happens)>>,
-    planned: u64,
-    /// From a worker to the broker, and back: as long again.
-    way: Duration,
-    /// How long each task runs.
-    runs: Vec<Duration>,
-    queue: Queue,
-    begun: Vec<Begun>,
-    /// Since when each worker has had a slot without work.
-    idle: Vec<Option<Duration>>,
-    /// The longest time for which a task has waited here while another worker was idle.
-    unfair: Duration,
-    /// How many tasks were handed on.
-    handed_on: usize,
-    epoch: Instant,
-}
+/// When the first worker begins. All tasks are in the queue by then.
+const BEGIN: Duration = Duration::from_secs(60);
 
 /// The workers of a run.
-#[derive(Clone, Copy, Debug)]
 struct Workers {
     count: usize,
-    slots: usize,
-    prefetch: usize,
-    prefetching: Prefetching,
-    /// When all but the first one begin.
+    plan: WorkerPlan,
+    /// How long after the first one the others begin.
     others_begin: Duration,
 }
 
 impl Workers {
     fn auto(count: usize, slots: usize) -> Self {
-        Self {
-            count,
-            slots,
-            prefetch: slots,
-            prefetching: Prefetching::Auto,
-            others_begin: Duration::ZERO,
-        }
+        let mut workers = Self::fixed(count, slots, 0);
+        workers.plan = workers.plan.with_auto_prefetch();
+        workers
     }
 
-    fn fixed(count: usize, slots: usize, prefetch: usize) -> Self {
-        Self {
-            count,
+    fn fixed(count: usize, slots: usize, prefetch: u16) -> Self {
+        let plan = WorkerPlan {
             slots,
             prefetch,
             prefetching: Prefetching::Fixed,
+            queue_type: Some(QueueType::Classic),
+            on_failure: OnFailure::Drop,
+            retries: 0,
+            backoff: MS,
+            max_redeliveries: 20,
+            exit_when_empty: false,
+            rate: None,
+            reads_lines: false,
+            scarcity: 0,
+        };
+        Self {
+            count,
+            plan,
             others_begin: Duration::ZERO,
         }
     }
+}
 
-    fn prefetch(self) -> Prefetch {
-        let count = u16::try_from(self.prefetch).unwrap();
-        Prefetch::AtMost(NonZeroU16::new(count).unwrap())
+/// A task that has begun: when, and where.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Begun {
+    task: usize,
+    at: Duration,
+    worker: usize,
+}
+
+/// How the tasks of a run were dealt out.
+#[derive(Default)]
+struct Dispatch {
+    begun: Vec<Begun>,
+    took: Duration,
+    /// The longest time that a task waited in one worker while another one had a free slot.
+    unfair: Duration,
+    handed_on: usize,
+    /// How many consumers were started.
+    consumers: usize,
+}
+
+impl Dispatch {
+    /// Has a task done for each of `runs`, with `latency` each way.
+    fn run(workers: Workers, latency: Duration, runs: Vec<Duration>) -> Self {
+        let Workers {
+            count,
+            plan,
+            others_begin,
+        } = workers;
+        let broker = Broker::new(Settings::new(Series::V4_3), Random::new(1));
+        let epoch = (Instant::now(), UNIX_EPOCH);
+        let world = &mut World::new(broker, Random::new(1), Trace::Off, epoch);
+        world.fixed_latency = Some(latency);
+        let (tasks, ledger) = (runs.len(), &mut Ledger::new(0));
+        let mut sender = Sender::new(sending(runs, ledger), count, WORK, world);
+        world.fault_at(BEGIN, 0);
+        (1..count).for_each(|actor| world.fault_at(BEGIN + others_begin, actor));
+        let mut workers = Vec::new();
+        while let Some(turn) = world.step().filter(|_| world.now < 60 * BEGIN) {
+            match turn {
+                Turn::Fault(actor) => {
+                    workers.push(WorkerActor::new(plan.clone(), (actor, 0), WORK, world))
+                }
+                Turn::Happens(port, what) if port.actor == count => {
+                    sender.happen(world, ledger, what)
+                }
+                Turn::Happens(port, what) => {
+                    workers[port.actor].happen(world, ledger, port.line, what)
+                }
+                Turn::Nothing => {}
+            }
+        }
+        let dispatch = Self::of(world, plan.slots);
+        assert_eq!(ledger.wrongs(), [""; 0]);
+        assert_eq!(dispatch.begun.len(), tasks, "each runs once");
+        assert_eq!(world.broker.unsettled() + world.broker.stored(WORK), 0);
+        dispatch
+    }
+
+    fn of(world: &World, slots: usize) -> Self {
+        let (mut dispatch, mut came) = (Self::default(), BTreeMap::new());
+        // By worker: how many tasks run, and since when a slot is free.
+        let mut load = BTreeMap::new();
+        for &(at, worker, mark) in &world.marks {
+            let (running, free_since) = load.entry(worker).or_insert((0, Some(at)));
+            match mark {
+                Mark::Consumes => dispatch.consumers += 1,
+                Mark::Came(task) => drop(came.insert(task, at)),
+                Mark::HandedOn(_) => dispatch.handed_on += 1,
+                Mark::Began(task) => {
+                    dispatch.begun.push(Begun { task, at, worker });
+                    *running += 1;
+                    free_since.take_if(|_| *running == slots);
+                }
+                Mark::Ended => {
+                    dispatch.took = at.saturating_sub(BEGIN);
+                    *running -= 1;
+                    free_since.get_or_insert(at);
+                }
+            }
+            if let Mark::Began(task) | Mark::HandedOn(task) = mark {
+                let others = load.iter().filter(|(other, _)| **other != worker);
+                let free = others.filter_map(|(_, (_, since))| *since);
+                let waited = free.map(|since| at.saturating_sub(since.max(came[&task])));
+                dispatch.unfair = waited.fold(dispatch.unfair, Duration::max);
+            }
+        }
+        dispatch
     }
 }
 
-impl Model {
-    fn run(workers: Workers, way: Duration, runs: Vec<Duration>) -> Self {
-        let mut model = Self {
-            now: Duration::ZERO,
-            agenda: BinaryHeap::new(),
-            planned: 0,
-            way,
-            queue: Queue::of(runs.len()),
-            runs,
-            begun: Vec::new(),
-            idle: vec![None; workers.count],
-            unfair: Duration::ZERO,
-            handed_on: 0,
-            epoch: Instant::now(),
-        };
-        let mut all: Vec<ModelWorker> = (0..workers.count)
-            .map(|number| ModelWorker::new(number, workers, model.moment()))
-            .collect();
-        for number in 0..workers.count {
-            let at = if number == 0 {
-                Duration::ZERO
-            } else {
-                workers.others_begin
-            };
-            model.plan(at, Happens::Begins(number));
-        }
-        while let Some(Reverse((at, _, what))) = model.agenda.pop() {
-            model.now = at;
-            match what {
-                Happens::ToBroker(from, request) => {
-                    for (to, news) in model.queue.take(from, request) {
-                        let at = model.now + model.way;
-                        model.plan(at, Happens::ToWorker(to, news));
-                    }
-                }
-                Happens::ToWorker(to, news) => all[to].hear(&mut model, news),
-                Happens::Wakes(number) => all[number].wake(&mut model),
-                Happens::Begins(number) => all[number].go_on(&mut model),
-            }
-        }
-        assert_eq!(model.queue.done(), model.runs.len(), "all are acknowledged");
-        model
-    }
-
-    fn plan(&mut self, at: Duration, what: Happens) {
-        self.planned += 1;
-        self.agenda.push(Reverse((at, self.planned, what)));
-    }
-
-    fn moment(&self) -> Moment {
-        Moment {
-            instant: self.epoch + self.now,
-            wall: SystemTime::UNIX_EPOCH + self.now,
-        }
-    }
-
-    /// A task that came to this worker at that time waits no longer.
-    fn waited(&mut self, worker: usize, came: Duration) {
-        let others = self.idle.iter().enumerate();
-        let others = others.filter(|(other, _)| *other != worker);
-        let waited =
-            others.filter_map(|(_, since)| Some(self.now.saturating_sub((*since)?.max(came))));
-        self.unfair = waited.fold(self.unfair, Duration::max);
-    }
-
-    /// A task begins, which came to this worker at that time.
-    fn begins(&mut self, worker: usize, task: usize, came: Duration) {
-        self.waited(worker, came);
-        let at = self.now;
-        self.begun.push(Begun {
-            task,
-            came,
-            at,
-            worker,
-        });
-    }
-
-    /// When the last task had ended.
-    fn took(&self) -> Duration {
-        let ends = self
-            .begun
-            .iter()
-            .map(|begun| begun.at + self.runs[begun.task]);
-        ends.max().unwrap_or_default()
+fn sending(runs: Vec<Duration>, ledger: &mut Ledger) -> SenderPlan {
+    let template = Template::new(&TaskOptions::default());
+    let orders = runs.into_iter().map(|run| {
+        let key = ledger.add(Kind::Takes(run), Make::Ours);
+        let (task, to) = (Rc::new(template.task(body(key, 0))), Destination::Work);
+        Order { key, task, to }
+    });
+    SenderPlan {
+        mode: Mode::AsRoomAllows,
+        window: 100,
+        rate: None,
+        queue_type: Some(QueueType::Classic),
+        waits: false,
+        care: Care::Quick,
+        orders: orders.collect(),
+        pause: Duration::ZERO,
     }
 }
 

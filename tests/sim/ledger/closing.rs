@@ -104,7 +104,7 @@ impl Ledger {
                 continue;
             }
             let expected = match record.kind {
-                Kind::Sound | Kind::Slow | Kind::Fatal => 1,
+                Kind::Sound | Kind::Slow | Kind::Takes(_) | Kind::Fatal => 1,
                 Kind::Flaky(times) => (times + 1).min(self.retries + 1),
                 Kind::Fails => self.retries + 1,
                 Kind::Crashes(_) => continue,

@@ -6,7 +6,7 @@ mod trace;
 mod wire;
 
 pub use port::{ActorId, Happening, Line, Port, Wakes};
-pub use trace::Trace;
+pub use trace::{Mark, Trace};
 
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::broker::{Broker, Input, Power, Time};
@@ -34,6 +34,9 @@ pub struct World {
     pub trace: Trace,
     /// The mistake that is made on purpose, if one is.
     pub sabotage: Option<Sabotage>,
+    /// The latency of all wires, without jitter; `None`: chance decides.
+    pub fixed_latency: Option<Duration>,
+    pub marks: Vec<(Time, ActorId, Mark)>,
     agenda: Agenda,
     wires: BTreeMap<ConnectionId, Wire>,
     /// Whose a connection is, or was.
@@ -50,6 +53,8 @@ impl World {
             random,
             trace,
             sabotage: None,
+            fixed_latency: None,
+            marks: Vec::new(),
             agenda: Agenda::default(),
             wires: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -118,6 +123,11 @@ impl World {
         }
     }
 
+    pub fn mark(&mut self, port: Port, mark: Option<Mark>) {
+        self.marks
+            .extend(mark.map(|mark| (self.now, port.actor, mark)));
+    }
+
     fn schedule(&mut self, at: Time, event: Event) {
         self.agenda.add(at, event);
     }
@@ -146,13 +156,18 @@ impl World {
         };
         let latency = self.latency();
         self.owners.insert(id, port);
-        self.wires.insert(id, Wire::new(port, rate, latency, at));
+        let mut wire = Wire::new(port, rate, latency, at);
+        if self.fixed_latency.is_some() {
+            wire.jitter = 1;
+        }
+        self.wires.insert(id, wire);
         self.happen(at, port, Happening::Connected(id));
     }
 
     fn latency(&mut self) -> Duration {
         let (least, most) = (Duration::from_micros(50), Duration::from_millis(20));
-        self.random.between(least, most)
+        self.fixed_latency
+            .unwrap_or_else(|| self.random.between(least, most))
     }
 
     /// Sends a request.

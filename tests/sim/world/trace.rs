@@ -24,3 +24,13 @@ impl Trace {
         }
     }
 }
+
+/// A step of a worker that tells how tasks are dealt out; with the task's number.
+#[derive(Clone, Copy, Debug)]
+pub enum Mark {
+    Consumes,
+    Came(usize),
+    Began(usize),
+    Ended,
+    HandedOn(usize),
+}

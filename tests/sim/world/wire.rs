@@ -25,6 +25,8 @@ pub struct Wire {
     /// Bytes a second that leave; none: all at once.
     rate: Option<u64>,
     latency: Duration,
+    /// Less than this is added to the latency, in microseconds.
+    pub jitter: u64,
     last_up: Time,
     last_down: Time,
     /// How many requests were sent.
@@ -56,6 +58,7 @@ impl Wire {
             stands_from: now,
             rate,
             latency,
+            jitter: 300,
             last_up: now,
             last_down: now,
             sent: 0,
@@ -80,7 +83,7 @@ impl Wire {
         self.leaving.handed_over += bytes;
         let part = (begins, ends, self.leaving.handed_over);
         self.leaving.parts.push_back(part);
-        let jitter = Duration::from_micros(random.below(300));
+        let jitter = Duration::from_micros(random.below(self.jitter));
         self.last_up = self.last_up.max(ends + self.latency + jitter);
         self.sent += 1;
         while self.under_way.front().is_some_and(|(_, at)| *at <= now) {
@@ -97,7 +100,7 @@ impl Wire {
 
     /// When what the broker says now is heard.
     pub fn next_down(&mut self, now: Time, random: &mut Random) -> Time {
-        let jitter = Duration::from_micros(random.below(300));
+        let jitter = Duration::from_micros(random.below(self.jitter));
         self.last_down = self.last_down.max(now + self.latency + jitter);
         self.last_down
     }

@@ -4,12 +4,11 @@ use super::super::command::Kind;
 use super::{Host, Life, Run, WorkerActor};
 use crate::ledger::{Ledger, Make};
 use crate::sabotage::Sabotage;
-use crate::world::{Happening, Rest, World};
+use crate::world::{Happening, Mark, Rest, World};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;
-use work_queue::publisher::core::Destination as To;
 use work_queue::worker::core::{
     Action, CannotRun, Destination, Ending, Input, Outcome, Outgoing, Reason, Start, Verdict,
     messages,
@@ -22,6 +21,7 @@ impl WorkerActor {
                 self.consuming.connect_again(world);
             }
             Action::Consume(on) => {
+                world.mark(self.port, Some(Mark::Consumes));
                 let prefetch = self.core.prefetch();
                 self.consuming.consume(world, on, prefetch);
             }
@@ -156,6 +156,7 @@ impl WorkerActor {
         if self.runs.contains_key(&slot) {
             ledger.wrong(format!("slot {slot} has two tasks at once"));
         }
+        world.mark(self.port, key.map(Mark::Began));
         ledger.began(self.port.actor, slot, task, self.consuming.serial(task));
         self.run += 1;
         let number = self.run;
@@ -176,29 +177,25 @@ impl WorkerActor {
             to,
             payload: mut task,
         } = outgoing;
-        let to = match to {
-            Destination::Work => To::Work,
-            Destination::Delay(delay) => To::Delay(delay),
-            Destination::Dead(queue) => To::Dead(queue),
-            Destination::Reply(address) => To::Reply(address),
-            Destination::Results(queue) => To::Results(queue),
-        };
-        if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, To::Delay(_)) {
+        if to == Destination::Work {
+            world.mark(self.port, crate::ledger::key(&task).map(Mark::HandedOn));
+        }
+        if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, Destination::Delay(_)) {
             let attempts = messages::attempt(&task).to_string();
             task.properties = task.properties.with_header(messages::ATTEMPTS, attempts);
         }
-        if sabotage == Some(Sabotage::CountsNoRetry) && matches!(to, To::Delay(_)) {
+        if sabotage == Some(Sabotage::CountsNoRetry) && matches!(to, Destination::Delay(_)) {
             task.properties = task.properties.without_header(messages::ATTEMPTS);
         }
-        if sabotage == Some(Sabotage::DropsReason) && matches!(to, To::Dead(_)) {
+        if sabotage == Some(Sabotage::DropsReason) && matches!(to, Destination::Dead(_)) {
             task.properties = task.properties.without_header(messages::ERROR);
         }
         let queue = match &to {
-            To::Delay(delay) => format!("work.delay.{}", delay.as_millis()),
+            Destination::Delay(delay) => format!("work.delay.{}", delay.as_millis()),
             _ => String::new(),
         };
         let is_lost = sabotage == Some(Sabotage::LosesResults)
-            && matches!(to, To::Results(_))
+            && matches!(to, Destination::Results(_))
             && world.random.chance(20);
         if !is_lost {
             self.publishing.send(world, number, to, Rc::new(task));

@@ -7,9 +7,9 @@ mod settings;
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
-use crate::ledger::Ledger;
+use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
-use crate::world::{ActorId, Happening, Line, Port, Rest, Wakes, World};
+use crate::world::{ActorId, Happening, Line, Mark, Port, Rest, Wakes, World};
 use promised::{Promised, begins};
 use settings::{config, settings};
 use std::collections::{BTreeMap, VecDeque};
@@ -203,6 +203,7 @@ impl WorkerActor {
                 let input = self.consuming.happen(world, happening);
                 if let Some(Input::Delivery(delivery)) = &input {
                     let serial = self.consuming.serial(&delivery.task);
+                    world.mark(self.port, key(&delivery.task).map(Mark::Came));
                     ledger.delivered(&delivery.task, serial);
                 }
                 self.tell(world, input.unwrap_or(Input::Time));
@@ -252,6 +253,7 @@ impl WorkerActor {
             return;
         };
         ledger.ended(self.port.actor, slot, Some(&outcome));
+        world.mark(self.port, Some(Mark::Ended));
         world.trace.note(world.now, || {
             format!(
                 "{:?} slot {slot}: task {:?} ended: {:?}",
