@@ -18,4 +18,4 @@ pub use signals::{
 };
 pub(crate) use text::is_harmful;
 pub use text::{MARK, conceal, counted, escape, quoted, without_mark};
-pub use time::{Backoff, Batch, duration, duration_in, jittered, milliseconds, rounded};
+pub use time::{Backoff, duration, duration_in, jittered, milliseconds, rounded};

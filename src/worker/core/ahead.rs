@@ -9,19 +9,20 @@
 //! none where the way is less than a twentieth of the whole, by the percentile. When a task runs for longer than ten
 //! ways, and a second at least, nothing is held behind it. Large bodies are held in smaller numbers.
 
-use super::{Ack, Worker};
+use super::Worker;
+use super::tasks::{BUSY, STARTABLE, Stage};
 use crate::task::Task;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// The most that is held beyond what runs: beyond it, a second worker is of more use.
-const MOST: u64 = 300;
+const MOST: usize = 300;
 
 /// About how many bytes of bodies are held beyond what runs. RabbitMQ limits a consumer by number alone.
-const MOST_BYTES: u64 = 32 << 20;
+const MOST_BYTES: usize = 32 << 20;
 
 /// How many of the last bodies make up their mean size, about.
-const SIZES: u64 = 64;
+const SIZES: usize = 64;
 
 /// How long tasks may wait here in any case. Then acknowledgements and deliveries come several at a time,
 /// which saves each short command up to a tenth of its time; nobody notices such a wait.
@@ -50,52 +51,31 @@ const LONG: Duration = Duration::from_secs(1);
 /// What was measured, and what follows from it.
 #[derive(Debug, Default)]
 pub(super) struct Ahead {
-    /// With `--prefetch auto`. Otherwise nothing follows from what is measured.
+    /// With `--prefetch auto`. Otherwise nothing is measured.
     pub(super) is_on: bool,
-    slots: u64,
     /// How many are held beyond what runs.
-    pub(super) extra: u64,
+    pub(super) wanted: usize,
     /// When the present consumer was asked for, and when it began.
-    asked: Option<Instant>,
+    pub asked: Option<Instant>,
     since: Option<Instant>,
     way: Duration,
     runs: VecDeque<Duration>,
     /// How many there were since nothing was to be held.
     new_runs: usize,
     /// The mean size of the last bodies.
-    size: u64,
-    /// How many were to be held when the present consumer began.
-    pub(super) granted: u64,
+    size: usize,
+    /// A task runs for long: nothing is held behind it.
+    pub has_long_run: bool,
     /// When that is to be looked at again.
     pub(super) looks_again: Option<Instant>,
-    /// For how long any task may wait here.
+    /// For how long any task may wait here, if results are sent.
     short_wait: Duration,
     /// A task had a priority: one that is in the queue yet may be more urgent than what is held here.
     pub(super) has_priorities: bool,
 }
 
 impl Ahead {
-    pub(super) fn new(slots: usize, is_on: bool) -> Self {
-        Self {
-            is_on,
-            slots: slots as u64,
-            short_wait: SHORT_WAIT,
-            ..Self::default()
-        }
-    }
-
-    /// Nothing more is held until enough runs were measured anew.
-    pub(super) fn hold_nothing(&mut self) {
-        self.extra = 0;
-        self.new_runs = 0;
-    }
-
-    /// A consumer is asked for, on a queue that stands ready.
-    pub(super) fn asks(&mut self, now: Instant) {
-        self.asked = Some(now);
-    }
-
-    /// It begins, after the answers to two requests. Until now the worker waited for them, and for nothing else.
+    /// A consumer begins, after the answers to two requests. Until now the worker waited for them, and for nothing else.
     pub(super) fn consumes(&mut self, now: Instant) {
         if let Some(asked) = self.asked.take() {
             self.way = now.saturating_duration_since(asked) / 2;
@@ -105,7 +85,7 @@ impl Ahead {
 
     /// A task was delivered.
     pub(super) fn delivered(&mut self, task: &Task) {
-        let size = task.body.len() as u64;
+        let size = task.body.len();
         self.size = match self.size {
             0 => size,
             mean => mean - mean / SIZES + size / SIZES,
@@ -118,8 +98,8 @@ impl Ahead {
 
     /// A task that began at this time has ended, and took this long. If the worker waited for a
     /// consumer meanwhile, it does not know when the task ended: that makes no long one of a short one.
-    pub(super) fn ran(&mut self, began: Instant, took: Duration) {
-        if self.since.is_none_or(|since| began < since) && took < LONG {
+    pub(super) fn ran(&mut self, began: Instant, took: Duration, slots: usize) {
+        if !self.is_on || (self.since.is_none_or(|since| began < since) && took < LONG) {
             return;
         }
         if self.runs.len() == RUNS {
@@ -127,11 +107,11 @@ impl Ahead {
         }
         self.runs.push_back(took);
         self.new_runs += 1;
-        let is_known = self.is_on && self.new_runs >= ENOUGH;
-        let wanted = self.wanted();
+        let is_known = self.new_runs >= ENOUGH;
+        let wanted = self.of_use(slots);
         // Each change costs another consumer.
-        if is_known && (4 * wanted > 5 * self.extra || 2 * wanted < self.extra) {
-            self.extra = wanted;
+        if is_known && (4 * wanted > 5 * self.wanted || 2 * wanted < self.wanted) {
+            self.wanted = wanted;
         }
     }
 
@@ -142,7 +122,7 @@ impl Ahead {
 
     /// Whether it does no harm that a task waits here until a slot is free.
     pub(super) fn runs_are_short(&self) -> bool {
-        self.run().is_some_and(|(long, _)| long < LONG)
+        self.wanted > 0 || (!self.has_long_run && self.run().is_some_and(|(long, _)| long < LONG))
     }
 
     /// The 90th percentile of the run times, and the mean of those below it.
@@ -158,16 +138,16 @@ impl Ahead {
     }
 
     /// How many are to be held, by what was measured.
-    fn wanted(&self) -> u64 {
-        let hides = if self.extra > 0 { 2 * HIDES } else { HIDES };
+    fn of_use(&self, slots: usize) -> usize {
+        let hides = if self.wanted > 0 { 2 * HIDES } else { HIDES };
         let Some((long, run)) = self.run().filter(|(long, _)| *long <= self.way * hides) else {
             return 0;
         };
-        let time = self.way + self.way / 4 + self.short_wait;
-        let time = time.as_nanos().saturating_mul(self.slots.into());
+        let time = self.way + self.way / 4 + SHORT_WAIT.max(self.short_wait);
+        let time = time.as_nanos().saturating_mul(slots as u128);
         let of = |run: Duration| time.div_ceil(run.as_nanos().max(1));
         // The mean is slow to tell that work gets longer.
-        let tasks = u64::try_from(of(run).min(SPREAD * of(long)));
+        let tasks = usize::try_from(of(run).min(SPREAD * of(long)));
         // In steps: sizes that vary a little change nothing.
         let most = MOST.min(MOST_BYTES / self.size.max(1).next_power_of_two());
         tasks.unwrap_or(MOST).min(most)
@@ -190,41 +170,36 @@ impl Worker {
         if !self.ahead.is_on {
             return;
         }
-        if self.settings.ack != Ack::After
-            || self.settings.ending.max_tasks.is_some()
-            || self.ahead.has_priorities
-            || self.tally.cannot_copy
-        {
-            self.ahead.hold_nothing();
-        }
-        let first = self.slots.running_since();
-        let at = first.and_then(|first| first.checked_add(self.ahead.long_run()));
-        let is_long = at.is_some_and(|at| at <= self.now.instant);
-        let holds = self.ahead.extra > 0 || self.waiting.has_ready();
-        if is_long && holds && !self.has_others() {
-            self.has_long_run = false;
-            let others = self.idle.others.filter(|_| self.may_ask());
-            self.ahead.looks_again = others.map(|(at, _)| at + POLL_FOR_OTHERS);
-            return;
-        }
-        self.has_long_run = is_long;
-        self.ahead.looks_again = at.filter(|_| !is_long);
-        if is_long {
-            self.ahead.hold_nothing();
+        let running = self.tasks.iter(BUSY);
+        let first = running
+            .map(|held| held.unstarted.unwrap_or(held.since))
+            .min();
+        let long_at = first.map(|first| first + self.ahead.long_run());
+        let is_long = long_at.is_some_and(|at| at <= self.now);
+        let may_hold = !(self.ahead.has_priorities || self.tally.cannot_copy)
+            && self.settings.ending.max_tasks.is_none();
+        let holds = (may_hold && self.ahead.wanted > 0) || self.tasks.has(STARTABLE);
+        let is_alone = is_long && holds && !self.has_others();
+        let asked = self.idle.others.filter(|_| is_alone && self.may_ask());
+        let asks_again = asked.map(|(at, _)| at + POLL_FOR_OTHERS);
+        self.ahead.looks_again = if is_long { asks_again } else { long_at };
+        self.ahead.has_long_run = is_long && !is_alone;
+        if self.ahead.has_long_run || !may_hold {
+            // Until enough runs were measured anew.
+            (self.ahead.wanted, self.ahead.new_runs) = (0, 0);
         }
     }
 
     /// Whether other workers could do what is held here, as far as is known, or it was held for too long. Asks now
     /// and then; until an answer comes nothing is given away.
     fn has_others(&mut self) -> bool {
-        let now = self.now.instant;
-        let others = self.idle.others;
+        let (now, others) = (self.now, self.idle.others);
         if self.may_ask() && others.is_none_or(|(at, _)| now >= at + POLL_FOR_OTHERS) {
             self.ask(Vec::new());
         }
-        let first = self.waiting.ready.front().and_then(|first| first.came);
+        let first = self.tasks.iter(&[Stage::Ready]).next();
         others.is_some_and(|(at, are_there)| are_there && now < at + HOLDS)
-            || first.is_some_and(|came| now >= came + KEEPS)
+            || first.is_some_and(|held| now >= held.came + KEEPS)
     }
 }
 

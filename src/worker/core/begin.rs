@@ -1,225 +1,183 @@
-//! Which task begins next: the only place where that is decided. Tasks that users have cancelled are acknowledged instead
-//! of begun, and ended where they run.
+//! Which task begins next, and in which slot. Tasks that users have cancelled are acknowledged instead, and ended where
+//! they run.
 
 use super::consumer::Phase;
-use super::known::Delivery;
 use super::messages::{self, Account};
-use super::{Ack, Action, Event, Next, Start, TaskEvent, Worker};
+use super::tasks::{BUSY, COPIED, Held, STARTABLE, Stage};
+use super::{Ack, Action, CannotRun, Event, Next, Outcome, Start, TaskEvent, Worker};
 use crate::queues::{Cancellation, Cancelled};
 use crate::task::Task;
-use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
-use std::time::Instant;
+use std::collections::HashMap;
+use std::time::Duration;
 
-/// The tasks that were delivered and have not begun.
-#[derive(Debug, Default)]
-pub(super) struct Waiting {
-    /// To be begun, in order.
-    pub(super) ready: VecDeque<Delivery>,
-    /// The same for those that came back, one of which may have killed its worker.
-    pub(super) returned: VecDeque<Delivery>,
-    /// Not to be begun before a time, since they could not be moved when they had failed.
-    pub(super) held: Vec<(Instant, Delivery)>,
-}
+/// How many tasks are written ahead to a command that reads lines. More would save little, and all of them would wait
+/// for one that takes long.
+const LINES_AHEAD: usize = 16;
 
-impl Waiting {
-    /// Whether a task may be begun.
-    pub(super) fn has_ready(&self) -> bool {
-        !(self.ready.is_empty() && self.returned.is_empty())
-    }
-
-    /// Adds a task that came back.
-    pub(super) fn push_returned(&mut self, mut delivery: Delivery) {
-        // A copy that counts returns is not marked by the broker.
-        delivery.redelivered = true;
-        self.returned.push_back(delivery);
-    }
-
-    /// How many there are.
-    pub(super) fn len(&self) -> usize {
-        self.ready.len() + self.returned.len() + self.held.len()
-    }
-}
+/// How long the command's file may be busy or absent, as while it is replaced.
+const REPLACED: Duration = Duration::from_secs(5);
 
 impl Worker {
     /// Begins tasks while there are any and slots are free.
     pub(super) fn begin_tasks(&mut self) {
-        while self.may_begin() {
-            let Some(slot) = self.slots.free(self.most_in_a_slot()) else {
+        while self.may_begin() > 0 {
+            let (slot, load) = self.tasks.emptiest_slot();
+            // One that came back may kill this worker, too. Each task whose return is being counted would then exist twice.
+            let is_counting = self.tasks.has(COPIED);
+            let from = if is_counting {
+                &[Stage::Ready]
+            } else {
+                STARTABLE
+            };
+            let next = (load <= self.lines_ahead()).then(|| self.tasks.take_first(from));
+            let Some(mut held) = next.flatten() else {
                 return;
             };
-            let Some(delivery) = self.next() else {
-                return;
-            };
-            if self.cancelled.has(&delivery.task) {
-                self.cancel(delivery);
+            if self.cancelled.has(&held.job.task) {
+                self.cancel(held);
                 continue;
             }
             self.tally.begun += 1;
-            let is_first = self.slots.delivery(slot).is_none();
-            let start = start(slot, &delivery, is_first);
-            self.slots.put(slot, delivery, self.now.instant);
-            if is_first {
-                self.turn(slot);
+            held.job.slot = Some(slot);
+            let start = start(&held.job, load == 0);
+            match load {
+                0 => self.runs(held),
+                _ => self.put(Stage::Behind, held),
             }
             self.act(start);
         }
     }
 
-    /// Whether one more task may begin, if a slot is free.
-    pub(super) fn may_begin(&self) -> bool {
-        let max = self.settings.ending.max_tasks;
-        !self.is_paused
-            && self.stopping.may_begin()
-            && max.is_none_or(|max| self.tally.begun < max.get())
+    /// How many more tasks may begin, as slots get free.
+    pub(super) fn may_begin(&self) -> usize {
+        let is_open = !self.is_paused && self.stop.lets_begin();
+        let most = if is_open { self.max_tasks() } else { 0 };
+        most.saturating_sub(self.tally.begun)
     }
 
-    /// The next task to begin. One that came back may kill this worker, too. If that happened while
-    /// other returns are being counted, each of those tasks would exist twice from then on.
-    fn next(&mut self) -> Option<Delivery> {
-        let waiting = &mut self.waiting;
-        if waiting.returned.is_empty() || self.settling.counts_returns() {
-            waiting.ready.pop_front()
-        } else {
-            waiting.returned.pop_front()
-        }
+    /// How many tasks may stand behind one that runs: none where they would wait for long.
+    fn lines_ahead(&self) -> usize {
+        let is_sound = || self.tasks.iter(BUSY).all(|held| held.unstarted.is_none());
+        let is_ahead = self.settings.reads_lines && !self.ahead.has_long_run && is_sound();
+        let held = if is_ahead { self.ahead.wanted } else { 0 };
+        LINES_AHEAD.min(held / self.settings.slots)
     }
 
-    /// The tasks that begin, one after the other, when the commands in any slots end, whatever came of
-    /// them, unless that leaves open what follows (`Ending::leaves_open`). It holds as long as this worker is
-    /// told of nothing else, at whatever time.
-    ///
-    /// Between two commands a slot would wait for the loop to hear that the first has ended, and to say what is
-    /// next. Where that is known beforehand the slot need not wait.
-    pub fn next_tasks(&self) -> impl Iterator<Item = &Delivery> {
-        // Else there may be no next task, or it is another one by then.
+    /// The tasks that slots may begin by themselves, in this order, until this worker is told of anything else.
+    pub fn next_tasks(&self) -> impl Iterator<Item = &TaskEvent> {
         let is_certain = self.consumer.phase == Phase::Consuming
             && self.settings.ack == Ack::After
-            && self.may_begin()
-            && !self.stopping.is_under_way()
-            && self.slots.is_full()
             && !self.settings.reads_lines
-            && self.waiting.returned.is_empty()
-            && self.waiting.held.is_empty();
-        let max = self.settings.ending.max_tasks;
-        let left = max.map_or(u64::MAX, |max| max.get().saturating_sub(self.tally.begun));
-        let most = if is_certain { left } else { 0 };
-        let next = self.waiting.ready.iter();
-        let next = next.take(usize::try_from(most).unwrap_or(usize::MAX));
-        next.take_while(|next| !self.cancelled.has(&next.task))
+            && self.is_full()
+            && self.waiting() == self.tasks.count(&[Stage::Ready]);
+        let next = self.tasks.iter(&[Stage::Ready]).map(|held| &held.job);
+        let next = next.take(if is_certain { self.may_begin() } else { 0 });
+        next.take_while(|job| !self.cancelled.has(&job.task))
     }
 
-    /// How many tasks a slot may hold. While they are short, some are written ahead to a command that reads
-    /// lines: about as many as are held anyway.
-    fn most_in_a_slot(&self) -> usize {
-        /// More would save little, and all of them would wait for one that takes long.
-        const AHEAD: usize = 16;
-        let is_ahead = self.settings.reads_lines && !self.has_long_run;
-        let held = if is_ahead { self.ahead.extra } else { 0 };
-        let each = usize::try_from(held).unwrap_or(AHEAD) / self.settings.slots;
-        1 + each.min(AHEAD)
+    /// The first task in a slot has ended. The one behind it runs from now on.
+    pub(super) fn slot_ended(&mut self, slot: usize, outcome: Outcome) {
+        if let Some(held) = self.tasks.take_from_slot(slot) {
+            self.ended(held, outcome);
+        }
+        if let Some(behind) = self.tasks.take_from_slot(slot) {
+            self.runs(behind);
+        }
     }
 
-    /// The turn of the first task in a slot has come, if there is one.
-    pub(super) fn turn(&mut self, slot: usize) {
-        let Some(delivery) = self.slots.turn(slot, self.now.instant) else {
+    /// The turn of a task in its slot has come.
+    pub(super) fn runs(&mut self, mut held: Held) {
+        self.stop.task_begins(self.now);
+        self.report(Event::Received(held.job.clone()));
+        held.unstarted = None;
+        self.put(Stage::Running, held);
+    }
+
+    /// A command could not be started. Its task keeps the slot, unless the worker stops.
+    pub(super) fn not_started(&mut self, slot: usize, why: CannotRun) {
+        let is_news = self.tasks.iter(BUSY).all(|held| held.unstarted.is_none());
+        let Some(mut held) = self.tasks.take_from_slot(slot) else {
             return;
         };
-        let of = TaskEvent::of(delivery);
-        self.stopping.begins(self.now.instant);
-        self.report(Event::Received(of));
+        let may_be_back = self.now < *held.unstarted.get_or_insert(self.now) + REPLACED;
+        self.put(Stage::Unstarted, held);
+        let why = match why {
+            CannotRun::ForNow(why) => format!("cannot start a command for now: {why}"),
+            CannotRun::Missing(fault) if may_be_back => fault.to_string(),
+            CannotRun::Missing(fault) | CannotRun::Ever(fault) => {
+                self.stop.begins_until = None;
+                return self.fail(fault);
+            }
+        };
+        if is_news && !self.is_stopping() {
+            self.warn(format!("{why}; its task is waiting, retrying"));
+        }
     }
 
-    /// Starts the commands again that could not be started, and are to be by now.
-    pub(super) fn start_again(&mut self) {
-        for slot in self.slots.due(self.now.instant) {
-            let Some(delivery) = self.slots.delivery(slot) else {
-                continue;
-            };
-            if self.cancelled.has(&delivery.task) {
-                self.cancel_running(slot);
-                self.return_all_in(slot);
-            } else {
-                self.act(start(slot, delivery, true));
-            }
+    /// Tries again to start the command for a task.
+    pub(super) fn start_again(&mut self, held: Held) {
+        if let (true, Some(slot)) = (self.cancelled.has(&held.job.task), held.job.slot) {
+            self.tally.begun -= 1;
+            self.cancel(held);
+            return self.clear_slot(slot);
         }
+        self.act(start(&held.job, true));
+        self.put(Stage::Running, held);
+    }
+
+    /// Users have cancelled tasks. Those that run are ended, once.
+    pub(super) fn heard_of_cancelled(&mut self, cancellation: Cancellation) {
+        let mut running: Vec<_> = self.tasks.iter(BUSY).map(|held| &held.job).collect();
+        running.retain(|job| !self.cancelled.has(&job.task));
+        self.cancelled.add(cancellation);
+        running.retain(|job| self.cancelled.has(&job.task));
+        let end = |job: &TaskEvent| Some(Action::EndTask(job.slot?, job.task.clone()));
+        self.actions.extend(running.into_iter().filter_map(end));
+    }
+
+    /// A task is not done, or not again, as it was cancelled.
+    pub(super) fn cancel(&mut self, held: Held) {
+        self.report(Event::Cancelled(held.job.clone()));
+        let account = Account::not_run("a user has cancelled it".to_owned());
+        self.settle(held, Next::Cancel, account);
     }
 }
 
-fn start(slot: usize, delivery: &Delivery, is_first: bool) -> Action {
+fn start(job: &TaskEvent, is_first: bool) -> Action {
     Action::Start(Start {
-        slot,
-        task: Arc::clone(&delivery.task),
-        redelivered: delivery.redelivered,
+        slot: job.slot.unwrap_or_default(),
+        task: job.task.clone(),
+        redelivered: job.redelivered,
         is_first,
     })
 }
 
-/// What this worker has heard of.
+/// When tasks were cancelled, in seconds since 1970: by id, and by the mark that a batch shares.
 #[derive(Debug, Default)]
 pub(super) struct CancelledTasks {
-    /// When each was cancelled, in seconds since 1970: by id, and by the mark that a batch shares.
     ids: HashMap<String, u64>,
     batches: HashMap<String, u64>,
 }
 
 impl CancelledTasks {
-    /// Whether any of it is new.
-    fn add(&mut self, Cancellation { at, tasks }: Cancellation) -> bool {
+    fn add(&mut self, Cancellation { at, tasks }: Cancellation) {
         let (known, these) = match tasks {
             Cancelled::Ids(ids) => (&mut self.ids, ids),
             Cancelled::Batch(mark) => (&mut self.batches, vec![mark]),
         };
-        let mut is_new = false;
         for this in these {
             let last = known.entry(this).or_default();
-            is_new |= at > *last;
             *last = at.max(*last);
         }
-        is_new
     }
 
     /// Whether this task is not to be done. One that was sent, or replayed, after the cancellation is another one.
-    pub(super) fn has(&self, task: &Task) -> bool {
+    pub fn has(&self, task: &Task) -> bool {
         if self.ids.is_empty() && self.batches.is_empty() {
             return false;
         }
         let batch = task.batch().and_then(|mark| self.batches.get(mark));
         let cancelled = self.ids.get(task.id()).max(batch);
         cancelled.is_some_and(|at| *at >= messages::sent_since(task))
-    }
-}
-
-impl Worker {
-    /// These tasks are not to be done. Those that run are ended.
-    pub(super) fn heard_of_cancelled(&mut self, cancellation: Cancellation) {
-        if !self.cancelled.add(cancellation) {
-            return;
-        }
-        for slot in self.slots.occupied() {
-            let runs = self.slots.delivery(slot).map(|runs| Arc::clone(&runs.task));
-            let task = runs.filter(|task| self.cancelled.has(task));
-            if let Some(task) = task.filter(|_| self.slots.is_first_end(slot)) {
-                self.act(Action::EndTask(slot, task));
-            }
-        }
-    }
-
-    /// The task that runs in a slot, or cannot be started there, has no outcome.
-    pub(super) fn cancel_running(&mut self, slot: usize) {
-        if let Some(running) = self.slots.take(slot) {
-            self.tally.begun -= 1;
-            self.cancel(running.delivery);
-        }
-    }
-
-    /// A task is not done, or not again, as it was cancelled.
-    pub(super) fn cancel(&mut self, delivery: Delivery) {
-        self.report(Event::Cancelled(TaskEvent::of(&delivery)));
-        let account = Account {
-            reason: "a user has cancelled it".to_owned(),
-            ..Account::default()
-        };
-        self.settle(delivery, Next::Cancel, account);
     }
 }

@@ -8,19 +8,24 @@
 //! - more are to be taken ahead (`--prefetch auto`), or fewer: then the next one starts when what is here has
 //!   begun, unless a task runs for long. In that case what waits behind it goes to other workers.
 
-use super::acks::half_of_others;
 use super::ahead::Ahead;
+use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
 use super::{Ack, Action, ConsumeOn, Event, Prefetching, Worker};
 use crate::amqp::{AckToken, Prefetch};
+use crate::base::Fault;
 use std::num::NonZeroU16;
 
-/// How many tasks may be held back, or wait for their settlement, beyond the prefetch.
-const BEYOND_MAX: u64 = 256;
+/// How many tasks may be postponed, or slow to settle, beyond the prefetch.
+const BEYOND_MAX: usize = 256;
+
+/// More acknowledgements or results at once would save little.
+const BATCH_MAX: usize = 1000;
 
 /// Where the consumer stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
     /// There is no connection.
+    #[default]
     Disconnected,
     /// It is being started.
     Starting(ConsumeOn),
@@ -32,118 +37,83 @@ pub(super) enum Phase {
     Stopped,
 }
 
-/// One of this worker's consumers on this connection.
-#[derive(Debug)]
-struct Own {
-    /// What it has received begins behind this.
-    begins_behind: Option<AckToken>,
-    /// How many of its deliveries are unsettled.
-    unsettled: u64,
-}
-
-/// The connection and the consumer.
-#[derive(Debug)]
+/// The consumer, and those before it on this connection.
+#[derive(Debug, Default)]
 pub(super) struct Consumer {
-    pub(super) phase: Phase,
-    /// How many unsettled tasks it may have, or the next one.
-    pub(super) prefetch: Prefetch,
-    /// The newest delivery.
-    newest: Option<AckToken>,
-    /// The present consumer, or the last one, and before it the earlier ones with unsettled deliveries.
-    own: Vec<Own>,
+    pub phase: Phase,
+    /// How many unsettled tasks it may have, and how many of these were meant to be taken ahead.
+    limit: usize,
+    granted: usize,
+    /// For each consumer, the present one last: its newest delivery, and how many of its deliveries are unsettled.
+    unsettled: Vec<(Option<AckToken>, usize)>,
     /// A task that goes back keeps its place, and does not count as returned.
-    pub(super) returns_are_free: bool,
+    pub returns_are_free: bool,
 }
 
 impl Consumer {
-    pub(super) fn new(prefetch: Prefetch) -> Self {
-        Self {
-            phase: Phase::Disconnected,
-            prefetch,
-            newest: None,
-            own: Vec::new(),
-            returns_are_free: false,
-        }
-    }
-
     /// How many more tasks may come.
-    fn room(&self) -> u64 {
-        let taken = self.own.last().map_or(0, |own| own.unsettled);
-        match self.prefetch {
-            Prefetch::AtMost(most) => u64::from(most.get()).saturating_sub(taken),
-            Prefetch::Unlimited => u64::MAX,
-        }
+    fn room(&self) -> usize {
+        let taken = self.unsettled.last().map_or(0, |(_, count)| *count);
+        self.limit.saturating_sub(taken)
     }
 
-    /// Whether another consumer would receive tasks and this one does not: `beyond` of the unsettled tasks are
-    /// not to count, and it may have as many as there are `slots`.
-    fn is_starved(&self, beyond: usize, slots: u64) -> bool {
-        let Prefetch::AtMost(prefetch) = self.prefetch else {
-            return false;
-        };
-        let beyond = beyond as u64;
-        let unsettled: u64 = self.own.iter().map(|own| own.unsettled).sum();
-        self.room() == 0
-            && unsettled.saturating_sub(beyond) < slots.max(prefetch.get().into())
-            && beyond < BEYOND_MAX
+    /// Whether another consumer would receive tasks and this one does not: `places` are wanted, for which `beyond` of
+    /// the unsettled tasks do not count.
+    fn is_starved(&self, beyond: usize, places: usize) -> bool {
+        let unsettled: usize = self.unsettled.iter().map(|(_, count)| count).sum();
+        self.room() == 0 && unsettled < places.max(self.limit) + beyond && beyond < BEYOND_MAX
     }
 
     /// How many of the consumers that the broker counts are this worker's. Quorum queues count cancelled ones,
     /// too, until their deliveries are settled.
-    pub(super) fn own(&self, cancelled_count: bool) -> u32 {
+    pub fn own(&self, cancelled_count: bool) -> usize {
         let present = usize::from(self.phase != Phase::Stopped);
-        let cancelled = &self.own[..self.own.len().saturating_sub(present)];
-        let cancelled = cancelled.iter().filter(|own| own.unsettled > 0).count();
-        let own = present + if cancelled_count { cancelled } else { 0 };
-        u32::try_from(own).unwrap_or(u32::MAX)
+        let cancelled = self.unsettled.iter().rev().skip(present);
+        let counted = cancelled.filter(|(_, count)| cancelled_count && *count > 0);
+        present + counted.count()
     }
 
-    /// A consumer is started.
     fn start(&mut self, on: ConsumeOn) {
         self.phase = Phase::Starting(on);
-        self.own.retain(|own| own.unsettled > 0);
-        self.own.push(Own {
-            begins_behind: self.newest,
-            unsettled: 0,
-        });
+        self.unsettled.retain(|(_, count)| *count > 0);
+        self.unsettled.push((None, 0));
     }
 
-    /// The consumer that was being cancelled has ended; or one before it, in whose place there is another.
-    pub(super) fn stopped(&mut self) {
-        if self.phase == Phase::Cancelling {
-            self.phase = Phase::Stopped;
-        }
-    }
-
-    /// A task was delivered.
-    pub(super) fn delivered(&mut self, token: Option<AckToken>) {
-        self.newest = token.or(self.newest);
-        if let Some(present) = self.own.last_mut() {
-            present.unsettled += 1;
+    pub fn delivered(&mut self, token: AckToken) {
+        if let Some((newest, count)) = self.unsettled.last_mut() {
+            (*newest, *count) = (Some(token), *count + 1);
         }
     }
 
     /// A task was acknowledged, or given back.
-    pub(super) fn settled(&mut self, token: AckToken) {
-        let has_received = |own: &&mut Own| {
-            own.begins_behind
-                .is_none_or(|behind| (token.channel, token.tag) > (behind.channel, behind.tag))
-        };
-        if let Some(own) = self.own.iter_mut().rev().find(has_received) {
-            own.unsettled = own.unsettled.saturating_sub(1);
+    pub fn settled(&mut self, token: AckToken) {
+        let mut consumers = self.unsettled.iter_mut();
+        if let Some((_, count)) = consumers.find(|(newest, _)| Some(token) <= *newest) {
+            *count = count.saturating_sub(1);
         }
-    }
-
-    /// Whether there is a connection.
-    pub(super) fn is_connected(&self) -> bool {
-        self.phase != Phase::Disconnected
     }
 }
 
 impl Worker {
-    /// How many unsettled tasks the next consumer may have.
+    /// How many unsettled tasks the consumer may have that is being started.
     pub fn prefetch(&self) -> Prefetch {
-        self.consumer.prefetch
+        let count = u16::try_from(self.consumer.limit).unwrap_or(0);
+        NonZeroU16::new(count).map_or(Prefetch::Unlimited, Prefetch::AtMost)
+    }
+
+    /// How many unsettled tasks this worker may have with all its consumers.
+    fn places(&self) -> usize {
+        match self.settings.prefetch {
+            _ if self.ahead.is_on => self.settings.slots + self.consumer.granted,
+            Prefetch::AtMost(count) => count.get().into(),
+            Prefetch::Unlimited => usize::MAX,
+        }
+    }
+
+    /// How many acknowledgements, or results, wait for no others: half of the tasks that may be here and do not run. The
+    /// broker sends more only after an acknowledgement, and should not be waited for.
+    pub(super) fn batch(&self) -> usize {
+        (self.places().saturating_sub(self.settings.slots) / 2).clamp(1, BATCH_MAX)
     }
 
     /// The queue stands ready. It may have a single active consumer: another worker's would become the active one
@@ -151,21 +121,32 @@ impl Worker {
     pub(super) fn opened(&mut self, may_keep_order: bool, returns_are_free: bool) {
         self.consumer.returns_are_free = returns_are_free;
         if may_keep_order && self.settings.prefetching == Prefetching::AutoUnlessOrdered {
-            self.ahead = Ahead::new(self.settings.slots, false);
-            self.has_long_run = false;
-            self.size_consumer();
+            self.ahead = Ahead::default();
         }
-        self.ahead.asks(self.now.instant);
+        self.size_consumer();
     }
 
     pub(super) fn consume(&mut self, on: ConsumeOn) {
-        if on == ConsumeOn::Same && self.may_come() == Some(0) {
-            return;
+        self.idle.start_over();
+        if on == ConsumeOn::New || self.may_come() > 0 {
+            self.size_consumer();
+            self.consumer.start(on);
+            self.act(Action::Consume(on));
         }
-        self.size_consumer();
-        self.ahead.asks(self.now.instant);
-        self.consumer.start(on);
-        self.act(Action::Consume(on));
+    }
+
+    /// Finds how many unsettled tasks a consumer may have that starts now. What earlier ones were delivered
+    /// does not count for it: some tasks more that are short do no harm, but of long ones no more may
+    /// come than there are slots free.
+    fn size_consumer(&mut self) {
+        self.ahead.asked = Some(self.now);
+        self.consumer.granted = self.ahead.wanted;
+        let is_strict = self.ahead.is_on && !self.ahead.runs_are_short();
+        let taken = if is_strict { self.running() } else { 0 };
+        self.consumer.limit = match (self.places() - taken).min(self.may_come()) {
+            usize::MAX => usize::MAX,
+            limit => limit.clamp(1, u16::MAX.into()),
+        };
     }
 
     /// The consumer has been started.
@@ -174,115 +155,118 @@ impl Worker {
             return;
         };
         self.consumer.phase = Phase::Consuming;
-        self.ahead.consumes(self.now.instant);
+        self.ahead.consumes(self.now);
         if on == ConsumeOn::New {
-            self.idle.since = self.now.instant;
-            self.known.connected = Some(self.now.instant);
+            (self.idle.since, self.known.connected) = (Some(self.now), Some(self.now));
             self.tally.unacknowledged = 0;
             self.report(Event::Consuming);
-        }
-        if self.stopping.is_under_way() || self.is_paused {
-            self.cancel_consumer();
         }
     }
 
     /// No more tasks are to come for now.
     pub(super) fn cancel_consumer(&mut self) {
-        // Otherwise it is cancelled as soon as it has started, or is already.
         if self.consumer.phase == Phase::Consuming {
             self.consumer.phase = Phase::Cancelling;
             self.act(Action::CancelConsumer);
         }
     }
 
-    /// Replaces the consumer if it does not bring what is wanted, or starts the next one.
+    /// Compares the deliveries that are wanted with those that are granted. Cancels the consumer if they differ, and
+    /// starts the next one in its time.
     pub(super) fn adjust_consumer(&mut self) {
-        let (has_ready, is_full) = (self.waiting.has_ready(), self.slots.is_full());
-        let wants_more = !is_full && !has_ready;
-        let (extra, granted) = (self.ahead.extra, self.ahead.granted);
-        let may_hold = has_ready || (is_full && self.consumer.room() > 0);
-        let is_unfit = extra != granted || (self.has_long_run && may_hold);
-        let is_fixed = !self.ahead.is_on;
-        match self.consumer.phase {
-            Phase::Consuming if is_unfit || (wants_more && self.is_starved()) => {
-                self.cancel_consumer();
-            }
-            Phase::Stopped
-                if wants_more || extra > granted || (is_fixed && !self.idle.is_looking()) =>
-            {
-                self.idle.start_over();
-                self.consume(ConsumeOn::Same);
-            }
+        let (consumer, ahead) = (&self.consumer, &self.ahead);
+        let (has_ready, is_full) = (self.tasks.has(STARTABLE), self.is_full());
+        let is_hungry = !is_full && !has_ready;
+        let slow = self.tasks.count(&[Stage::Slow, Stage::Withdrawing]);
+        let slots = if ahead.is_on { self.settings.slots } else { 0 };
+        let is_starved = self.settings.ack == Ack::After
+            && consumer.is_starved(slow + self.tasks.count(POSTPONED), slots);
+        let holds_back = ahead.has_long_run && (has_ready || (is_full && consumer.room() > 0));
+        let is_unfit = ahead.wanted != consumer.granted || holds_back || (is_hungry && is_starved);
+        let is_fixed = !ahead.is_on && !self.idle.is_looking();
+        let is_needed = is_hungry || is_fixed || ahead.wanted > consumer.granted;
+        match consumer.phase {
+            Phase::Consuming if is_unfit => self.cancel_consumer(),
+            Phase::Stopped if is_needed => self.consume(ConsumeOn::Same),
             _ => {}
         }
     }
 
-    /// Whether another consumer would receive tasks, and this one does not.
-    fn is_starved(&self) -> bool {
-        if self.settings.ack != Ack::After || self.consumer.room() > 0 {
-            return false;
-        }
-        let beyond = self.settling.overdue() + self.waiting.held.len();
-        let slots = if self.ahead.is_on {
-            self.settings.slots
-        } else {
-            0
-        };
-        self.consumer.is_starved(beyond, slots as u64)
-    }
-
-    /// Finds how many unsettled tasks a consumer may have that starts now. What earlier ones were delivered
-    /// does not count for it: some tasks more that are short do no harm, but of long ones no more may
-    /// come than there are slots free.
-    fn size_consumer(&mut self) {
-        let slots = self.settings.slots as u64;
-        let ahead = &mut self.ahead;
-        let extra = ahead.extra;
-        ahead.granted = extra;
-        let (mut own, mut all) = (self.settings.prefetch, self.settings.prefetch);
-        if ahead.is_on {
-            let is_short = extra > 0 || (ahead.runs_are_short() && !self.has_long_run);
-            let free = slots.saturating_sub(self.slots.running() as u64);
-            own = at_most(if is_short { slots + extra } else { free });
-            all = at_most(slots + extra);
-        }
-        let enough = half_of_others(all, self.settings.slots);
-        self.acks.set_enough(enough);
-        self.settling.results.set_enough(enough);
-        self.consumer.prefetch = match (self.may_come(), own) {
-            (None, own) => own,
-            (Some(most), Prefetch::Unlimited) => at_most(most),
-            (Some(most), Prefetch::AtMost(own)) => at_most(most.min(own.get().into())),
-        };
-    }
-
     /// How many more tasks may come, with `--max-tasks`: those that could begin, and those that are under
     /// way here and will be delivered again.
-    fn may_come(&mut self) -> Option<u64> {
-        let max = self.settings.ending.max_tasks?.get();
-        let under_way = self.under_way();
-        let again = under_way
-            .filter(|delivery| delivery.token.is_none())
-            .count();
-        Some(max.saturating_sub(self.tally.begun + self.waiting.len() as u64) + again as u64)
+    fn may_come(&mut self) -> usize {
+        if self.settings.ending.max_tasks.is_none() {
+            return usize::MAX;
+        }
+        let taken = self.tally.begun + self.tasks.count(WAITING);
+        let left = self.max_tasks().saturating_sub(taken);
+        let again = self.tasks.under_way().filter(|held| held.token.is_none());
+        left.saturating_add(again.count())
     }
 
     /// Acknowledgements are about to be sent, for which the broker will deliver other tasks.
-    pub(super) fn makes_room(&mut self, tokens: &[AckToken]) {
+    pub(super) fn make_room(&mut self, tokens: &[AckToken]) {
         for token in tokens {
             self.consumer.settled(*token);
         }
-        let most = self.may_come().unwrap_or(u64::MAX);
-        if self.consumer.room() > most {
+        if self.consumer.room() > self.may_come() {
             self.cancel_consumer();
         }
     }
-}
 
-/// At least one: a consumer that may have none does not exist.
-fn at_most(count: u64) -> Prefetch {
-    let count = u16::try_from(count).unwrap_or(u16::MAX);
-    Prefetch::AtMost(NonZeroU16::new(count).unwrap_or(NonZeroU16::MIN))
+    /// The broker has cancelled the consumer. Tasks that have not begun go back, for other
+    /// consumers. Those that run can still be acknowledged; where the broker has taken one away, it
+    /// ignores the acknowledgement.
+    pub(super) fn consumer_cancelled(&mut self, why: String) {
+        self.consumer.phase = Phase::Stopped;
+        self.idle.disconnected();
+        if self.settings.ack != Ack::Auto {
+            for held in self.tasks.take_all(WAITING) {
+                self.requeue(held.token);
+            }
+        }
+        if !self.is_stopping() {
+            self.send_acks();
+            self.warn(why);
+            self.consume(ConsumeOn::New);
+        }
+    }
+
+    /// The connection is gone: the broker has all that it delivered over it again.
+    pub(super) fn connection_lost(&mut self, fault: Fault) {
+        self.consumer = Consumer::default();
+        self.idle.disconnected();
+        self.known.disconnected(self.now);
+        // With `--ack auto` the broker has forgotten these; they are here alone.
+        if self.settings.ack != Ack::Auto {
+            self.tasks.take_all(WAITING);
+        }
+        for mut held in self.tasks.take_all(&[Stage::Done]) {
+            held.token = None;
+            self.done(held);
+        }
+        for held in self.tasks.under_way() {
+            held.token = None;
+            // It comes back, and cannot be told from equal ones. One that can takes the copy for its own.
+            let (number, is_copy) = (held.settlement.number, held.settlement.reply.is_none());
+            if number > 0 && is_copy && !held.job.task.has_own_id() {
+                self.actions.push_back(Action::Withdraw(number));
+            }
+        }
+        if self.is_stopping() {
+            self.stop.lost.get_or_insert(fault);
+        } else if fault.is_transient() {
+            self.report(Event::Disconnected(fault.to_string()));
+            self.warn(match self.running() {
+                0 => format!("{fault}; reconnecting"),
+                1 => format!("{fault}; reconnecting; 1 running task continues"),
+                count => format!("{fault}; reconnecting; {count} running tasks continue"),
+            });
+            self.act(Action::Connect);
+        } else {
+            self.fail(fault);
+        }
+    }
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn fuzz_tasks_through_failure_and_replay() {
                     moment().wall,
                 )
             };
-            let dead = dead_letter(&settings(), &task, &account, moment());
+            let dead = dead_letter(&settings(), &task, &account, moment().wall);
             let copies = [
                 failed_once_more(&task),
                 returned_so_often(&task, returns),

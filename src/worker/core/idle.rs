@@ -6,6 +6,7 @@
 
 use super::consumer::Phase;
 use super::stop::Reason;
+use super::tasks::{BUSY, SETTLING, STARTABLE};
 use super::{Action, ConsumeOn, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -33,9 +34,10 @@ pub struct Counts {
 }
 
 /// The steps of making sure that the queue is empty.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Check {
     /// Nothing is known.
+    #[default]
     Unknown,
     /// Asked, while tasks may come.
     First,
@@ -46,13 +48,13 @@ enum Stage {
 }
 
 /// What is known of the queues.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Idle {
     /// When the last task ended, or consuming began.
-    pub(super) since: Instant,
+    pub(super) since: Option<Instant>,
     /// The delay queues in which this worker put tasks, and until when these lie there.
     pub(super) delayed: BTreeMap<String, Instant>,
-    stage: Stage,
+    check: Check,
     /// An answer is under way.
     is_asked: bool,
     /// When it may be asked again whether the queue is empty.
@@ -62,32 +64,19 @@ pub(super) struct Idle {
 }
 
 impl Idle {
-    pub(super) fn new(now: Instant) -> Self {
-        Self {
-            since: now,
-            delayed: BTreeMap::new(),
-            stage: Stage::Unknown,
-            is_asked: false,
-            next_poll: None,
-            others: None,
-        }
-    }
-
     /// The connection is gone, and the answer with it.
     pub(super) fn disconnected(&mut self) {
-        self.stage = Stage::Unknown;
-        self.is_asked = false;
-        self.others = None;
+        (self.check, self.is_asked, self.others) = (Check::Unknown, false, None);
     }
 
     /// Something came in between: the next question is the first one again.
     pub(super) fn start_over(&mut self) {
-        self.stage = Stage::Unknown;
+        self.check = Check::Unknown;
     }
 
     /// Whether the consumer was cancelled to make sure that the queue is empty.
     pub(super) fn is_looking(&self) -> bool {
-        matches!(self.stage, Stage::Cancelling | Stage::Last)
+        matches!(self.check, Check::Cancelling | Check::Last)
     }
 
     /// Whether a task of this worker's is certainly still to come. Forgets those that are not.
@@ -101,35 +90,30 @@ impl Idle {
 impl Worker {
     /// Whether nothing runs, waits to run, or is to be settled. What is held back does not count.
     pub(super) fn has_nothing_to_do(&self) -> bool {
-        self.slots.is_idle() && !self.waiting.has_ready() && self.settling.pending.is_empty()
+        !(self.tasks.has(BUSY) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
 
     /// There is nothing to do: stops if that was so for long, or makes sure that nothing is left.
     pub(super) fn look_for_end(&mut self) {
-        let now_at = self.now.instant;
-        match (self.consumer.phase, self.idle.stage) {
-            (Phase::Consuming, _) if self.idle_ends().is_some_and(|at| at <= now_at) => {
-                self.stop(Reason::Idle);
-            }
-            (Phase::Consuming, Stage::Unknown)
-                if self.polls_at().is_some_and(|at| at <= now_at) =>
-            {
-                self.idle.next_poll = Some(now_at + POLL);
-                if !self.idle.is_one_to_come(now_at) {
-                    self.ask_as(Stage::First);
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now);
+        match (self.consumer.phase, self.idle.check) {
+            (Phase::Consuming, _) if is_due(self.idle_ends()) => self.stop(Reason::Idle),
+            (Phase::Consuming, Check::Unknown) if is_due(self.polls_at()) => {
+                self.idle.next_poll = Some(self.now + POLL);
+                if !self.idle.is_one_to_come(self.now) {
+                    self.ask_as(Check::First);
                 }
             }
-            (Phase::Stopped, Stage::Cancelling) if self.idle.is_one_to_come(now_at) => {
-                self.idle.start_over();
+            (Phase::Stopped, Check::Cancelling) if self.idle.is_one_to_come(self.now) => {
                 self.consume(ConsumeOn::Same);
             }
-            (Phase::Stopped, Stage::Cancelling) if self.may_ask() => self.ask_as(Stage::Last),
+            (Phase::Stopped, Check::Cancelling) if self.may_ask() => self.ask_as(Check::Last),
             _ => {}
         }
     }
 
-    fn ask_as(&mut self, stage: Stage) {
-        self.idle.stage = stage;
+    fn ask_as(&mut self, check: Check) {
+        self.idle.check = check;
         self.ask(self.idle.delayed.keys().cloned().collect());
     }
 
@@ -141,24 +125,24 @@ impl Worker {
     /// What the queues hold.
     pub(super) fn counted(&mut self, counts: Counts) {
         let own = self.consumer.own(counts.cancelled_count);
-        self.idle.others = Some((self.now.instant, counts.consumers > own));
+        self.idle.others = Some((self.now, counts.consumers as usize > own));
         self.idle.is_asked = false;
-        let stage = self.idle.stage;
-        if self.stopping.is_under_way() || matches!(stage, Stage::Unknown | Stage::Cancelling) {
+        let check = self.idle.check;
+        if self.is_stopping() || matches!(check, Check::Unknown | Check::Cancelling) {
             return;
         }
         if counts.delayed == 0 {
             let delayed = &mut self.idle.delayed;
-            delayed.retain(|_, until| self.now.instant < *until + ON_ITS_WAY);
+            delayed.retain(|_, until| self.now < *until + ON_ITS_WAY);
         }
         let is_empty =
             (counts.ready, counts.delayed) == (0, 0) && self.has_nothing_to_do() && self.may_ask();
-        match stage {
-            Stage::First if is_empty => {
-                self.idle.stage = Stage::Cancelling;
+        match check {
+            Check::First if is_empty => {
+                self.idle.check = Check::Cancelling;
                 self.cancel_consumer();
             }
-            Stage::Last if is_empty => self.stop(Reason::Empty),
+            Check::Last if is_empty => self.stop(Reason::Empty),
             _ => self.idle.start_over(),
         }
     }
@@ -170,24 +154,17 @@ impl Worker {
 
     /// When something is due of itself, if there is nothing to do.
     pub(super) fn idle_wakes_at(&self) -> Option<Instant> {
-        if self.consumer.phase != Phase::Consuming || !self.has_nothing_to_do() {
-            return None;
-        }
-        [self.polls_at(), self.idle_ends()]
-            .into_iter()
-            .flatten()
-            .min()
+        let is_idle = self.consumer.phase == Phase::Consuming && self.has_nothing_to_do();
+        let due = self.polls_at().into_iter().chain(self.idle_ends());
+        due.min().filter(|_| is_idle)
     }
 
     fn polls_at(&self) -> Option<Instant> {
-        let may_poll = self.settings.ending.exit_when_empty && self.idle.stage == Stage::Unknown;
-        let may_poll = may_poll && self.may_ask();
-        may_poll.then(|| self.idle.next_poll.unwrap_or(self.idle.since))
+        let may_poll = self.settings.ending.exit_when_empty && self.idle.check == Check::Unknown;
+        (may_poll && self.may_ask()).then(|| self.idle.next_poll.unwrap_or(self.now))
     }
 
     fn idle_ends(&self) -> Option<Instant> {
-        self.idle
-            .since
-            .checked_add(self.settings.ending.idle_timeout?)
+        Some(self.idle.since? + self.settings.ending.idle_timeout?)
     }
 }

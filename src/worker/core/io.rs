@@ -2,7 +2,6 @@
 
 use super::idle::Counts;
 use super::known::Delivery;
-use super::slots::CannotRun;
 use super::stop::End;
 use super::{Ending, Next, Outcome};
 use crate::amqp::AckToken;
@@ -160,8 +159,13 @@ impl TaskEvent {
         Self {
             task: Arc::clone(&delivery.task),
             redelivered: delivery.redelivered,
-            slot: delivery.slot,
+            slot: None,
         }
+    }
+
+    /// How often it came back without an outcome.
+    pub(super) fn returns(&self) -> u64 {
+        super::messages::redeliveries(&self.task, self.redelivered)
     }
 }
 
@@ -263,4 +267,15 @@ impl Moment {
             wall: SystemTime::now(),
         }
     }
+}
+
+/// Why a command does not run.
+#[derive(Clone, Debug)]
+pub enum CannotRun {
+    /// For want of memory, processes or descriptors: it may run later. Why.
+    ForNow(String),
+    /// Its file is busy or missing: it may be back in a moment.
+    Missing(Fault),
+    /// It cannot be run any more, whatever the task.
+    Ever(Fault),
 }

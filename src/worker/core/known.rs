@@ -1,5 +1,4 @@
-//! Tasks that the broker has delivered, what makes each this task, and those that may come again though they have their
-//! outcome.
+//! Tasks that are done and may be delivered again all the same, by their fingerprints.
 //!
 //! When a connection breaks, the broker delivers again what was not acknowledged. A task that this
 //! worker has done already is then acknowledged without being done again. A task that is wrongly
@@ -8,16 +7,14 @@
 //! - only a task that can be told from every other one is remembered (`Task::has_own_id`).
 //!   Equal tasks by other programs are done again: another worker may meanwhile have done the
 //!   redelivered one, and then an equal task that nobody has done would be skipped;
-//! - a retry or a replay of the same task is another one ([`Fingerprint`]);
+//! - a retry or a replay of the same task is another one;
 //! - each is recognized once, and then forgotten;
 //! - all are forgotten some time after there is a connection again.
 
 use super::messages;
 use crate::amqp::AckToken;
 use crate::task::Task;
-use std::collections::hash_map::DefaultHasher;
 use std::collections::{BTreeMap, VecDeque};
-use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -28,16 +25,8 @@ pub struct Delivery {
     pub task: Arc<Task>,
     /// Whether the broker may have delivered it before.
     pub redelivered: bool,
-    /// What it is settled with. `None` once the connection is gone over which it came.
-    pub token: Option<AckToken>,
-    /// Where it runs, or ran.
-    pub(super) slot: Option<usize>,
-    /// When it came.
-    pub(super) came: Option<Instant>,
-    /// There may be a copy of it, which counts one more return.
-    pub(super) has_copy: bool,
-    /// It has failed, and can be moved nowhere.
-    pub(super) is_stuck: bool,
+    /// What it is settled with.
+    pub token: AckToken,
 }
 
 impl Delivery {
@@ -46,29 +35,8 @@ impl Delivery {
         Self {
             task: Arc::new(task),
             redelivered,
-            token: Some(token),
-            slot: None,
-            came: None,
-            has_copy: false,
-            is_stuck: false,
+            token,
         }
-    }
-
-    /// How often it came back without an outcome.
-    pub(super) fn returns(&self) -> u64 {
-        messages::redeliveries(&self.task, self.redelivered)
-    }
-
-    /// Whether it can be told from every other task. Other programs send equal tasks that must all
-    /// be done.
-    pub(super) fn is_unique(&self) -> bool {
-        self.task.has_own_id()
-    }
-
-    /// Whether both are the same task, as far as can be told.
-    pub(super) fn is_same_task(&self, other: &Self) -> bool {
-        self.task.body == other.task.body
-            && Fingerprint::of(&self.task) == Fingerprint::of(&other.task)
     }
 }
 
@@ -77,20 +45,15 @@ const BEGINNING: usize = 4 * 1024;
 
 /// Identifies a task that has an id of its own. The copy with a higher count of returns is the same task; a retry, or a
 /// replay, is another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fingerprint(u64);
+fn fingerprint(task: &Task) -> u64 {
+    let life = [messages::ATTEMPTS, messages::REPLAYS].map(|name| messages::count(task, name));
+    let beginning = &task.body[..task.body.len().min(BEGINNING)];
+    messages::hash((task.id(), life, task.body.len(), beginning))
+}
 
-impl Fingerprint {
-    pub(super) fn of(task: &Task) -> Self {
-        let life = [messages::ATTEMPTS, messages::REPLAYS].map(|name| messages::count(task, name));
-        let body = (
-            task.body.len(),
-            &task.body[..task.body.len().min(BEGINNING)],
-        );
-        let mut hasher = DefaultHasher::new();
-        (task.id(), life, body).hash(&mut hasher);
-        Self(hasher.finish())
-    }
+/// Whether both are the same task, as far as can be told.
+pub(super) fn is_same_task(one: &Task, other: &Task) -> bool {
+    one.body == other.body && fingerprint(one) == fingerprint(other)
 }
 
 /// How many are remembered over a lost connection.
@@ -107,40 +70,29 @@ const IN_THE_QUEUE: Duration = Duration::from_secs(10 * 60);
 #[derive(Debug, Default)]
 pub(super) struct Known {
     /// Those that have their outcome, and since when.
-    done: BTreeMap<Fingerprint, Instant>,
+    done: BTreeMap<u64, Instant>,
     /// When the last of them was done, or the connection lost.
     newest: Option<Instant>,
-    recent: VecDeque<(Instant, Fingerprint)>,
+    recent: VecDeque<(Instant, u64)>,
     /// How long before the end of a connection an acknowledgement may have been lost with it.
-    unnoticed: Duration,
+    pub unnoticed: Duration,
     /// Since when there is a connection. While there is none, nothing is forgotten.
     pub(super) connected: Option<Instant>,
 }
 
 impl Known {
-    /// A connection's loss shows to either end within `unnoticed`.
-    pub(super) fn new(unnoticed: Duration) -> Self {
-        Self {
-            unnoticed,
-            ..Self::default()
-        }
-    }
-
     /// `task` has had its outcome, and its acknowledgement is sent now.
     pub(super) fn acked(&mut self, now: Instant, task: &Task) {
-        if !task.has_own_id() {
-            return;
+        if task.has_own_id() {
+            self.recent.truncate(RECENT_MAX - 1);
+            self.recent.push_front((now, fingerprint(task)));
         }
-        if self.recent.len() == RECENT_MAX {
-            self.recent.pop_front();
-        }
-        self.recent.push_back((now, Fingerprint::of(task)));
     }
 
     /// `task` has had its outcome, and will be delivered again all the same, or its copy.
     pub(super) fn comes_back(&mut self, now: Instant, task: &Task) {
         if task.has_own_id() {
-            self.remember(now, Fingerprint::of(task));
+            self.remember(now, fingerprint(task));
         }
     }
 
@@ -163,14 +115,13 @@ impl Known {
         if self.done.is_empty() || !task.has_own_id() {
             return false;
         }
-        let since = self.done.remove(&Fingerprint::of(task));
+        let since = self.done.remove(&fingerprint(task));
         since.is_some_and(|since| self.is_expected(now, since))
     }
 
     /// Whether a task may come that was delivered over an earlier connection.
     pub(super) fn may_come(&self, now: Instant) -> bool {
-        self.newest
-            .is_some_and(|newest| self.is_expected(now, newest))
+        self.newest.is_some_and(|at| self.is_expected(now, at))
     }
 
     /// Whether a task may still come that was done at this time.
@@ -180,7 +131,7 @@ impl Known {
         })
     }
 
-    fn remember(&mut self, now: Instant, fingerprint: Fingerprint) {
+    fn remember(&mut self, now: Instant, fingerprint: u64) {
         if self.done.len() == REMEMBERED_MAX {
             let oldest = self.done.iter().min_by_key(|(_, since)| **since);
             if let Some(oldest) = oldest.map(|(fingerprint, _)| *fingerprint) {

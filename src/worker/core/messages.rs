@@ -13,12 +13,13 @@
 //! dead letter. To a quorum queue a copy is a new message, so the queue's own delivery limit, which
 //! from RabbitMQ 4.0 on discards silently, is not reached either.
 
-use super::{Ending, Moment, Outcome, Settings};
+use super::settle::Settlement;
+use super::{Ending, Next, Outcome, Settings, TaskEvent};
+use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::{Task, without_body};
 use bytes::Bytes;
-use std::collections::hash_map::DefaultHasher;
-use std::hash::{Hash as _, Hasher as _};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::Builder;
 
@@ -91,101 +92,80 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
 /// Says that a result is not all of it.
 const TRUNCATED: &str = "task-truncated";
 
-/// The result for the client that waits for the outcome, in the word for it; where it goes.
-pub(super) fn result(
+/// The message that a task waits for next, and where it goes.
+pub(super) fn next(
     settings: &Settings,
-    task: &Task,
-    (outcome, to): (&str, &Destination),
-    account: &mut Account,
-    id: String,
-) -> Task {
-    let mut properties = match to {
-        Destination::Results(_) => task.repeated_in(task.properties.answer().made_persistent()),
+    job: &TaskEvent,
+    of: &Settlement,
+    now: SystemTime,
+) -> (Destination, Task) {
+    let task = &job.task;
+    let dead = || Destination::Dead(settings.dead_letters.clone());
+    match (&of.reply, of.next) {
+        (Some(to), _) => (to.clone(), result(settings, task, of, now)),
+        (_, Next::Retry(pause)) => (Destination::Delay(pause), failed_once_more(task)),
+        (_, Next::DeadLetter) if of.is_short => (dead(), without_story(task)),
+        (_, Next::DeadLetter) => (dead(), dead_letter(settings, task, &of.account, now)),
+        (_, Next::CountReturn) => (Destination::Work, returned_so_often(task, job.returns())),
+        (_, Next::HandOn) => (Destination::Work, handed_on(task)),
+        _ => (Destination::Work, failed_once_more(task)),
+    }
+}
+
+/// The result for the client that waits for it.
+fn result(settings: &Settings, task: &Task, of: &Settlement, now: SystemTime) -> Task {
+    let mut properties = match of.reply {
+        Some(Destination::Results(_)) => {
+            task.repeated_in(task.properties.answer().made_persistent())
+        }
         _ => task.properties.answer(),
     };
-    properties = properties
-        .with_id(id)
-        .with_header("task-id", task.id().to_owned())
-        .with_header("task-outcome", outcome.to_owned())
-        .with_header(HOST, settings.host.clone());
-    if outcome != "done" {
-        properties = properties.with_header(ERROR, account.reason.clone());
-    }
-    let stderr = account.stderr();
-    let Some(outcome) = &mut account.outcome else {
-        let body = Bytes::new();
-        return Task { body, properties };
-    };
-    properties = properties
-        .with_header("task-duration-ms", account.took.as_millis().to_string())
-        .with_header(STDERR, stderr);
-    if let Some(at) = account.started {
-        // A machine without a clock of its own begins in 1970.
-        let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let at = since.as_millis().to_string();
-        properties = properties.with_header(STARTED_AT, at);
-    }
-    match outcome.ending {
-        Ending::Exit(code) => {
-            properties = properties.with_header("task-exit-code", code.to_string());
+    let (account, mut body) = (&of.account, Bytes::new());
+    let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
+    let word = of.next.word_in_result();
+    headers.extend(word.map(|word| ("task-outcome", word.to_owned())));
+    headers.extend((of.next != Next::Done).then(|| (ERROR, account.reason.clone())));
+    if let Some(outcome) = &account.outcome {
+        headers.push(("task-duration-ms", account.took.as_millis().to_string()));
+        headers.push((STARTED_AT, account.started.as_millis().to_string()));
+        headers.extend(outcome.is_truncated.then(|| (TRUNCATED, "true".to_owned())));
+        match outcome.ending {
+            Ending::Exit(code) => headers.push(("task-exit-code", code.to_string())),
+            Ending::Signal(signal) => headers.push(("task-signal", signal.to_string())),
+            _ => {}
         }
-        Ending::Signal(signal) => {
-            properties = properties.with_header("task-signal", signal.to_string());
-        }
-        Ending::TimedOut(_)
-        | Ending::NotStarted(_)
-        | Ending::Impossible(_)
-        | Ending::Refused(_) => {}
     }
-    if outcome.is_truncated {
-        properties = properties.with_header(TRUNCATED, "true".to_owned());
+    if of.is_short {
+        properties = without_body(properties);
+        headers.push((TRUNCATED, "true".to_owned()));
+    } else if account.outcome.is_some() {
+        body = account.stdout.clone();
+        headers.push((STDERR, account.stderr()));
     }
-    let body = std::mem::take(&mut outcome.result).into();
-    Task { body, properties }
+    let properties = properties.with_id(result_id(settings, task, of.number, now));
+    with_headers(Task { body, properties }, headers)
 }
 
 /// An id for this worker's next result. Others that do the same at the same time make other ones: where a worker takes
 /// results as tasks, tasks with the same id and body are one.
-pub(super) fn result_id(settings: &Settings, task: &Task, number: u64, now: Moment) -> String {
-    let mut hasher = DefaultHasher::new();
-    (&settings.host, std::process::id(), task.id(), number).hash(&mut hasher);
+fn result_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> String {
+    let hash = hash((&settings.host, std::process::id(), task.id(), number));
     let mut rest = [0; 10];
-    rest[2..].copy_from_slice(&hasher.finish().to_be_bytes());
-    let since = now.wall.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let millis = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-    let id = Builder::from_unix_timestamp_millis(millis, &rest);
+    rest[2..].copy_from_slice(&hash.to_be_bytes());
+    let id = Builder::from_unix_timestamp_millis(milliseconds(since_1970(now)), &rest);
     id.into_uuid().to_string()
 }
 
-/// The same result without output, which the broker finds too long, or its task's body. `None` if it was shortened before.
-pub(super) fn shortened(result: &Task) -> Option<Task> {
-    let properties = result.properties.clone();
-    if result.body.is_empty() && properties.header(TRUNCATED).is_some() {
-        return None;
-    }
-    let properties = without_body(properties).without_header(STDERR);
-    let properties = properties.with_header(TRUNCATED, "true".to_owned());
-    let body = Bytes::new();
-    Some(Task { body, properties })
-}
-
 /// A dead letter with its story.
-pub(super) fn dead_letter(
-    settings: &Settings,
-    task: &Task,
-    account: &Account,
-    now: Moment,
-) -> Task {
-    let dead = failed_once_more(task);
-    let at = humantime::format_rfc3339_millis(now.wall).to_string();
-    let properties = dead
-        .properties
-        .with_header(ERROR, account.reason.clone())
-        .with_header(HOST, settings.host.clone())
-        .with_header(FAILED_AT, at)
-        .with_header(QUEUE, settings.queue.as_str().to_owned())
-        .with_header(STDERR, account.stderr());
-    task.with(properties)
+pub(super) fn dead_letter(settings: &Settings, task: &Task, of: &Account, now: SystemTime) -> Task {
+    let story = [
+        (ERROR, of.reason.clone()),
+        (HOST, settings.host.clone()),
+        (FAILED_AT, humantime::format_rfc3339_millis(now).to_string()),
+        (QUEUE, settings.queue.as_str().to_owned()),
+        (STDERR, of.stderr()),
+    ];
+    with_headers(failed_once_more(task), story)
 }
 
 /// A dead letter whose story does not fit: headers must fit into one frame of 128 KiB, and the task's own may fill
@@ -197,9 +177,7 @@ pub(super) fn without_story(task: &Task) -> Task {
 
 /// A copy of a task that has had an outcome. Its returns are counted anew.
 pub fn failed_once_more(task: &Task) -> Task {
-    let attempts = attempt(task).to_string();
-    let copy = without_story(task);
-    task.with(copy.properties.with_header(ATTEMPTS, attempts))
+    with_headers(without_story(task), [(ATTEMPTS, attempt(task).to_string())])
 }
 
 /// A copy of a task that has not begun, for other workers: this delivery does not count as a return,
@@ -216,29 +194,55 @@ pub fn handed_on(task: &Task) -> Task {
 
 /// A copy of a task that came back this often.
 pub fn returned_so_often(task: &Task, returns: u64) -> Task {
-    let properties = task.properties.for_another_publish();
-    task.with(properties.with_header(REDELIVERIES, returns.to_string()))
+    with_headers(without_story(task), [(REDELIVERIES, returns.to_string())])
 }
 
-/// What is told of a task's end: an outcome, or why it never began.
-#[derive(Clone, Debug, Default)]
+fn with_headers(mut task: Task, headers: impl IntoIterator<Item = (&'static str, String)>) -> Task {
+    for (name, value) in headers {
+        task.properties = task.properties.with_header(name, value);
+    }
+    task
+}
+
+/// The same for equal values in each run, as the simulation needs it.
+pub fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+/// A machine without a clock of its own begins in 1970.
+fn since_1970(time: SystemTime) -> Duration {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+/// What is told of a task's end: an outcome, or why it has none.
+#[derive(Debug, Default)]
 pub(super) struct Account {
-    pub(super) outcome: Option<Outcome>,
-    pub(super) took: Duration,
-    /// When it began.
-    pub(super) started: Option<SystemTime>,
+    pub outcome: Option<Box<Outcome>>,
+    /// Taken from the outcome, so that a result shares it.
+    pub stdout: Bytes,
+    pub took: Duration,
+    /// When it began, since 1970.
+    pub started: Duration,
     /// Why it failed.
-    pub(super) reason: String,
+    pub reason: String,
 }
 
 impl Account {
     /// Of a task that has ended by now.
-    pub(super) fn of(outcome: Outcome, took: Duration, now: SystemTime) -> Self {
+    pub fn of(mut outcome: Outcome, took: Duration, now: SystemTime) -> Self {
         Self {
-            started: now.checked_sub(took),
+            started: since_1970(now).saturating_sub(took),
             reason: outcome.ending.describe(),
-            outcome: Some(outcome),
+            stdout: std::mem::take(&mut outcome.result).into(),
+            outcome: Some(Box::new(outcome)),
             took,
+        }
+    }
+
+    pub fn not_run(reason: String) -> Self {
+        Self {
+            reason,
+            ..Self::default()
         }
     }
 
@@ -261,8 +265,7 @@ pub fn begun_anew(task: &Task, now: SystemTime) -> Task {
     for name in STORY.into_iter().chain([REDELIVERIES]) {
         properties = properties.without_header(name);
     }
-    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    properties = properties.with_header(REPLAYED_AT, now.to_string());
+    properties = properties.with_header(REPLAYED_AT, since_1970(now).as_secs().to_string());
     task.with(properties.with_header(REPLAYS, replays.to_string()))
 }
 

@@ -11,19 +11,17 @@
 //! }
 //! ```
 //!
-//! All that could lose a task, do it twice or leave it undone is decided here. A file decides
-//! one thing about a task each; in the order in which a task meets them:
+//! All that could lose a task, do it twice or leave it undone is decided here. `tasks` is the table that holds them, each
+//! in one stage. The other files move them on; in the order in which a task meets them:
 //!
 //! - `consumer`: how many tasks may come. `ahead`: how many more than run are of use;
 //! - `arrivals`: a task comes. Where it came back, `known` tells whether it was done here;
-//! - `begin`: it is the next one to begin, unless users have cancelled it. `slots`: it runs;
+//! - `begin`: it gets a slot, unless users have cancelled it;
 //! - `outcome`: it has ended, and what becomes of it;
-//! - `settling`: what must be safe before it is acknowledged ([`messages`] makes it). `verdicts`: whether it is.
-//!   `acks`: it is acknowledged, or goes back.
+//! - `settle`: its retry, dead letter or result is published ([`messages`] makes them), and it is acknowledged.
 //!
 //! `idle` and `stop` are about the worker itself.
 
-mod acks;
 mod ahead;
 mod arrivals;
 mod begin;
@@ -36,37 +34,22 @@ mod known;
 pub mod messages;
 mod outcome;
 mod settings;
-mod settling;
-mod slots;
+mod settle;
 mod stop;
+mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
-mod verdicts;
 
-use crate::base::Fault;
-use acks::{Acks, LINGER, half_of_others};
-use ahead::Ahead;
-use begin::{CancelledTasks, Waiting};
-use bytes::Bytes;
-use consumer::{Consumer, Phase};
-use idle::Idle;
-use known::Known;
-use settling::Settlements;
-use slots::Slots;
+use consumer::Phase;
 use std::collections::{BTreeSet, VecDeque};
-use std::time::Instant;
-use stop::Stopping;
+use std::time::{Instant, SystemTime};
+use tasks::{BUSY, Held, POSTPONED, Stage, Tasks, WAITING};
 
-pub use acks::LINGER as ACK_LINGER;
 pub use idle::Counts;
-pub use io::{
-    Action, ConsumeOn, Destination, Event, Input, Moment, Outgoing, Start, TaskEvent, Urgency,
-    Verdict,
-};
+pub use io::*;
 pub use known::Delivery;
 pub use outcome::{FailurePolicy, OnFailure};
 pub use settings::{Ack, EndSettings, Ending, Next, Outcome, Prefetching, Settings};
-pub use slots::CannotRun;
 pub use stop::{End, Reason};
 
 /// The decisions of one worker.
@@ -74,22 +57,18 @@ pub use stop::{End, Reason};
 pub struct Worker {
     settings: Settings,
     /// When the present input came.
-    now: Moment,
-    consumer: Consumer,
-    ahead: Ahead,
-    waiting: Waiting,
-    cancelled: CancelledTasks,
-    known: Known,
-    slots: Slots,
-    settling: Settlements,
-    acks: Acks,
-    idle: Idle,
-    stopping: Stopping,
+    now: Instant,
+    wall: SystemTime,
+    tasks: Tasks,
+    consumer: consumer::Consumer,
+    ahead: ahead::Ahead,
+    cancelled: begin::CancelledTasks,
+    known: known::Known,
+    idle: idle::Idle,
+    stop: stop::Stop,
     tally: Tally,
     /// The host is busy: no task is begun.
     is_paused: bool,
-    /// A task runs for long: nothing is held behind it.
-    has_long_run: bool,
     actions: VecDeque<Action>,
 }
 
@@ -97,8 +76,10 @@ pub struct Worker {
 #[derive(Debug, Default)]
 struct Tally {
     /// Tasks begun, and tasks that had an outcome.
-    begun: u64,
-    outcomes: u64,
+    begun: usize,
+    outcomes: usize,
+    /// Messages published.
+    messages: u64,
     /// Tasks that had their outcome and could not be acknowledged, since the last connection.
     unacknowledged: u64,
     /// No copy of a task will ever be taken: this user may not publish.
@@ -108,7 +89,7 @@ struct Tally {
     /// A command could run what it runs.
     has_run: bool,
     /// The tasks that ended as if a program was missing, by id and body.
-    unproven: BTreeSet<(String, Bytes)>,
+    unproven: BTreeSet<u64>,
     /// The end has been told.
     is_over: bool,
 }
@@ -116,25 +97,23 @@ struct Tally {
 impl Worker {
     /// A worker that is about to connect.
     pub fn new(settings: Settings, now: Moment) -> Self {
-        let is_auto = settings.prefetching != Prefetching::Fixed;
-        let enough = half_of_others(settings.prefetch, settings.slots);
+        let (mut ahead, mut known) = (ahead::Ahead::default(), known::Known::default());
+        ahead.is_on = settings.prefetching != Prefetching::Fixed;
+        known.unnoticed = settings.unnoticed_loss;
         Self {
-            consumer: Consumer::new(settings.prefetch),
-            ahead: Ahead::new(settings.slots, is_auto),
-            waiting: Waiting::default(),
-            cancelled: CancelledTasks::default(),
-            known: Known::new(settings.unnoticed_loss),
-            slots: Slots::new(settings.slots),
-            settling: Settlements::new(enough),
-            acks: Acks::new(LINGER, enough),
-            idle: Idle::new(now.instant),
-            stopping: Stopping::default(),
+            now: now.instant,
+            wall: now.wall,
+            tasks: Tasks::new(settings.slots),
+            consumer: consumer::Consumer::default(),
+            ahead,
+            cancelled: begin::CancelledTasks::default(),
+            known,
+            idle: idle::Idle::default(),
+            stop: stop::Stop::default(),
             tally: Tally::default(),
             is_paused: false,
-            has_long_run: false,
             actions: VecDeque::from([Action::Connect]),
             settings,
-            now,
         }
     }
 
@@ -145,13 +124,10 @@ impl Worker {
 
     /// Takes in what has happened.
     pub fn handle(&mut self, now: Moment, input: Input) {
-        self.now = now;
-        if self.tally.is_over {
-            return;
-        }
+        (self.now, self.wall) = (now.instant, now.wall);
         match input {
-            Input::Connected if self.stopping.is_under_way() => {}
-            Input::Connected => self.consume(ConsumeOn::New),
+            _ if self.tally.is_over => return,
+            Input::Connected if !self.is_stopping() => self.consume(ConsumeOn::New),
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.output_lost(fault),
             Input::Opened {
@@ -160,67 +136,72 @@ impl Worker {
             } => self.opened(has_unknown_arguments, returns_are_free),
             Input::Consuming => self.consuming(),
             Input::Delivery(delivery) => self.arrived(delivery),
-            Input::ConsumerStopped => self.consumer.stopped(),
-            Input::ConsumerCancelled(text) => self.consumer_cancelled(text),
+            // Otherwise it was an earlier one, in whose place there is another.
+            Input::ConsumerStopped if self.consumer.phase == Phase::Cancelling => {
+                self.consumer.phase = Phase::Stopped
+            }
+            Input::ConsumerCancelled(why) => self.consumer_cancelled(why),
             Input::ConnectionLost(fault) => self.connection_lost(fault),
             Input::NotAcknowledged(tokens) => self.not_acknowledged(tokens.len()),
-            Input::Ended { slot, outcome } => {
-                self.ended(slot, outcome);
-                self.turn(slot);
-            }
+            Input::Ended { slot, outcome } => self.slot_ended(slot, outcome),
             Input::NotStarted { slot, why } => self.not_started(slot, why),
             Input::Verdict { number, verdict } => self.verdict(number, verdict),
             Input::Cancelled(cancellation) => self.heard_of_cancelled(cancellation),
             Input::Counts(counts) => self.counted(counts),
             Input::Signal => self.signalled(),
-            Input::Pause(why) => self.pause(why),
-            Input::Resume => self.resume(),
-            Input::Time => {}
+            Input::Pause(_) if self.is_stopping() => self.stop.begins_until = None,
+            Input::Pause(why) if !self.is_paused => {
+                self.is_paused = true;
+                self.idle.start_over();
+                self.report(Event::Paused(why));
+            }
+            Input::Resume if self.is_paused && !self.is_stopping() => {
+                // There was something to do, but not here.
+                (self.is_paused, self.idle.since) = (false, Some(self.now));
+                self.report(Event::Resumed);
+            }
+            Input::Connected
+            | Input::ConsumerStopped
+            | Input::Pause(_)
+            | Input::Resume
+            | Input::Time => {}
         }
         self.step();
     }
 
     /// When something is due of itself.
     pub fn wakes_at(&self) -> Option<Instant> {
-        let own = [
-            self.stopping.wakes_at(),
-            self.settling.wakes_at(),
-            self.acks.wakes_at(),
-        ];
-        let own = own.into_iter().flatten().min();
-        if self.stopping.is_under_way() {
-            return own;
-        }
-        let due = [
-            own,
-            self.idle_wakes_at().filter(|_| !self.is_paused),
-            self.ahead.looks_again.filter(|_| !self.is_paused),
-            self.slots.wakes_at(),
-            self.waiting.held.iter().map(|(until, _)| *until).min(),
-        ];
-        due.into_iter().flatten().min()
+        let own = if self.is_stopping() || self.is_paused {
+            self.stop.deadlines()
+        } else {
+            [self.idle_wakes_at(), self.ahead.looks_again, None]
+        };
+        let of_tasks = self.deadlines().map(|(_, at)| at);
+        of_tasks.chain(own.into_iter().flatten()).min()
     }
 
     /// What follows from the state and the time alone.
     fn step(&mut self) {
-        for number in self.settling.expire(self.now.instant) {
-            self.act(Action::Withdraw(number));
+        if self.is_stopping() || self.is_paused {
+            self.cancel_consumer();
         }
-        if self.stopping.is_under_way() {
-            self.send_results();
-            self.step_stop();
-            return;
+        if self.is_stopping() {
+            return self.step_stop();
         }
-        self.release();
-        self.start_again();
+        self.expire();
         self.begin_tasks();
-        self.send_due();
+        // Results and acknowledgements wait only while company may come soon.
+        if !self.is_full() || self.tasks.count(&[Stage::Answering]) >= self.batch() {
+            self.send_results();
+        }
+        if self.running() == 0 || self.tasks.count(&[Stage::Done]) >= self.batch() {
+            self.send_acks();
+        }
         if self.is_paused {
-            self.hand_on_waiting();
-            return;
+            return self.hand_on_waiting();
         }
         self.find_long_run();
-        if self.has_long_run {
+        if self.ahead.has_long_run {
             self.hand_on_waiting();
         }
         let is_idle = self.has_nothing_to_do();
@@ -232,54 +213,51 @@ impl Worker {
         }
     }
 
-    /// Begins no more tasks for now; why. Those that have not begun go to other workers.
-    fn pause(&mut self, why: String) {
-        if self.stopping.is_under_way() {
-            self.stopping.begins_until = None;
-        } else if !std::mem::replace(&mut self.is_paused, true) {
-            self.report(Event::Paused(why));
-            self.idle.start_over();
-            self.cancel_consumer();
+    /// Those of the table. A worker that stops leaves postponed tasks where they are.
+    fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
+        let all = self.tasks.deadlines();
+        all.filter(|(stage, _)| !(self.is_stopping() && POSTPONED.contains(stage)))
+    }
+
+    fn overdue(&self) -> Option<Stage> {
+        Some(self.deadlines().find(|(_, at)| *at <= self.now)?.0)
+    }
+
+    /// Moves on the tasks whose time in their stage is up.
+    fn expire(&mut self) {
+        while let Some(stage) = self.overdue() {
+            match stage {
+                Stage::Answering => self.send_results(),
+                Stage::Done => self.send_acks(),
+                // A copy may have been on its way, and is asked for again. All together, so that they keep their order.
+                Stage::Withdrawing => {
+                    for held in self.tasks.take_all(&[stage]) {
+                        self.withdraw(held);
+                    }
+                }
+                _ => match (stage, self.tasks.take_first(&[stage])) {
+                    (Stage::Twin, Some(held)) => self.admit(held),
+                    (Stage::Stuck, Some(held)) => self.unstick(held),
+                    (Stage::Unstarted, Some(held)) => self.start_again(held),
+                    (Stage::Copying, Some(held)) => self.withdraw(held),
+                    (_, Some(held)) => self.put(Stage::Slow, held),
+                    (_, None) => {}
+                },
+            }
         }
     }
 
-    /// Begins tasks again.
-    fn resume(&mut self) {
-        if !self.stopping.is_under_way() && std::mem::take(&mut self.is_paused) {
-            self.report(Event::Resumed);
-            // There was something to do, but not here.
-            self.idle.since = self.now.instant;
-        }
+    fn withdraw(&mut self, held: Held) {
+        self.act(Action::Withdraw(held.settlement.number));
+        self.put(Stage::Withdrawing, held);
     }
 
-    /// Begins to stop since the worker cannot go on.
-    fn fail(&mut self, fault: Fault) {
-        self.stopping.failed(fault);
-        self.stop(Reason::Failed);
+    fn put(&mut self, stage: Stage, held: Held) {
+        self.tasks.put(stage, held, self.now);
     }
 
     fn act(&mut self, action: Action) {
         self.actions.push_back(action);
-    }
-
-    /// Takes back the acknowledgements that have not been sent yet: how many.
-    fn withdraw_acks(&mut self) -> usize {
-        let mut count = 0;
-        self.actions.retain(|action| match action {
-            Action::Acknowledge(tokens) => {
-                count += tokens.len();
-                false
-            }
-            _ => true,
-        });
-        count
-    }
-
-    /// The tasks of `slot` went back: none of them is to begin.
-    fn withdraw_starts(&mut self, slot: usize) {
-        let is_there =
-            |action: &Action| matches!(action, Action::Start(start) if start.slot == slot);
-        self.actions.retain(|action| !is_there(action));
     }
 
     fn report(&mut self, event: Event) {
@@ -297,31 +275,45 @@ impl Worker {
         }
     }
 
+    fn warn_of(&mut self, held: &Held, text: &str) {
+        self.warn(format!("{text}: {}", held.job.task.line()));
+    }
+
+    fn max_tasks(&self) -> usize {
+        let max = self.settings.ending.max_tasks.map_or(u64::MAX, u64::from);
+        usize::try_from(max).unwrap_or(usize::MAX)
+    }
+
+    /// After how many ends of commands there is more to do than to begin the next tasks.
+    pub fn ends_until_due(&self) -> usize {
+        self.batch()
+            .saturating_sub(self.tasks.count(&[Stage::Done, Stage::Answering]))
+            .max(1)
+    }
+
     /// Whether it has begun to stop.
     pub fn is_stopping(&self) -> bool {
-        self.stopping.is_under_way()
+        self.stop.reason.is_some()
     }
 
     /// Whether a signal has told it to stop.
     pub fn is_told_to_stop(&self) -> bool {
-        self.stopping.signals > 0
+        self.stop.signals > 0
     }
 
     /// Whether it knows that stdout cannot be written any more.
     pub fn has_lost_output(&self) -> bool {
-        self.stopping.has_lost_output
+        self.stop.has_lost_output
     }
 
     /// Whether there is a connection to consume over.
     pub fn is_connected(&self) -> bool {
-        self.consumer.is_connected()
+        self.consumer.phase != Phase::Disconnected
     }
 
-    /// Whether tasks come, but for the moment in which a consumer takes another's place.
+    /// Whether it has a channel on which the queue stands ready.
     pub fn is_consuming(&self) -> bool {
-        self.consumer.is_connected()
-            && self.consumer.phase != Phase::Starting(ConsumeOn::New)
-            && !self.stopping.is_under_way()
+        self.is_connected() && self.consumer.phase != Phase::Starting(ConsumeOn::New)
     }
 
     /// Whether it takes no tasks, as the host is busy.
@@ -329,14 +321,19 @@ impl Worker {
         self.is_paused
     }
 
+    /// Whether no slot is free.
+    pub fn is_full(&self) -> bool {
+        self.running() == self.settings.slots
+    }
+
     /// How many tasks run.
     pub fn running(&self) -> usize {
-        self.slots.running()
+        self.tasks.count(BUSY)
     }
 
     /// How many tasks were delivered and have not begun.
     pub fn waiting(&self) -> usize {
-        self.waiting.len() + self.slots.behind()
+        self.tasks.count(WAITING) + self.tasks.count(&[Stage::Behind])
     }
 }
 

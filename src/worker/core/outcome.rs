@@ -1,12 +1,12 @@
-//! A command has ended, or could not be started: the only place where it is decided what becomes of its task, by the
+//! A command has ended: the only place where it is decided what becomes of its task, by the
 //! user's [`FailurePolicy`].
 
-use super::known::Delivery;
 use super::messages::{self, Account};
-use super::slots::CannotRun;
 use super::stop::Reason;
-use super::{Ack, Ending, Event, Next, Outcome, TaskEvent, Worker};
+use super::tasks::Held;
+use super::{Ack, Ending, Event, Next, Outcome, Worker};
 use crate::base::{Fault, Kind, duration_in, escape};
+use crate::task::Task;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
 
@@ -14,60 +14,30 @@ use std::time::Duration;
 const ENOUGH: usize = 3;
 
 impl Worker {
-    /// A command could not be started.
-    pub(super) fn not_started(&mut self, slot: usize, why: CannotRun) {
-        let why = match why {
-            CannotRun::ForNow(why) => format!("cannot start a command for now: {why}"),
-            CannotRun::Missing(fault) if !self.slots.is_missing(slot, self.now.instant) => {
-                fault.to_string()
-            }
-            CannotRun::Ever(fault) | CannotRun::Missing(fault) => {
-                self.fail(fault);
-                // Nor those that a stop would have let begin.
-                self.stopping.begins_until = None;
-                self.return_all_in(slot);
-                return;
-            }
-        };
-        if self.stopping.is_under_way() {
-            self.return_all_in(slot);
-        } else if self.slots.not_started(slot, self.now.instant) {
-            self.warn(format!("{why}; its task is waiting, retrying"));
-        }
-    }
-
-    /// A command has ended.
-    pub(super) fn ended(&mut self, slot: usize, outcome: Outcome) {
-        if self.stopping.is_forced() {
+    /// The command for a task has ended.
+    pub(super) fn ended(&mut self, held: Held, outcome: Outcome) {
+        if self.stop.is_forced() {
             // It was we who ended it: no outcome.
-            self.return_running(slot);
-            return;
+            return self.interrupt(held);
         }
-        let acks_after = self.settings.ack == Ack::After;
-        let runs = self.slots.delivery(slot);
-        let is_cancelled = runs.is_some_and(|runs| self.cancelled.has(&runs.task));
-        if acks_after && is_cancelled && outcome.ending != Ending::Exit(0) {
-            self.cancel_running(slot);
-            return;
-        }
-        let Some(running) = self.slots.take(slot) else {
-            return;
-        };
-        let delivery = running.delivery;
-        // Who stops this worker may have ended it, too: systemd signals all processes of a service.
-        let is_stopped = self.stopping.signals > 0 && outcome.ending.is_stop();
-        if acks_after && (is_stopped || self.may_lack_program(&delivery, &outcome)) {
+        let (task, acks_after) = (&held.job.task, self.settings.ack == Ack::After);
+        if acks_after && outcome.ending != Ending::Exit(0) && self.cancelled.has(task) {
             self.tally.begun -= 1;
-            self.hand_on(delivery);
-            return;
+            return self.cancel(held);
+        }
+        // Who stops this worker may have ended it, too: systemd signals all processes of a service.
+        let is_stopped = self.is_told_to_stop() && outcome.ending.is_stop();
+        if acks_after && (is_stopped || self.may_lack_program(task, &outcome)) {
+            self.tally.begun -= 1;
+            return self.hand_on(held);
         }
         self.tally.outcomes += 1;
-        self.idle.since = self.now.instant;
-        let took = self.now.instant.saturating_duration_since(running.started);
-        self.ahead.ran(running.started, took);
-        let attempt = messages::attempt(&delivery.task);
+        self.idle.since = Some(self.now);
+        let took = self.now.saturating_duration_since(held.since);
+        self.ahead.ran(held.since, took, self.settings.slots);
+        let attempt = messages::attempt(task);
         let next = self.settings.policy.decide(&outcome.ending, attempt);
-        let of = TaskEvent::of(&delivery);
+        let of = held.job.clone();
         self.report(match next {
             Next::Done => Event::Done { of, took },
             next => Event::Failed {
@@ -78,11 +48,9 @@ impl Worker {
             },
         });
         if acks_after {
-            let account = Account::of(outcome, took, self.now.wall);
-            self.settle(delivery, next, account);
+            self.settle(held, next, Account::of(outcome, took, self.wall));
         }
-        let max = self.settings.ending.max_tasks;
-        if max.is_some_and(|max| self.tally.outcomes >= max.get()) {
+        if self.tally.outcomes >= self.max_tasks() {
             self.stop(Reason::MaxTasks);
         }
     }
@@ -90,19 +58,17 @@ impl Worker {
     /// Whether a command may have ended for lack of a program: a shell ends with 126 or 127 then. One such task
     /// may be at fault itself. If several end like this and no command ended otherwise, the worker would fail
     /// all tasks, and faster than others do them: it stops.
-    fn may_lack_program(&mut self, delivery: &Delivery, outcome: &Outcome) -> bool {
+    fn may_lack_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
         match outcome.ending {
             Ending::Exit(code @ (126 | 127)) if !self.settings.policy.is_fatal(code) => {}
             Ending::Exit(126 | 127) | Ending::NotStarted(_) | Ending::Impossible(_) => {
                 return false;
             }
-            Ending::Exit(_) | Ending::Signal(_) | Ending::TimedOut(_) | Ending::Refused(_) => {
-                self.tally.has_run = true;
-            }
+            _ => self.tally.has_run = true,
         }
         // One that comes again has had its chance elsewhere.
-        let task = (delivery.task.id().to_owned(), delivery.task.body.clone());
-        if self.tally.has_run || !self.tally.unproven.insert(task) {
+        let this = (task.id(), &task.body);
+        if self.tally.has_run || !self.tally.unproven.insert(messages::hash(this)) {
             return false;
         }
         if self.tally.unproven.len() == ENOUGH {
@@ -172,30 +138,20 @@ fn pause(text: &str) -> Result<Duration, String> {
 impl FailurePolicy {
     /// What becomes of a task whose `attempt`, counted from 1, ended like this.
     pub fn decide(&self, ending: &Ending, attempt: u64) -> Next {
-        match ending {
-            Ending::Exit(0) => return Next::Done,
-            Ending::Exit(code) if self.is_fatal(*code) => return Next::DeadLetter,
-            Ending::Impossible(_) => return Next::DeadLetter,
-            Ending::Exit(_)
-            | Ending::Signal(_)
-            | Ending::TimedOut(_)
-            | Ending::NotStarted(_)
-            | Ending::Refused(_) => {}
-        }
-        match self.on_failure {
-            OnFailure::Retry if attempt > u64::from(self.retries) => Next::DeadLetter,
-            OnFailure::Retry => Next::Retry(self.pause(attempt)),
-            OnFailure::Requeue => Next::Requeue,
-            OnFailure::DeadLetter => Next::DeadLetter,
-            OnFailure::Drop => Next::Drop,
+        match (ending, self.on_failure) {
+            (Ending::Exit(0), _) => Next::Done,
+            (Ending::Exit(code), _) if self.is_fatal(*code) => Next::DeadLetter,
+            (Ending::Impossible(_), _) | (_, OnFailure::DeadLetter) => Next::DeadLetter,
+            (_, OnFailure::Retry) if attempt > u64::from(self.retries) => Next::DeadLetter,
+            (_, OnFailure::Retry) => Next::Retry(self.pause(attempt)),
+            (_, OnFailure::Requeue) => Next::Requeue,
+            (_, OnFailure::Drop) => Next::Drop,
         }
     }
 
     /// Whether a task that ended with this code becomes a dead letter at once.
     pub fn is_fatal(&self, code: i32) -> bool {
-        self.fatal_exit
-            .iter()
-            .any(|fatal| i32::from(*fatal) == code)
+        u8::try_from(code).is_ok_and(|code| self.fatal_exit.contains(&code))
     }
 
     /// The pauses that a task goes through if it fails every time; the first few of them.

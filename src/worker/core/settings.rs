@@ -176,9 +176,10 @@ impl From<Ending> for Outcome {
 }
 
 /// What becomes of a task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Next {
     /// It is done.
+    #[default]
     Done,
     /// It is tried again after a pause.
     Retry(Duration),
@@ -197,6 +198,17 @@ pub enum Next {
 }
 
 impl Next {
+    /// What its result says, if the task is over.
+    pub(super) fn word_in_result(self) -> Option<&'static str> {
+        match self {
+            Self::Done => Some("done"),
+            Self::DeadLetter => Some("dead-lettered"),
+            Self::Drop => Some("dropped"),
+            Self::Cancel => Some("cancelled"),
+            Self::Retry(_) | Self::Requeue | Self::CountReturn | Self::HandOn => None,
+        }
+    }
+
     /// Whether the task has had an outcome.
     pub(super) fn is_outcome(self) -> bool {
         !matches!(self, Self::CountReturn | Self::HandOn)

@@ -2,6 +2,7 @@
 //! further signals, or after `--grace` and `--kill-after`.
 
 use super::consumer::Phase;
+use super::tasks::{BUSY, Held, IN_SLOT, POSTPONED, SETTLING, Stage, WAITING};
 use super::{Ack, Action, Event, Urgency, Worker};
 use crate::base::{Fault, Kind, counted};
 use std::time::{Duration, Instant};
@@ -17,8 +18,25 @@ const WAITS: Duration = Duration::from_secs(5);
 /// How long it may begin such tasks once one has begun, which shows that a slot is free.
 const WORKS_OFF: Duration = Duration::from_secs(1);
 
+/// A killed process ends within milliseconds, unless it hangs in the kernel.
+const AFTER_KILL: Duration = Duration::from_secs(2);
+
+/// What was done to running commands.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Force {
+    /// Nothing: they finish.
+    #[default]
+    No,
+    /// They were told to end.
+    Term,
+    /// They were killed.
+    Kill,
+    /// They were left alone, as they do not end.
+    Left,
+}
+
 /// Why a worker stops.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The first signal.
     Signal,
@@ -36,7 +54,7 @@ pub enum Reason {
 
 impl Reason {
     /// The word for it in the event `stopped`.
-    pub fn name(&self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Signal => "signal",
             Self::Interrupted => "interrupted",
@@ -59,8 +77,8 @@ pub struct End {
 
 /// The stop that is under way.
 #[derive(Debug, Default)]
-pub(super) struct Stopping {
-    reason: Option<Reason>,
+pub(super) struct Stop {
+    pub reason: Option<Reason>,
     /// The first thing that was wrong, also while it stops.
     fault: Option<Fault>,
     /// Why the connection was lost on the way.
@@ -68,292 +86,256 @@ pub(super) struct Stopping {
     /// Stdout cannot be written any more.
     pub(super) has_lost_output: bool,
     pub(super) signals: u32,
-    pub(super) force: Force,
+    force: Force,
     /// When the next step is taken against running commands.
-    pub(super) forces_at: Option<Instant>,
+    forces_at: Option<Instant>,
     /// Until when what was taken ahead may begin.
     pub(super) begins_until: Option<Instant>,
     /// When no message is waited for any longer.
     settled_by: Option<Instant>,
 }
 
-impl Stopping {
-    /// Whether it stops.
-    pub(super) fn is_under_way(&self) -> bool {
-        self.reason.is_some()
-    }
-
-    /// Whether tasks may begin.
-    pub(super) fn may_begin(&self) -> bool {
+impl Stop {
+    pub fn lets_begin(&self) -> bool {
         self.reason.is_none() || self.begins_until.is_some()
     }
 
-    /// A task begins. What it comes to is waited for like any other.
-    pub(super) fn begins(&mut self, now: Instant) {
+    /// What the task comes to is waited for like any other.
+    pub fn task_begins(&mut self, now: Instant) {
         self.settled_by = None;
         self.begins_until = self.begins_until.map(|until| until.min(now + WORKS_OFF));
     }
 
-    /// Something is wrong.
-    pub(super) fn failed(&mut self, fault: Fault) {
-        self.fault.get_or_insert(fault);
-    }
-
     /// Whether what runs is being ended.
-    pub(super) fn is_forced(&self) -> bool {
+    pub fn is_forced(&self) -> bool {
         self.force != Force::No
     }
 
     /// Whether it stops in good order: nothing is wrong but the command, and there is time for messages.
-    pub(super) fn is_planned(&self) -> bool {
+    fn is_planned(&self) -> bool {
         let is_sound = |fault: &Fault| fault.kind == Kind::SetUp;
-        self.is_under_way() && self.fault.as_ref().is_none_or(is_sound) && self.signals < 2
+        self.reason.is_some() && self.fault.as_ref().is_none_or(is_sound) && self.signals < 2
     }
 
-    /// When something is due of itself, with tasks that run or without.
-    pub(super) fn wakes_at(&self) -> Option<Instant> {
-        let due = [self.forces_at, self.settled_by, self.begins_until];
-        due.into_iter().flatten().min()
+    pub fn deadlines(&self) -> [Option<Instant>; 3] {
+        [self.forces_at, self.settled_by, self.begins_until]
     }
 }
 
 impl Worker {
     /// Begins to stop, unless that has begun.
     pub(super) fn stop(&mut self, reason: Reason) {
-        if self.stopping.is_under_way() {
+        if self.is_stopping() {
             return;
         }
-        let held = self.waiting.held.len() as u64;
-        if matches!(reason, Reason::Empty) && held > 0 {
-            let held = counted(held, "failed task");
-            let text = format!("{held} could not be moved; left in the queue");
-            self.stopping.failed(Fault::new(Kind::NotTaken, text));
+        self.stop.reason = Some(reason);
+        if reason == Reason::Empty && self.tasks.has(POSTPONED) {
+            let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
+            let text = format!("{tasks} could not be moved; left in the queue");
+            self.stop.fault = Some(Fault::new(Kind::NotTaken, text));
         }
         // With `--ack never` they come back in any case.
-        let may_begin = matches!(reason, Reason::Signal) && self.settings.ack != Ack::Never;
-        self.stopping.begins_until = may_begin.then(|| self.now.instant + WAITS);
-        self.stopping.reason = Some(reason);
-        if !self.stopping.is_forced() {
-            let grace = self.settings.ending.grace;
-            self.stopping.forces_at = grace.and_then(|grace| self.now.instant.checked_add(grace));
+        let may_begin = reason == Reason::Signal && self.settings.ack != Ack::Never;
+        self.stop.begins_until = may_begin.then(|| self.now + WAITS);
+        if !self.stop.is_forced() {
+            self.stop.forces_at = self.settings.ending.grace.map(|grace| self.now + grace);
         }
-        let is_idle = self.slots.is_idle() && self.consumer.phase == Phase::Stopped;
-        if self.consumer.is_connected() && !is_idle {
-            self.report(Event::Draining(self.slots.running()));
+        if self.is_connected() && (self.running() > 0 || self.consumer.phase != Phase::Stopped) {
+            self.report(Event::Draining(self.running()));
         }
         self.send_results();
         // Before anything is acknowledged or goes back: the broker would fill its place.
         self.cancel_consumer();
-        for slot in self.slots.without_command() {
-            self.return_all_in(slot);
+    }
+
+    /// Begins to stop since the worker cannot go on.
+    pub(super) fn fail(&mut self, fault: Fault) {
+        self.stop.fault.get_or_insert(fault);
+        self.stop(Reason::Failed);
+    }
+
+    /// The first signal begins to stop, the second one ends what runs, the third one kills it.
+    pub(super) fn signalled(&mut self) {
+        self.stop.signals += 1;
+        match self.stop.force {
+            Force::No if self.stop.signals == 1 => {
+                let again = "Ctrl+C again returns";
+                self.report(Event::Note(match self.running() {
+                    0 => "stopping".to_owned(),
+                    1 => format!("stopping after 1 running task; {again} it to the queue"),
+                    n => format!("stopping after {n} running tasks; {again} them to the queue"),
+                }));
+                self.stop(Reason::Signal);
+            }
+            Force::No | Force::Term => self.force(),
+            Force::Kill | Force::Left => {}
         }
     }
 
     /// Stdout cannot be written any more. A task is acknowledged only once its outcome was written, so
     /// running commands would work for nothing. Tasks that wait for a message were written about before.
     pub(super) fn output_lost(&mut self, fault: Fault) {
-        self.stopping.failed(fault);
-        self.stopping.has_lost_output = true;
-        if self.stopping.signals > 0 {
-            // Who stops `worker … | tee log` by Ctrl+C stops both.
-            self.stopping.begins_until = None;
-            return;
-        }
-        // Which of these tasks were written about is not known.
-        let untold = self.acks.take().len() + self.withdraw_acks();
-        if untold > 0 {
-            self.not_acknowledged(untold);
-        }
-        // Without acknowledgements nobody else would run it.
-        if self.settings.ack != Ack::Auto && !self.stopping.is_forced() {
-            if !self.slots.is_idle() {
-                self.report(Event::Note("stdout cannot be written any more".to_owned()));
+        (self.stop.has_lost_output, self.stop.begins_until) = (true, None);
+        // Who stops `worker … | tee log` by Ctrl+C stops both.
+        if !self.is_told_to_stop() {
+            // Which of these tasks were written about is not known.
+            let mut untold = self.tasks.take_all(&[Stage::Done]).len();
+            for action in std::mem::take(&mut self.actions) {
+                match action {
+                    Action::Acknowledge(tokens) => untold += tokens.len(),
+                    other => self.act(other),
+                }
             }
-            self.force();
+            self.not_acknowledged(untold);
+            // Without acknowledgements nobody else would run it.
+            if self.settings.ack != Ack::Auto && !self.stop.is_forced() {
+                if self.running() > 0 {
+                    self.report(Event::Note("stdout cannot be written any more".to_owned()));
+                }
+                self.force();
+            }
         }
-        self.stop(Reason::Failed);
+        self.fail(fault);
+    }
+
+    /// Acknowledgements could not be sent, as the connection is gone, or must not be, as the output is.
+    pub(super) fn not_acknowledged(&mut self, count: usize) {
+        if count > 0 {
+            self.tally.unacknowledged += count as u64;
+            let tasks = counted(count as u64, "finished task");
+            self.warn(tasks + " could not be acknowledged; the broker will deliver them again");
+        }
     }
 
     /// What follows from the time and from what has ended, while it stops.
     pub(super) fn step_stop(&mut self) {
-        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now.instant);
-        if is_due(self.stopping.begins_until) {
-            self.stopping.begins_until = None;
+        self.stop.begins_until.take_if(|at| *at <= self.now);
+        if self.stop.forces_at.is_some_and(|at| at <= self.now) {
+            if !self.stop.is_forced() && self.running() > 0 {
+                self.warn("the grace is over".to_owned());
+            }
+            self.force();
         }
-        if is_due(self.stopping.forces_at) {
-            self.force_further();
+        self.clear_slots(&[Stage::Unstarted]);
+        self.expire();
+        self.send_results();
+        // What was taken ahead begins, for a while. The rest goes back once no more comes.
+        self.begin_tasks();
+        if self.may_begin() == 0 && self.consumer.phase == Phase::Stopped {
+            if self.may_count() && self.stop.is_planned() {
+                self.hand_on_waiting();
+            }
+            self.return_waiting();
         }
-        self.work_off();
         self.send_acks();
         // A broker that does not answer is not waited for when all else is over.
-        let has_stopped = self.stopping.force == Force::Left
+        let has_stopped = self.stop.force == Force::Left
             || matches!(self.consumer.phase, Phase::Stopped | Phase::Disconnected);
-        if has_stopped && self.slots.is_idle() && !self.waits_for_messages() {
+        if has_stopped && self.running() == 0 && !self.waits_for_messages() {
             self.end();
         }
     }
 
-    /// Begins what was taken ahead, for a while. The rest goes back once no more comes, as copies
-    /// that count no return.
-    fn work_off(&mut self) {
-        if self.may_begin() {
-            self.begin_tasks();
-        } else if self.consumer.phase == Phase::Stopped {
-            if self.may_count() && self.stopping.is_planned() {
-                self.hand_on_waiting();
-            }
-            self.return_waiting();
+    /// The next step against what runs. A task goes back when its command has ended, so that it does not run twice at once.
+    fn force(&mut self) {
+        let kill_after = self.settings.ending.kill_after;
+        let (force, time) = match self.stop.force {
+            Force::No => (Force::Term, Some(kill_after.unwrap_or_default())),
+            Force::Term => (Force::Kill, Some(AFTER_KILL)),
+            Force::Kill | Force::Left => (Force::Left, None),
+        };
+        (self.stop.force, self.stop.begins_until) = (force, None);
+        self.stop.forces_at = time.map(|time| self.now + time);
+        if force == Force::Kill {
+            return self.act(Action::Signal(Urgency::Kill));
+        }
+        if self.running() == 0 {
+            return;
+        }
+        let tasks = counted(self.tasks.count(IN_SLOT) as u64, "unfinished task");
+        let ending = "ending the commands; Ctrl+C again kills them at once, otherwise in";
+        self.report(Event::Note(match (force, kill_after) {
+            (Force::Term, Some(time)) => format!("{ending} {}", humantime::format_duration(time)),
+            _ => format!("returning {tasks} to the queue"),
+        }));
+        match force {
+            Force::Term => self.act(Action::Signal(Urgency::Term)),
+            _ => self.clear_slots(BUSY),
+        }
+    }
+
+    /// A task that had a slot goes back. If the worker was told to stop, that is no sign that the task kills workers.
+    pub(super) fn interrupt(&mut self, held: Held) {
+        if self.may_count() && self.stop.is_planned() {
+            return self.hand_on(held);
+        }
+        self.put_back(held);
+    }
+
+    /// All tasks in a slot go back, and none of them is to begin.
+    pub(super) fn clear_slot(&mut self, slot: usize) {
+        while let Some(held) = self.tasks.take_from_slot(slot) {
+            self.interrupt(held);
+        }
+        let begins = |action: &Action| matches!(action, Action::Start(start) if start.slot == slot);
+        self.actions.retain(|action| !begins(action));
+    }
+
+    /// The same for each slot with a task in one of these stages.
+    fn clear_slots(&mut self, stages: &'static [Stage]) {
+        let slots = self.tasks.iter(stages).filter_map(|held| held.job.slot);
+        for slot in slots.collect::<Vec<_>>() {
+            self.clear_slot(slot);
+        }
+    }
+
+    /// What has not begun goes back, in its order.
+    fn return_waiting(&mut self) {
+        let waiting = self.tasks.take_all(WAITING);
+        if self.settings.ack == Ack::Auto && !waiting.is_empty() {
+            let tasks = counted(waiting.len() as u64, "prefetched task");
+            return self.warn(format!("{tasks} lost (--ack auto)"));
+        }
+        for held in waiting {
+            self.put_back(held);
         }
     }
 
     /// Whether messages are still under way, and waited for.
     fn waits_for_messages(&mut self) -> bool {
-        let stopping = &mut self.stopping;
-        !self.settling.pending.is_empty()
-            && self.consumer.is_connected()
-            && (stopping.signals < 2 || stopping.has_lost_output)
-            && self.now.instant
-                < *stopping
-                    .settled_by
-                    .get_or_insert(self.now.instant + SETTLING_LIMIT)
+        let limit = self.now + SETTLING_LIMIT;
+        self.tasks.has(SETTLING)
+            && self.is_connected()
+            && (self.stop.signals < 2 || self.stop.has_lost_output)
+            && self.now < *self.stop.settled_by.get_or_insert(limit)
     }
 
     fn end(&mut self) {
-        let pending = self.settling.drain();
-        if !pending.is_empty() && self.consumer.is_connected() && !self.stopping.is_forced() {
-            self.warn(
-                "the broker does not accept retries and dead letters; their tasks go back to the queue".to_owned(),
-            );
+        let is_forced = self.stop.is_forced();
+        if self.tasks.has(SETTLING) && self.is_connected() && !is_forced {
+            let text = "the broker does not accept retries and dead letters";
+            self.warn(format!("{text}; their tasks go back to the queue"));
         }
-        for number in pending.keys() {
-            self.act(Action::Withdraw(*number));
+        for held in self.tasks.take_all(SETTLING) {
+            self.act(Action::Withdraw(held.settlement.number));
+            self.requeue(held.token);
         }
-        for settlement in pending.values() {
-            self.give_back(&settlement.delivery);
-        }
-        // A settlement may have left its task to be begun.
         self.return_waiting();
-        self.send_acks();
         self.tally.is_over = true;
-        let stopping = &mut self.stopping;
-        let mut fault = stopping.fault.take();
-        if self.tally.unacknowledged > 0 && !stopping.is_forced() {
-            // Not a clean end.
-            let (kind, cause) = match fault.or_else(|| stopping.lost.take()) {
-                Some(fault) => (fault.kind, format!("{fault}; ")),
-                None => (Kind::Lost, String::new()),
-            };
+        let mut fault = self.stop.fault.take();
+        if self.tally.unacknowledged > 0 && !is_forced {
             let tasks = counted(self.tally.unacknowledged, "finished task");
-            let text = format!("{cause}{tasks} could not be acknowledged and will run again");
-            fault = Some(Fault::new(kind, text));
+            let text = format!("{tasks} could not be acknowledged and will run again");
+            fault = Some(match fault.or(self.stop.lost.take()) {
+                Some(cause) => Fault::new(cause.kind, format!("{cause}; {text}")),
+                None => Fault::new(Kind::Lost, text),
+            });
         }
-        let reason = match stopping.reason.clone() {
+        let reason = match self.stop.reason {
             _ if fault.is_some() => Reason::Failed,
-            _ if stopping.is_forced() => Reason::Interrupted,
-            reason => reason.unwrap_or(Reason::Signal),
+            Some(reason) if !is_forced => reason,
+            _ => Reason::Interrupted,
         };
         self.act(Action::End(End { reason, fault }));
     }
-}
-
-/// A killed process ends within milliseconds, unless it hangs in the kernel.
-const AFTER_KILL: Duration = Duration::from_secs(2);
-
-/// What was done to running commands.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Force {
-    /// Nothing: they finish.
-    #[default]
-    No,
-    /// They were told to end.
-    Term,
-    /// They were killed.
-    Kill,
-    /// They were left alone, as they do not end.
-    Left,
-}
-
-impl Worker {
-    /// A signal came: the first one begins to stop, the second one ends what runs, the third one
-    /// kills it.
-    pub(super) fn signalled(&mut self) {
-        self.stopping.signals += 1;
-        match self.stopping.force {
-            Force::No if self.stopping.signals > 1 => self.force(),
-            Force::No => {
-                let note = match self.slots.running() {
-                    0 => "stopping".to_owned(),
-                    running => format!(
-                        "stopping after {}; Ctrl+C again returns {} to the queue",
-                        counted(running as u64, "running task"),
-                        if running == 1 { "it" } else { "them" }
-                    ),
-                };
-                self.report(Event::Note(note));
-                self.stop(Reason::Signal);
-            }
-            Force::Term => self.kill(),
-            Force::Kill | Force::Left => {}
-        }
-    }
-
-    /// The time has come for the next step against what runs.
-    pub(super) fn force_further(&mut self) {
-        match self.stopping.force {
-            Force::No => {
-                if !self.slots.is_idle() {
-                    self.warn("the grace is over".to_owned());
-                }
-                self.force();
-            }
-            Force::Term => self.kill(),
-            Force::Kill | Force::Left => self.leave(),
-        }
-    }
-
-    /// Ends what still runs. A task goes back when its command has ended, so that it does not run
-    /// twice at once.
-    pub(super) fn force(&mut self) {
-        let kill_after = self.settings.ending.kill_after;
-        let patience = kill_after.unwrap_or_default();
-        self.stopping.begins_until = None;
-        self.stopping.force = Force::Term;
-        self.stopping.forces_at = self.now.instant.checked_add(patience);
-        let running = self.slots.running();
-        if running == 0 {
-            return;
-        }
-        self.report(Event::Note(match kill_after {
-            Some(_) => format!(
-                "ending the commands; Ctrl+C again kills them at once, otherwise in {}",
-                humantime::format_duration(patience)
-            ),
-            None => going_back(running),
-        }));
-        self.act(Action::Signal(Urgency::Term));
-    }
-
-    fn kill(&mut self) {
-        self.stopping.force = Force::Kill;
-        self.stopping.forces_at = Some(self.now.instant + AFTER_KILL);
-        self.act(Action::Signal(Urgency::Kill));
-    }
-
-    /// What does not end is left alone.
-    fn leave(&mut self) {
-        self.stopping.force = Force::Left;
-        self.stopping.forces_at = None;
-        let slots = self.slots.occupied();
-        if !slots.is_empty() {
-            self.report(Event::Note(going_back(slots.len() + self.slots.behind())));
-        }
-        for slot in slots {
-            self.return_all_in(slot);
-        }
-    }
-}
-
-fn going_back(count: usize) -> String {
-    let tasks = counted(count as u64, "unfinished task");
-    format!("returning {tasks} to the queue")
 }

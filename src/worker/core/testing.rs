@@ -1,12 +1,10 @@
 //! What the tests of several parts need.
 
-use super::known::Delivery;
 use super::{Ack, EndSettings, FailurePolicy, Moment, OnFailure, Prefetching, Settings};
-use crate::amqp::{AckToken, Prefetch, Properties};
+use crate::amqp::{Prefetch, Properties};
 use crate::queues::ReplyPolicy;
 use crate::task::{Task, TaskOptions, Template};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The same moment all the time.
@@ -66,11 +64,4 @@ pub(super) fn asking(body: &str) -> Task {
         .properties
         .with_reply_to("amq.rabbitmq.reply-to.x".to_owned());
     task
-}
-
-/// A task that came just now.
-pub(super) fn delivery(task: Task) -> Delivery {
-    static TAG: AtomicU64 = AtomicU64::new(1);
-    let tag = TAG.fetch_add(1, Ordering::Relaxed);
-    Delivery::new(task, false, AckToken { channel: 1, tag })
 }

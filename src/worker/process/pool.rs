@@ -9,7 +9,7 @@ use super::output::OutputPlan;
 use super::run::{Ran, SlotThread};
 use crate::base::{Fault, Kind};
 use crate::task::Task;
-use crate::worker::core::{Delivery, Moment, Start, Urgency};
+use crate::worker::core::{Moment, Start, TaskEvent, Urgency};
 use crate::worker::session::Incoming;
 use crossbeam_channel::{Receiver, Sender, after, bounded, select, unbounded};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
@@ -161,7 +161,7 @@ impl Pool {
 
     /// Lets slots that are done with their commands go on with these tasks, in this order. The owner is woken for
     /// `enough` ends, or when the first has waited a while.
-    pub fn offer<'a>(&mut self, next: impl Iterator<Item = &'a Delivery>, enough: usize) {
+    pub fn offer<'a>(&mut self, next: impl Iterator<Item = &'a TaskEvent>, enough: usize) {
         let mut next = next.take(OFFERED_MAX).peekable();
         if self.shared.output.is_shared || next.peek().is_none() {
             return;

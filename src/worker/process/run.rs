@@ -7,7 +7,7 @@ use super::lines::Lines;
 use super::output::{CommandOutput, Streams};
 use super::pool::{Belt, Ended, Job, Shared};
 use crate::base::{Fault, Kind};
-use crate::worker::core::{ACK_LINGER, CannotRun, Ending, Moment, Outcome};
+use crate::worker::core::{CannotRun, Ending, Moment, Outcome};
 use crate::worker::session::Incoming;
 use crossbeam_channel::{Receiver, Sender};
 use rustix::event::PollFlags;
@@ -179,7 +179,8 @@ impl SlotThread {
                 belt.ended.push((Ended { slot, ran, at }, next));
                 self.wake_owner(belt, |belt| {
                     let waited = at.instant - belt.ended[0].0.at.instant;
-                    let is_due = belt.ended.len() >= belt.enough || waited >= ACK_LINGER;
+                    let is_due =
+                        belt.ended.len() >= belt.enough || waited >= Duration::from_millis(20);
                     is_due || is_long || belt.next.is_empty()
                 });
                 Some(job)

@@ -241,7 +241,7 @@ impl Broker {
         let is_meant = |message: &Message| message.serial == serial;
         if let Some(queue) = self.queues.get_mut(queue) {
             let mut ready = queue.ready.values_mut();
-            if let Some(message) = ready.find(|message| is_meant(message)) {
+            if let Some(message) = ready.rfind(|message| is_meant(message)) {
                 message.safe = true;
                 return;
             }

@@ -1,13 +1,14 @@
 use super::*;
-use std::num::NonZeroU16;
 
 fn token(tag: u64) -> AckToken {
     AckToken { channel: 1, tag }
 }
 
-fn consuming(prefetch: u16) -> Consumer {
-    let prefetch = Prefetch::AtMost(NonZeroU16::new(prefetch).unwrap());
-    let mut consumer = Consumer::new(prefetch);
+fn consuming(limit: usize) -> Consumer {
+    let mut consumer = Consumer {
+        limit,
+        ..Consumer::default()
+    };
     consumer.start(ConsumeOn::Same);
     consumer.phase = Phase::Consuming;
     consumer
@@ -16,16 +17,16 @@ fn consuming(prefetch: u16) -> Consumer {
 #[test]
 fn a_task_that_is_held_back_starves_the_others_until_the_consumer_is_renewed() {
     let mut consumer = consuming(2);
-    consumer.delivered(Some(token(1)));
+    consumer.delivered(token(1));
     assert!(!consumer.is_starved(1, 0), "there is a place left");
-    consumer.delivered(Some(token(2)));
+    consumer.delivered(token(2));
     assert!(!consumer.is_starved(0, 0), "the prefetch is used");
     assert!(consumer.is_starved(1, 0));
     consumer.start(ConsumeOn::Same);
     consumer.phase = Phase::Consuming;
     assert!(!consumer.is_starved(1, 0));
     for tag in [3, 4] {
-        consumer.delivered(Some(token(tag)));
+        consumer.delivered(token(tag));
     }
     assert!(!consumer.is_starved(1, 0), "three are at work");
     consumer.settled(token(2));
@@ -37,11 +38,11 @@ fn a_task_that_is_held_back_starves_the_others_until_the_consumer_is_renewed() {
 #[test]
 fn a_quorum_queue_counts_cancelled_consumers_whose_tasks_are_unsettled() {
     let mut consumer = consuming(1);
-    consumer.delivered(Some(token(1)));
+    consumer.delivered(token(1));
     assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [1, 1]);
     consumer.start(ConsumeOn::Same);
     consumer.phase = Phase::Consuming;
-    consumer.delivered(Some(token(2)));
+    consumer.delivered(token(2));
     assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [1, 2]);
     consumer.phase = Phase::Stopped;
     assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [0, 2]);
@@ -54,10 +55,10 @@ fn a_quorum_queue_counts_cancelled_consumers_whose_tasks_are_unsettled() {
 #[test]
 fn there_is_a_bound() {
     let mut consumer = consuming(1);
-    for tag in 1..=BEYOND_MAX {
-        consumer.delivered(Some(token(tag)));
+    for tag in 1..=BEYOND_MAX as u64 {
+        consumer.delivered(token(tag));
         let beyond = usize::try_from(tag).unwrap();
-        assert_eq!(consumer.is_starved(beyond, 0), tag < BEYOND_MAX, "{tag}");
+        assert_eq!(consumer.is_starved(beyond, 0), beyond < BEYOND_MAX, "{tag}");
         consumer.start(ConsumeOn::Same);
         consumer.phase = Phase::Consuming;
     }

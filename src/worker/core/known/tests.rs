@@ -1,29 +1,25 @@
 use super::super::messages;
-use super::super::testing::{by_another_program, delivery, moment, task};
+use super::super::testing::{by_another_program, moment, task};
 use super::*;
 
 #[test]
 fn a_copy_is_the_same_task_and_a_retry_is_another() {
-    let original = delivery(task("x"));
-    let mut copy = original.clone();
-    let raised = copy.task.properties.clone();
-    copy.task = Arc::new(Task {
-        body: copy.task.body.clone(),
-        properties: raised.with_header(messages::REDELIVERIES, "1".to_owned()),
-    });
-    assert!(original.is_same_task(&copy));
-    let retried = copy.task.properties.clone();
-    copy.task = Arc::new(Task {
-        body: copy.task.body.clone(),
-        properties: retried.with_header(messages::ATTEMPTS, "1".to_owned()),
-    });
-    assert!(!original.is_same_task(&copy));
+    let task = task("x");
+    let with = |name| task.with(task.properties.clone().with_header(name, "1".to_owned()));
+    assert!(is_same_task(&task, &with(messages::REDELIVERIES)));
+    assert!(!is_same_task(&task, &with(messages::ATTEMPTS)));
 }
 
 const UNNOTICED: Duration = Duration::from_secs(60);
 
 fn known() -> (Known, Instant) {
-    (Known::new(UNNOTICED), moment().instant)
+    (
+        Known {
+            unnoticed: UNNOTICED,
+            ..Known::default()
+        },
+        moment().instant,
+    )
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn names(task: &Task) -> Vec<&str> {
 
 #[test]
 fn a_dead_letter_tells_how_it_failed() {
-    let dead = dead_letter(&settings(), &task("x"), &failed(), moment());
+    let dead = dead_letter(&settings(), &task("x"), &failed(), moment().wall);
     assert_eq!(names(&dead).len(), 6);
     assert!(names(&without_story(&task("x"))).is_empty());
     assert_eq!(dead.body, "x");
@@ -71,15 +71,19 @@ fn a_dead_letter_tells_how_it_failed() {
     assert_eq!(header(ATTEMPTS).as_deref(), Some("1"));
 }
 
-fn result_of(outcome: &str, account: &mut Account) -> Task {
-    let to = Destination::Reply("x".to_owned());
-    let id = "1".to_owned();
-    result(&settings(), &asking("x"), (outcome, &to), account, id)
+fn result_of(next: Next, account: Account, is_short: bool) -> Task {
+    let of = Settlement {
+        next,
+        account,
+        is_short,
+        ..Settlement::default()
+    };
+    result(&settings(), &asking("x"), &of, moment().wall)
 }
 
 #[test]
 fn a_result_tells_how_the_task_ended() {
-    let result = result_of("dead-lettered", &mut failed());
+    let result = result_of(Next::DeadLetter, failed(), false);
     assert_eq!(result.body, "out");
     let header = |name| result.properties.header(name);
     assert_eq!(header("task-outcome").as_deref(), Some("dead-lettered"));
@@ -87,18 +91,18 @@ fn a_result_tells_how_the_task_ended() {
     assert_eq!(header("task-duration-ms").as_deref(), Some("70"));
     let started = header(STARTED_AT);
     assert_eq!(started.as_deref(), Some("1000000"));
-    let short = shortened(&result).unwrap();
+    let short = result_of(Next::DeadLetter, failed(), true);
     assert!(short.body.is_empty());
     let marked = short.properties.header("task-truncated");
     assert_eq!(marked.as_deref(), Some("true"));
-    assert!(shortened(&short).is_none(), "once");
+    assert_eq!(short.properties.header(STDERR), None);
 }
 
 #[test]
 fn a_clock_that_begins_in_1970_stops_nobody() {
     let outcome = Outcome::from(Ending::Exit(0));
-    let mut account = Account::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
-    let result = result_of("done", &mut account);
+    let account = Account::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
+    let result = result_of(Next::Done, account, false);
     let started = result.properties.header(STARTED_AT);
     assert_eq!(started.as_deref(), Some("0"));
 }
@@ -110,7 +114,7 @@ fn results_have_ids_of_their_own() {
         host: "other".to_owned(),
         ..settings()
     };
-    let (x, y, now) = (task("x"), task("y"), moment());
+    let (x, y, now) = (task("x"), task("y"), moment().wall);
     let ids = BTreeSet::from([
         result_id(&settings(), &x, 1, now),
         result_id(&settings(), &x, 2, now),

@@ -1,5 +1,4 @@
 use super::*;
-use crate::amqp::AckToken;
 use crate::output::{Color, LogFormat, Report, Verbosity};
 use crate::queues::{QueueName, ReplyPolicy};
 use crate::worker::core::Ending;
@@ -62,7 +61,7 @@ impl Slots {
     }
 
     fn offer<'a>(&mut self, bodies: impl IntoIterator<Item = &'a str>, enough: usize) {
-        let next: Vec<Delivery> = bodies.into_iter().map(delivery).collect();
+        let next: Vec<TaskEvent> = bodies.into_iter().map(delivery).collect();
         self.pool.offer(next.iter(), enough);
     }
 
@@ -74,9 +73,12 @@ impl Slots {
     }
 }
 
-fn delivery(body: &str) -> Delivery {
-    let token = AckToken { channel: 1, tag: 1 };
-    Delivery::new(crate::worker::core::testing::task(body), false, token)
+fn delivery(body: &str) -> TaskEvent {
+    TaskEvent {
+        task: Arc::new(crate::worker::core::testing::task(body)),
+        redelivered: false,
+        slot: None,
+    }
 }
 
 #[test]
