@@ -4,7 +4,7 @@ mod headers;
 
 pub use headers::{TRACE_CONTEXT, TaskBody, is_sound_trace, trace_headers, without_body};
 
-use crate::amqp::Properties;
+use crate::amqp::{Delivery, Properties};
 use crate::base::escape;
 use bytes::Bytes;
 use std::cell::Cell;
@@ -111,6 +111,13 @@ impl Template {
             body: body.into(),
             properties,
         }
+    }
+}
+
+impl From<Delivery> for Task {
+    fn from(delivery: Delivery) -> Self {
+        let (body, properties) = (delivery.body.into(), delivery.properties);
+        Self { body, properties }
     }
 }
 

@@ -59,6 +59,13 @@ pub enum Prefetch {
     AtMost(NonZeroU16),
 }
 
+impl From<u16> for Prefetch {
+    /// As AMQP says it: 0 is no limit.
+    fn from(count: u16) -> Self {
+        NonZeroU16::new(count).map_or(Self::Unlimited, Self::AtMost)
+    }
+}
+
 /// How a consumer is started.
 #[derive(Clone, Copy, Debug)]
 pub struct ConsumeOptions {
@@ -69,6 +76,17 @@ pub struct ConsumeOptions {
     /// How long each may stay unacknowledged (`x-consumer-timeout`). Only quorum queues of RabbitMQ
     /// 4.3 and later heed it; classic queues there refuse it with 406, older brokers ignore it.
     pub timeout: Option<Duration>,
+}
+
+impl ConsumeOptions {
+    /// For deliveries that we acknowledge, in the time that the broker allows.
+    pub fn new(prefetch: Prefetch) -> Self {
+        Self {
+            prefetch,
+            settlement: AckMode::ByUs,
+            timeout: None,
+        }
+    }
 }
 
 /// How many messages of a stream may be here and not acknowledged.
@@ -127,11 +145,7 @@ impl Channel {
         stream: &str,
         from: &str,
     ) -> Result<Consuming<'_>, Fault> {
-        let options = ConsumeOptions {
-            prefetch: STREAM_PREFETCH,
-            settlement: AckMode::ByUs,
-            timeout: None,
-        };
+        let options = ConsumeOptions::new(STREAM_PREFETCH);
         let arguments = QueueArguments::default().with_text("x-stream-offset", from);
         self.start_consumer(link, stream, options, arguments)
     }

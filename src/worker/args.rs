@@ -1,18 +1,19 @@
 //! `worker`'s command line, and what a worker works with.
 
 use super::admin::AdminArgs;
-use super::core::{self, Ack, EndSettings, FailurePolicy, Prefetching};
+use super::core::{self, Ack, EndSettings, FailurePolicy, Input, Prefetching};
 use super::host::{HostLimits, concurrency};
 use super::process::{ScriptMistake, TaskPassing, TimeLimits, script_mistake};
+use super::session::{Incoming, Outbox};
+use crate::amqp::Prefetch;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{AckMode, ConsumeOptions, Prefetch, Series};
-use crate::base::{Fault, Kind, WhenCancelled, duration};
+use crate::base::{EndsAt, Fault, Kind, duration, on_signal};
 use crate::cli::{CommandLine, Common};
 use crate::http::ListenAddress;
-use crate::management::{Address, Management};
 use crate::output::Report;
-use crate::queues::{QueueName, QueueType, ReplyPolicy, WorkQueue, consumer_timeout};
+use crate::queues::{QueueName, ReplyPolicy, WorkQueue};
 use clap::{Parser, ValueHint};
+use crossbeam_channel::Receiver;
 use std::ffi::OsString;
 use std::num::NonZeroU16;
 use std::time::Duration;
@@ -144,27 +145,22 @@ impl CommandLine for WorkerArgs {
     }
 
     fn mistake(&self) -> Option<String> {
-        if self.prefetching() == Prefetching::Auto && self.ack != Ack::After {
-            let text = "--prefetch auto works only with --ack after";
-            return Some(text.to_owned());
-        }
-        if self.passing.lines {
-            let mut words = self.command.iter();
-            return words.any(|word| word == "{}").then(|| {
+        let is_auto = self.prefetch == Some(PrefetchOption::Auto);
+        let text = match script_mistake(&self.command, self.passing.colsep.as_deref()) {
+            _ if is_auto && self.ack != Ack::After => "--prefetch auto works only with --ack after",
+            _ if self.passing.lines => {
+                self.command.iter().find(|word| *word == "{}")?;
                 "with --lines COMMAND reads its tasks from stdin, and `{}` stands for nothing"
-                    .to_owned()
-            });
-        }
-        let text = match script_mistake(&self.command, self.passing.colsep.as_deref())? {
-            ScriptMistake::RunsTask if self.passing.body_as_code => return None,
-            ScriptMistake::RunsTask => {
+            }
+            Some(ScriptMistake::RunsTask) if !self.passing.body_as_code => {
                 "`{}` in a shell's script would run the task's body as code; pass it as an argument, \
                  as in: sh -c 'convert \"$1\"' sh {} (or allow it by --body-as-code)"
             }
-            ScriptMistake::LacksName => {
+            Some(ScriptMistake::LacksName) => {
                 "the first word behind a shell's script is its name, `$0`; write one before `{}`, as \
                  in: sh -c 'convert \"$1\"' sh {}"
             }
+            _ => return None,
         };
         Some(text.to_owned())
     }
@@ -175,135 +171,118 @@ impl CommandLine for WorkerArgs {
 }
 
 impl WorkerArgs {
-    /// How long to keep trying while the broker cannot be reached.
-    pub fn retry_for(&self) -> RetryFor {
-        const A_MOMENT: Duration = Duration::from_secs(10);
-        match self.retry_for {
-            Some(retry_for) => retry_for,
-            None if self.admin.is_any() => RetryFor::AtMost(A_MOMENT),
-            None => RetryFor::Forever,
-        }
+    /// How long the work for a task takes, if it is pretended: a year at most.
+    pub(super) fn pretends(&self, body: &[u8]) -> Option<Duration> {
+        const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+        let dots = || u32::try_from(memchr::memchr_iter(b'.', body).count()).unwrap_or(u32::MAX);
+        let takes = || self.dot.saturating_mul(dots()).min(LONGEST);
+        self.command.is_empty().then(takes)
     }
 
-    /// How many unacknowledged tasks the broker hands out. Where nothing is ever acknowledged, a
-    /// limit would end the lesson after the first task.
-    pub fn prefetch(&self) -> Prefetch {
+    /// How many unacknowledged tasks the broker hands out at first, and whether that stays.
+    fn prefetch(&self) -> (Prefetch, Prefetching) {
+        let slots = Prefetch::AtMost(self.concurrency);
         match (self.prefetch, self.ack) {
-            (None, Ack::Never) => Prefetch::Unlimited,
-            (None | Some(PrefetchOption::Auto), _) => Prefetch::AtMost(self.concurrency),
-            (Some(PrefetchOption::Count(count)), _) => {
-                NonZeroU16::new(count).map_or(Prefetch::Unlimited, Prefetch::AtMost)
-            }
-        }
-    }
-
-    /// Whether that number follows what is measured.
-    pub fn prefetching(&self) -> Prefetching {
-        match self.prefetch {
-            Some(PrefetchOption::Auto) => Prefetching::Auto,
-            None if self.runs_commands() && self.ack == Ack::After => {
-                Prefetching::AutoUnlessOrdered
-            }
-            Some(PrefetchOption::Count(_)) | None => Prefetching::Fixed,
+            (Some(PrefetchOption::Auto), _) => (slots, Prefetching::Auto),
+            (Some(PrefetchOption::Count(count)), _) => (Prefetch::from(count), Prefetching::Fixed),
+            (None, Ack::After) if self.runs_commands() => (slots, Prefetching::AutoUnlessOrdered),
+            // A limit would end the lesson after the first task.
+            (None, Ack::Never) => (Prefetch::Unlimited, Prefetching::Fixed),
+            (None, _) => (slots, Prefetching::Fixed),
         }
     }
 }
 
 /// What a worker works with.
-pub(super) struct WorkerSettings {
-    pub(super) queue: WorkQueue,
-    pub(super) connector: Connector,
-    /// Asked for the status alone.
-    pub(super) management: Option<Management>,
-    /// Whether a command does the work.
-    pub(super) has_command: bool,
-    pub(super) limits: TimeLimits,
-    /// Whether a task that is given up makes the worker fail.
-    pub(super) fail: bool,
+pub struct Setup<'a> {
+    pub args: &'a WorkerArgs,
+    pub queue: WorkQueue,
+    pub connector: Connector,
     /// What decisions depend on.
-    pub(super) core: core::Settings,
+    pub core: core::Settings,
+    /// What signals and other threads tell.
+    pub inbox: Receiver<Incoming>,
+    pub outbox: Outbox,
 }
 
-impl WorkerSettings {
-    /// The settings that the command line asks for.
-    pub(super) fn new(
-        args: &WorkerArgs,
-        when_cancelled: WhenCancelled,
-        report: &Report,
-    ) -> Result<Self, Fault> {
-        let name = format!("worker {}", report.who());
-        let queue = args.common.work_queue();
-        let by_variable = || std::env::var("AMQP_MANAGEMENT_URL").ok();
-        let url = args.admin.management.clone().or_else(by_variable);
-        let url = url.filter(|url| args.admin.status && !url.is_empty());
-        let address = url.as_deref().map(Address::parse).transpose()?;
-        let also = address.as_ref().map(Address::scheme);
-        let connector = args
-            .common
-            .connector(name, args.retry_for(), when_cancelled, also)?;
-        let management = address
-            .zip(connector.endpoints.first())
-            .map(|(address, endpoint)| Management::new(&address, endpoint, &connector.options))
-            .transpose()?;
-        let has_command = !args.command.is_empty();
+impl<'a> Setup<'a> {
+    /// What the command line asks for. Signals come to the inbox from now on.
+    pub fn new(args: &'a WorkerArgs, report: &Report) -> anyhow::Result<Self> {
+        let (ends_at, retry_for) = if args.admin.is_any() {
+            (EndsAt::FIRST, RetryFor::AtMost(Duration::from_secs(10)))
+        } else {
+            (EndsAt::WORKER, RetryFor::Forever)
+        };
+        let (outbox, inbox) = Outbox::new();
+        let signals = outbox.clone();
+        let cancelled = on_signal(ends_at, move || signals.input(Input::Signal))?;
+        let (name, queue) = (format!("worker {}", report.who()), args.common.work_queue());
+        let retry_for = args.retry_for.unwrap_or(retry_for);
+        let also = args.admin.management()?.map(|address| address.scheme());
+        let connector = args.common.connector(name, retry_for, cancelled, also)?;
         let named = args.dead_letter_queue.clone();
         let dead_letters = named.unwrap_or_else(|| queue.name.dead_letters());
         if dead_letters == queue.name {
             let text = "--dead-letter-queue names the work queue itself: a task that fails would \
                         come back for ever; name another queue";
-            return Err(Fault::new(Kind::SetUp, text));
+            return Err(Fault::new(Kind::SetUp, text).into());
         }
-        let core = core::Settings {
+        let (prefetch, prefetching) = args.prefetch();
+        let mut core = core::Settings {
             queue: queue.name.clone(),
             dead_letters,
             replies: ReplyPolicy::new(&queue.name, args.reply_to.clone()),
             host: report.host().to_owned(),
             slots: usize::from(args.concurrency.get()),
             reads_lines: args.passing.lines,
-            prefetch: args.prefetch(),
-            prefetching: args.prefetching(),
+            prefetch,
+            prefetching,
             ack: args.ack,
             policy: args.policy.clone(),
             // What only pretends to work kills no worker.
-            max_redeliveries: if has_command {
-                args.max_redeliveries
-            } else {
-                0
-            },
-            ending: EndSettings {
-                kill_after: has_command.then_some(args.limits.kill_after),
-                ..args.ending.clone()
-            },
+            max_redeliveries: 0,
+            ending: args.ending.clone(),
             // A silent broker is given up after two heartbeats, and timers are up to one late.
             unnoticed_loss: connector.options.heartbeat * 3,
         };
+        if args.runs_commands() {
+            core.max_redeliveries = args.max_redeliveries;
+            core.ending.kill_after = Some(args.limits.kill_after);
+        }
         Ok(Self {
+            args,
             queue,
             connector,
-            management,
-            has_command,
-            limits: args.limits,
-            fail: args.fail,
             core,
+            inbox,
+            outbox,
         })
     }
 
-    /// How a consumer with this prefetch is started, on a queue of this type.
-    pub(super) fn consume_options(
-        &self,
-        prefetch: Prefetch,
-        series: Series,
-        queue_type: Option<QueueType>,
-    ) -> ConsumeOptions {
-        let settlement = match self.core.ack {
-            Ack::After | Ack::Never => AckMode::ByUs,
-            Ack::Auto => AckMode::ByTheBroker,
-        };
-        let timeout = consumer_timeout(queue_type.unwrap_or(QueueType::Quorum), series);
-        ConsumeOptions {
-            prefetch,
-            settlement,
-            timeout: timeout.filter(|_| settlement == AckMode::ByUs),
+    /// The connector for a further connection.
+    pub fn retrying_for(&self, retry_for: RetryFor) -> Connector {
+        Connector {
+            retry_for,
+            ..self.connector.clone()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pretended_work_takes_its_time_for_each_dot() {
+        let takes = |dot, body: &[u8]| {
+            WorkerArgs::parse_from(["worker", "--dot", dot])
+                .pretends(body)
+                .unwrap()
+                .as_millis()
+        };
+        assert_eq!(takes("1s", b"Hello..."), 3000);
+        assert_eq!(takes("1s", b""), 0);
+        assert_eq!(takes("0.5", b".a.\xff."), 1500);
+        assert_eq!(takes("300d", b".."), takes("365d", b"."));
     }
 }

@@ -2,9 +2,9 @@
 //! any, and reads which over one of its own. Where a node of a cluster is frozen an answer may take minutes; nothing
 //! but the worker's first task waits for it.
 
-use super::args::WorkerSettings;
-use super::core::{Ack, Input, Moment};
-use super::session::{Incoming, Session};
+use super::args::Setup;
+use super::core::{Ack, Input};
+use super::session::{Incoming, Outbox};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{Channel, Link};
 use crate::base::{Backoff, Fault, Kind, spawn};
@@ -13,93 +13,51 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the broker is asked.
 const LOOK: Duration = Duration::from_secs(5);
-
-/// How long the first task waits until all is known that was cancelled before.
-const FIRST_TASK: Duration = Duration::from_secs(10);
 
 /// How soon it is read again after that has failed. The pauses double, up to the second one; that is also the pause where
 /// the user may not read, the list was deleted, or the question ended the connection.
 const AGAIN: Duration = Duration::from_secs(2);
 const LATER: Duration = Duration::from_secs(60);
 
-/// How a worker hears of cancelled tasks.
-#[derive(Default)]
-pub(super) struct Hearing {
-    /// The worker runs commands, acknowledges their tasks, and may ask.
-    is_on: bool,
-    /// All is known that was cancelled before, as far as it can be.
-    pub(super) is_done: bool,
-    /// The broker has answered over the present connection.
+/// While this is there, the thread listens.
+pub struct Listening {
+    /// The broker has answered over this connection.
     is_answered: Arc<AtomicBool>,
-    /// The thread ends with this.
-    thread: Option<Sender<Infallible>>,
+    _thread: Sender<Infallible>,
 }
 
-impl Hearing {
-    pub(super) fn new(settings: &WorkerSettings) -> Self {
-        let may_ask = settings.queue.declare == Declare::Yes;
-        let is_on = settings.has_command && settings.core.ack == Ack::After && may_ask;
-        Self {
-            is_on,
-            ..Self::default()
-        }
-    }
-}
-
-impl Session<'_> {
-    /// Begins to listen, with each connection anew.
-    pub(super) fn listen_for_cancelled(&mut self, link: &mut Link) -> Result<(), Fault> {
-        if !self.hearing.is_on {
-            return Ok(());
+impl Listening {
+    /// Begins with each connection anew, if the worker runs commands, acknowledges their tasks, and may ask.
+    pub fn begin(
+        setup: &Setup,
+        link: &mut Link,
+        last: Option<Self>,
+    ) -> Result<Option<Self>, Fault> {
+        let may_ask = setup.queue.declare == Declare::Yes && setup.core.ack == Ack::After;
+        if !may_ask || setup.args.command.is_empty() {
+            return Ok(None);
         }
         // A cluster without a majority ends the connection over the question, after half a minute.
-        let had_asked = self.hearing.thread.take().is_some();
-        let is_answered = std::mem::take(&mut self.hearing.is_answered);
-        let pause = if had_asked && !is_answered.load(Ordering::Relaxed) {
-            LATER
-        } else {
-            Duration::ZERO
-        };
-        self.hearing.is_done = false;
+        let was_in_vain = last.is_some_and(|last| !last.is_answered.load(Ordering::Relaxed));
+        let pause = was_in_vain.then_some(LATER);
         let channel = link.channel()?.aside();
-        let mut connector = self.settings.connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
-        let (thread, gone) = bounded(0);
+        let ((thread, gone), is_answered) = (bounded(0), Arc::default());
         let listener = Listener {
-            connector,
-            queue: self.settings.queue.name.clone(),
+            connector: setup.retrying_for(RetryFor::AtMost(Duration::ZERO)),
+            queue: setup.queue.name.clone(),
             gone,
-            messages: self.sender.clone(),
-            is_answered: Arc::clone(&self.hearing.is_answered),
+            outbox: setup.outbox.clone(),
+            is_answered: Arc::clone(&is_answered),
         };
         let begun = spawn("cancelled", move || listener.listen(channel, pause));
-        self.hearing.thread = begun.ok().map(|()| thread);
-        Ok(())
-    }
-
-    /// The first task waits until it is known whether it is cancelled.
-    pub(super) fn await_cancelled(&mut self) {
-        let until = Instant::now() + FIRST_TASK;
-        while self.hearing.thread.is_some() && !self.hearing.is_done && !self.core.is_stopping() {
-            let Ok(message) = self.messages.recv_deadline(until) else {
-                self.hearing.is_done = true;
-                let text = "the broker does not say which tasks are cancelled; some may run";
-                return self.teller.warn(text);
-            };
-            self.handle(message);
-        }
-    }
-
-    /// Some tasks are cancelled; `None`: all is known that was cancelled before.
-    pub(super) fn cancelled(&mut self, cancellation: Option<Cancellation>) {
-        match cancellation {
-            Some(tasks) => self.core.handle(Moment::now(), Input::Cancelled(tasks)),
-            None => self.hearing.is_done = true,
-        }
+        Ok(begun.ok().map(|()| Self {
+            is_answered,
+            _thread: thread,
+        }))
     }
 }
 
@@ -108,14 +66,16 @@ struct Listener {
     connector: Connector,
     queue: QueueName,
     gone: Receiver<Infallible>,
-    messages: Sender<Incoming>,
+    outbox: Outbox,
     is_answered: Arc<AtomicBool>,
 }
 
 impl Listener {
     fn heard(&self, cancellation: Option<Cancellation>) {
-        // Nobody hears it only where the worker has ended.
-        let _ = self.messages.send(Incoming::Cancelled(cancellation));
+        match cancellation {
+            Some(tasks) => self.outbox.input(Input::Cancelled(tasks)),
+            None => self.outbox.send(Incoming::CaughtUp),
+        }
     }
 
     /// Whether the worker wants to hear no more, by the end of this time.
@@ -124,15 +84,14 @@ impl Listener {
     }
 
     /// Asks until somebody has cancelled tasks, and then reads which.
-    fn listen(&self, channel: Channel, pause: Duration) {
-        let mut is_told = !pause.is_zero();
-        if is_told {
-            self.heard(None);
-            if self.is_over_in(pause) {
-                return;
-            }
-        }
+    fn listen(&self, channel: Channel, mut pause: Option<Duration>) {
         loop {
+            if let Some(pause) = pause.replace(LOOK) {
+                self.heard(None);
+                if self.is_over_in(pause) {
+                    return;
+                }
+            }
             let answer = is_none_cancelled(&channel, &self.queue);
             let is_lost = matches!(&answer, Err(fault) if fault.is_transient());
             self.is_answered.fetch_or(!is_lost, Ordering::Relaxed);
@@ -141,12 +100,6 @@ impl Listener {
                 Ok(false) => break,
                 // The user may not ask; or the connection is gone, and the next one begins anew.
                 Err(_) => return self.heard(None),
-            }
-            if !std::mem::replace(&mut is_told, true) {
-                self.heard(None);
-            }
-            if self.is_over_in(LOOK) {
-                return;
             }
         }
         drop(channel);
@@ -172,7 +125,7 @@ impl Listener {
             last = address;
             if !std::mem::replace(&mut has_warned, true) {
                 let text = format!("cannot read which tasks are cancelled: {fault}; some may run");
-                let _ = self.messages.send(Incoming::Warning(text));
+                self.outbox.warn(text);
             }
             let is_missing = fault.reply().is_some_and(|reply| reply.code == 404);
             let pause = if is_missing || fault.kind == Kind::Refused {

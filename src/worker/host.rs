@@ -4,68 +4,45 @@
 //! machine has. Only the load average is the whole machine's, as Linux keeps none for a cgroup.
 
 use super::core::Input;
-use crate::base::{Fault, Kind};
+use super::session::Outbox;
+use crate::base::{Fault, Kind, spawn};
 use crate::cli::positive;
 use clap::Args;
 use std::num::NonZeroU16;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// How often the host is looked at.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How long the host must have been within its limits before tasks are begun again: the load
+/// For how many looks the host must have been within its limits before tasks are begun again: the load
 /// average is renewed every five seconds.
-const CALM: Duration = Duration::from_secs(5);
+const CALM: u32 = 5;
 
-/// Looks at the host from time to time.
-pub(super) struct HostWatch {
-    limits: HostLimits,
-    next: Option<Instant>,
-    /// Since when it is within its limits.
-    calm: Option<Instant>,
-    is_busy: bool,
+/// Has a thread tell the worker when to pause and when to go on. Returns what is exceeded now.
+pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Option<String>, Fault> {
+    let first = limits.exceeded(Path::new("/"))?;
+    if limits.max_load.is_some() || limits.min_memory.is_some() {
+        let mut calm = 0;
+        spawn("host", move || {
+            loop {
+                std::thread::sleep(LOOK);
+                // The system told at the start.
+                let exceeded = limits.exceeded(Path::new("/")).unwrap_or_default();
+                outbox.input(judge(&mut calm, exceeded));
+            }
+        })?;
+    }
+    Ok(first)
 }
 
-impl HostWatch {
-    /// # Errors
-    /// The system does not tell what the limits are about.
-    pub(super) fn new(limits: HostLimits, now: Instant) -> Result<Self, Fault> {
-        limits.exceeded(Path::new("/"))?;
-        Ok(Self {
-            next: limits.is_set().then_some(now),
-            limits,
-            calm: None,
-            is_busy: false,
-        })
-    }
-
-    /// When it looks next.
-    pub(super) fn wakes_at(&self) -> Option<Instant> {
-        self.next
-    }
-
-    /// Looks, if it is time: whether the worker is to pause, or to go on.
-    pub(super) fn look(&mut self, now: Instant) -> Option<Input> {
-        if now < self.next? {
-            return None;
-        }
-        self.next = now.checked_add(LOOK);
-        // It told at the start.
-        let exceeded = self.limits.exceeded(Path::new("/")).unwrap_or_default();
-        self.judge(now, exceeded)
-    }
-
-    fn judge(&mut self, now: Instant, exceeded: Option<String>) -> Option<Input> {
-        if let Some(why) = exceeded {
-            self.calm = None;
-            let is_new = !std::mem::replace(&mut self.is_busy, true);
-            return is_new.then_some(Input::Pause(why));
-        }
-        let calm = *self.calm.get_or_insert(now);
-        let is_over = self.is_busy && now.saturating_duration_since(calm) >= CALM;
-        self.is_busy &= !is_over;
-        is_over.then_some(Input::Resume)
+/// `calm` counts the looks in a row at which nothing was exceeded.
+fn judge(calm: &mut u32, exceeded: Option<String>) -> Input {
+    *calm = exceeded.as_ref().map_or(calm.saturating_add(1), |_| 0);
+    match exceeded {
+        Some(why) => Input::Pause(why),
+        None if *calm > CALM => Input::Resume,
+        None => Input::Time,
     }
 }
 
@@ -95,11 +72,6 @@ enum MinMemory {
 }
 
 impl HostLimits {
-    /// Whether there are any.
-    pub(super) fn is_set(&self) -> bool {
-        self.max_load.is_some() || self.min_memory.is_some()
-    }
-
     /// What is exceeded at the moment, on the system whose root is here; `None`: nothing.
     ///
     /// # Errors
@@ -111,31 +83,17 @@ impl HostLimits {
                 return Ok(Some(format!("the load is {load:.2} (--max-load {most})")));
             }
         }
-        if let Some(least) = self.min_memory {
-            let memory = memory(root)?;
-            if memory.available < least.bytes(memory) {
-                let available = shown(memory.available);
-                let least = shown(least.bytes(memory));
-                return Ok(Some(format!(
-                    "{available} of memory is available (--min-memory {least})"
-                )));
-            }
-        }
-        Ok(None)
-    }
-}
-
-impl MinMemory {
-    fn bytes(self, memory: Memory) -> u64 {
-        match self {
-            Self::Bytes(bytes) => bytes,
-            #[allow(
-                clippy::cast_possible_truncation,
-                clippy::cast_sign_loss,
-                reason = "at most all of the memory"
-            )]
-            Self::Percent(percent) => (memory.total as f64 * percent / 100.0) as u64,
-        }
+        let Some(least) = self.min_memory else {
+            return Ok(None);
+        };
+        let Memory { total, available } = memory(root)?;
+        let least = match least {
+            MinMemory::Bytes(bytes) => bytes as f64,
+            MinMemory::Percent(percent) => total as f64 * percent / 100.0,
+        };
+        let [has, needs] = [available as f64, least].map(shown);
+        let text = format!("{has} of memory is available (--min-memory {needs})");
+        Ok(((available as f64) < least).then_some(text))
     }
 }
 
@@ -153,15 +111,11 @@ fn min_memory(text: &str) -> Result<MinMemory, String> {
         let part = is_part.then_some(MinMemory::Percent(percent));
         return part.ok_or_else(|| "it must be below 100%".to_owned());
     }
-    let units = [
-        (['K', 'k'], 10),
-        (['M', 'm'], 20),
-        (['G', 'g'], 30),
-        (['T', 't'], 40),
-    ];
-    let mut units = units.into_iter();
-    let number = units.find_map(|(unit, shift)| Some((text.strip_suffix(unit)?, shift)));
-    let (number, shift) = number.unwrap_or((text, 0));
+    let number = text
+        .strip_suffix(|unit| "KMGTkmgt".contains(unit))
+        .unwrap_or(text);
+    let unit = text[number.len()..].to_ascii_uppercase();
+    let shift = 10 * " KMGT".find(&unit).unwrap_or(0);
     let number: Result<u64, _> = number.parse();
     let number = number.map_err(|_| "it should look like 500M, 2G or 10%".to_owned())?;
     match number.checked_mul(1 << shift) {
@@ -172,9 +126,7 @@ fn min_memory(text: &str) -> Result<MinMemory, String> {
 }
 
 fn positive_number(text: &str) -> Result<f64, String> {
-    let is_plain = text
-        .bytes()
-        .all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let is_plain = text.chars().all(|c| c.is_ascii_digit() || c == '.');
     let number = text.parse::<f64>().ok().filter(|_| is_plain);
     number
         .filter(|number| *number > 0.0 && number.is_finite())
@@ -189,10 +141,8 @@ fn cpus() -> usize {
 /// The load average of the last minute.
 fn load(root: &Path) -> Result<f64, Fault> {
     let path = root.join("proc/loadavg");
-    let text = std::fs::read_to_string(&path);
-    let load = text
-        .ok()
-        .and_then(|text| text.split(' ').next()?.parse().ok());
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let load = text.split(' ').next().and_then(|load| load.parse().ok());
     load.ok_or_else(|| untold("the load", "--max-load", &path))
 }
 
@@ -267,18 +217,17 @@ fn field(text: &str, name: &str) -> Option<u64> {
 
 /// The system does not tell.
 fn untold(what: &str, option: &str, path: &Path) -> Fault {
-    let text = format!(
-        "{what} of this host is not known: cannot read {} ({option})",
-        path.display()
-    );
+    let path = path.display();
+    let text = format!("{what} of this host is not known: cannot read {path} ({option})");
     Fault::new(Kind::SetUp, text)
 }
 
-fn shown(bytes: u64) -> String {
-    match bytes >> 20 {
-        0 => format!("{}K", bytes >> 10),
-        mebibytes @ 1..10_240 => format!("{mebibytes}M"),
-        mebibytes => format!("{}G", mebibytes >> 10),
+fn shown(bytes: f64) -> String {
+    let whole = |shift: i32| (bytes / f64::from(1 << shift)).floor();
+    match whole(20) {
+        ..1.0 => format!("{}K", whole(10)),
+        mebibytes @ ..10_240.0 => format!("{mebibytes}M"),
+        _ => format!("{}G", whole(30)),
     }
 }
 

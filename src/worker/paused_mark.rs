@@ -5,21 +5,17 @@
 //! the workers that are paused. The queue expires when there are none. A connection and a thread of its
 //! own are for this, so that nothing that goes wrong here concerns the tasks.
 
-use super::args::WorkerSettings;
+use super::args::Setup;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{AckMode, ConsumeOptions, ConsumerEvent, Link, Prefetch, QueueArguments};
+use crate::amqp::{ConsumeOptions, ConsumerEvent, Link, Prefetch, QueueArguments};
 use crate::base::{Fault, Kind, spawn};
 use crate::queues::{Declare, QueueName, inspect};
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use std::convert::Infallible;
-use std::num::NonZeroU16;
 use std::time::Duration;
 
 /// How long the queue stays without a consumer.
 const EXPIRES: Duration = Duration::from_secs(60);
-
-/// How long it waits at a time.
-const LOOK: Duration = Duration::from_secs(3600);
 
 /// How soon it is tried again after the connection was lost.
 const AGAIN: Duration = Duration::from_secs(5);
@@ -28,13 +24,12 @@ const AGAIN: Duration = Duration::from_secs(5);
 pub(super) type PausedMark = Sender<Infallible>;
 
 /// `None`: the user wants no queue declared, or there is no thread for it.
-pub(super) fn set(settings: &WorkerSettings) -> Option<PausedMark> {
-    if settings.queue.declare == Declare::No {
+pub(super) fn set(setup: &Setup) -> Option<PausedMark> {
+    if setup.queue.declare == Declare::No {
         return None;
     }
-    let mut connector = settings.connector.clone();
-    connector.retry_for = RetryFor::AtMost(Duration::ZERO);
-    let queue = queue(&settings.queue.name);
+    let connector = setup.retrying_for(RetryFor::AtMost(Duration::ZERO));
+    let queue = queue(&setup.queue.name);
     let (mark, gone) = bounded(0);
     let started = spawn("paused", move || keep(&connector, &queue, &gone));
     started.ok().map(|()| mark)
@@ -70,24 +65,20 @@ fn consume(connector: &Connector, queue: &str, gone: &Receiver<Infallible>) -> R
         .with_text("x-queue-type", "classic")
         .with_milliseconds("x-expires", EXPIRES);
     channel.declare(queue, &arguments)?;
-    let options = ConsumeOptions {
-        prefetch: Prefetch::AtMost(NonZeroU16::MIN),
-        settlement: AckMode::ByUs,
-        timeout: None,
-    };
+    let options = ConsumeOptions::new(Prefetch::from(1));
     let mut consuming = channel.consume(&link, queue, options)?;
-    while gone.try_recv() == Err(TryRecvError::Empty) {
-        match consuming.wait(gone, LOOK) {
+    loop {
+        match consuming.wait(gone, Duration::MAX) {
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Cancelled => {
                 return Err(Fault::new(Kind::Lost, "the queue was deleted"));
             }
             // Nothing of ours.
-            ConsumerEvent::Delivery(_) | ConsumerEvent::Timeout | ConsumerEvent::Inbox(_) => {}
+            ConsumerEvent::Delivery(_) => {}
+            // The mark is gone.
+            ConsumerEvent::Timeout | ConsumerEvent::Inbox(_) => break,
         }
     }
-    let _ = consuming.cancel();
     drop(consuming);
-    drop(channel);
     link.close()
 }

@@ -6,10 +6,9 @@
 //! verdict comes when the broker has confirmed it, however long that takes; what the worker
 //! acknowledges after that is safe elsewhere.
 
-use super::args::WorkerSettings;
-use super::connecting::missing;
+use super::args::Setup;
 use super::core::{Outgoing, Verdict};
-use super::session::Incoming;
+use super::session::Outbox;
 use crate::amqp::connector::RetryFor;
 use crate::base::{Fault, Kind, refusal, spawn};
 use crate::publisher::core::{Config, Core, Input, Notice, Scope, Sent, Size, Upkeep};
@@ -31,44 +30,37 @@ const AT_ONCE: usize = 16;
 /// A lost connection is told by the worker; this many in a row are told too.
 const LOSSES_BEFORE_WARNING: u32 = 5;
 
-/// The way to the publisher.
-pub(super) struct Publishing {
-    messages: Sender<Incoming>,
+type Requests = Vec<Input<Task>>;
+
+/// The way to the publisher. Its verdicts come to the inbox.
+#[derive(Default)]
+pub struct Publishing {
     /// It is started when it is first needed.
-    requests: Option<Sender<Vec<Input<Task>>>>,
+    requests: Option<Sender<Requests>>,
     /// What is to be passed on, together: messages that come one by one leave one by one, too, which
     /// costs the broker several times as much.
-    waiting: Vec<Input<Task>>,
+    waiting: Requests,
 }
 
 impl Publishing {
-    /// Verdicts come over `messages`.
-    pub(super) fn new(messages: Sender<Incoming>) -> Self {
-        Self {
-            messages,
-            requests: None,
-            waiting: Vec::new(),
-        }
-    }
-
-    /// Publishes a message, with the next [`Publishing::pass_on`]. The settings, and the work queue's real
-    /// type as far as it is known, count the first time.
+    /// Publishes a message, with the next [`Publishing::pass_on`]. The work queue's real
+    /// type as far as it is known counts the first time.
     ///
     /// # Errors
     /// Where no thread can be started for it.
     pub(super) fn publish(
         &mut self,
         mut outgoing: Outgoing,
-        settings: &WorkerSettings,
+        setup: &Setup,
         queue_type: Option<QueueType>,
     ) -> Result<(), Fault> {
-        if let Some(after) = outgoing.to.expiration(settings.queue.declare) {
+        if let Some(after) = outgoing.to.expiration(setup.queue.declare) {
             let task = &mut outgoing.payload;
             let properties = std::mem::take(&mut task.properties);
             task.properties = properties.with_expiration(after.as_millis());
         }
         if self.requests.is_none() {
-            self.requests = Some(self.start(settings, queue_type)?);
+            self.requests = Some(Self::start(setup, queue_type)?);
         }
         self.waiting.push(Input::Message(outgoing));
         Ok(())
@@ -81,33 +73,24 @@ impl Publishing {
 
     /// Passes on what was asked for.
     pub(super) fn pass_on(&mut self) {
-        if self.waiting.is_empty() {
-            return;
-        }
-        let waiting = std::mem::take(&mut self.waiting);
-        if let Some(requests) = &self.requests {
+        if let (Some(requests), false) = (&self.requests, self.waiting.is_empty()) {
             // The thread ends only when this sender is dropped, or the user wants to stop at once.
-            let _ = requests.send(waiting);
+            let _ = requests.send(std::mem::take(&mut self.waiting));
         }
     }
 
-    fn start(
-        &self,
-        settings: &WorkerSettings,
-        queue_type: Option<QueueType>,
-    ) -> Result<Sender<Vec<Input<Task>>>, Fault> {
+    fn start(setup: &Setup, queue_type: Option<QueueType>) -> Result<Sender<Requests>, Fault> {
         let (sender, requests) = unbounded();
         let mut relay = Relay {
             requests,
             is_over: false,
-            messages: self.messages.clone(),
-            declare: settings.queue.declare,
+            outbox: setup.outbox.clone(),
+            declare: setup.queue.declare,
             losses: 0,
         };
-        let mut connector = settings.connector.clone();
-        connector.retry_for = RetryFor::Forever;
+        let connector = setup.retrying_for(RetryFor::Forever);
         let config = Config {
-            work: settings.queue.clone(),
+            work: setup.queue.clone(),
             upkeep: Upkeep::Others,
             queue_type: queue_type.unwrap_or(QueueType::Classic),
             window: Size {
@@ -131,10 +114,10 @@ impl Publishing {
 
 /// Passes on what the worker wants, and the verdicts.
 struct Relay {
-    requests: Receiver<Vec<Input<Task>>>,
+    requests: Receiver<Requests>,
     /// The worker wants nothing more.
     is_over: bool,
-    messages: Sender<Incoming>,
+    outbox: Outbox,
     declare: Declare,
     /// Connections lost since something was confirmed.
     losses: u32,
@@ -142,12 +125,8 @@ struct Relay {
 
 impl Relay {
     fn tell(&self, number: u64, verdict: Verdict) {
-        // Nobody is there only where the worker has ended.
-        let _ = self.messages.send(Incoming::Verdict { number, verdict });
-    }
-
-    fn warn(&self, text: String) {
-        let _ = self.messages.send(Incoming::Warning(text));
+        self.outbox
+            .input(super::core::Input::Verdict(number, verdict));
     }
 
     /// Gives up all that has no verdict.
@@ -160,13 +139,13 @@ impl Relay {
 
 impl User for Relay {
     type Payload = Task;
-    type Arrival = Vec<Input<Task>>;
+    type Arrival = Requests;
 
-    fn inbox(&self) -> Option<&Receiver<Vec<Input<Task>>>> {
+    fn inbox(&self) -> Option<&Receiver<Requests>> {
         (!self.is_over).then_some(&self.requests)
     }
 
-    fn accept(&mut self, came: Option<Vec<Input<Task>>>, core: &mut Core<Task>, now: Instant) {
+    fn accept(&mut self, came: Option<Requests>, core: &mut Core<Task>, now: Instant) {
         match came {
             Some(inputs) => inputs.into_iter().for_each(|input| core.handle(input, now)),
             None => self.is_over = true,
@@ -180,12 +159,13 @@ impl User for Relay {
     }
 
     fn verdict(&mut self, verdict: publishing::Verdict<Task>) -> Result<(), Fault> {
-        let (number, verdict) = match verdict {
-            publishing::Verdict::Confirmed { number, queue, .. } => {
+        use publishing::Verdict::{Confirmed, Refused, Withdrawn};
+        match verdict {
+            Confirmed { number, queue, .. } => {
                 self.losses = 0;
-                (number, Verdict::Confirmed(queue.to_string()))
+                self.tell(number, Verdict::Confirmed(queue.to_string()));
             }
-            publishing::Verdict::Refused {
+            Refused {
                 number,
                 fault,
                 scope,
@@ -193,41 +173,36 @@ impl User for Relay {
             } => {
                 let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
                 let queue = fault.reply().and_then(refusal::missing_queue);
-                let queue = queue.filter(|_| is_not_declared);
-                (
-                    number,
-                    Verdict::Refused(queue.map(missing).unwrap_or(fault)),
-                )
+                let missing = queue.filter(|_| is_not_declared).map(missing);
+                self.tell(number, Verdict::Refused(missing.unwrap_or(fault)));
             }
-            publishing::Verdict::Withdrawn { number, sent } => match sent {
-                Sent::No => (number, Verdict::Withdrawn),
-                Sent::Perhaps => {
-                    let fault = Fault::new(Kind::Lost, "the broker has not confirmed it");
-                    (number, Verdict::Undecided(fault))
-                }
-            },
-        };
-        self.tell(number, verdict);
+            Withdrawn {
+                number,
+                sent: Sent::No,
+            } => self.tell(number, Verdict::Withdrawn),
+            Withdrawn { number, .. } => {
+                let fault = Fault::new(Kind::Lost, "the broker has not confirmed it");
+                self.tell(number, Verdict::Undecided(fault));
+            }
+        }
         Ok(())
     }
 
     fn notice(&mut self, notice: Notice) {
-        match notice {
-            Notice::Lost { fault, again } => {
-                self.losses += 1;
-                if self.losses == LOSSES_BEFORE_WARNING && again > 0 {
-                    self.warn(format!("{WHAT} are waiting: {fault}; retrying"));
-                }
+        self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
+        self.outbox.warn(match notice {
+            Notice::Lost { fault, again: 1.. } if self.losses == LOSSES_BEFORE_WARNING => {
+                format!("{WHAT} are waiting: {fault}; retrying")
             }
             Notice::Refused { queue, refusal, .. } => {
                 let why = publishing::describe(&refusal, &queue, self.declare);
-                self.warn(format!("{WHAT} are waiting: {why}; retrying"));
+                format!("{WHAT} are waiting: {why}; retrying")
             }
-            Notice::Blocked(reason) => self.warn(format!(
-                "the broker accepts no messages for now ({reason}); {WHAT} are waiting"
-            )),
-            Notice::Unblocked => {}
-        }
+            Notice::Blocked(why) => {
+                format!("the broker accepts no messages for now ({why}); {WHAT} are waiting")
+            }
+            Notice::Lost { .. } | Notice::Unblocked => return,
+        });
     }
 
     /// Nobody lets us in. Another message is another try.
@@ -242,4 +217,14 @@ impl User for Relay {
     fn is_done(&self, core: &mut Core<Task>) -> bool {
         self.is_over && core.is_idle()
     }
+}
+
+/// A queue next to the work queue that is neither there nor to be declared.
+pub(super) fn missing(queue: &str) -> Fault {
+    let text = format!(
+        "there is no queue `{queue}`, where failed tasks go; with --no-declare it must be made \
+         beforehand, or choose otherwise with --on-failure, --retries, --max-redeliveries and \
+         --fatal-exit"
+    );
+    Fault::new(Kind::Queue, text)
 }

@@ -1,219 +1,331 @@
-//! A worker at work: its state, what other threads tell it, and how what happens reaches the core.
+//! The main loop: what happens goes to the core, and what follows is carried out.
+//!
+//! One thread owns the connection and all state, and it alone acknowledges. Other threads write to its inbox.
 
-use super::args::WorkerSettings;
-use super::cancelled::Hearing;
-use super::core::{self, CannotRun, End, Ending, Input, Moment, Verdict, messages};
-use super::events::Teller;
-use super::host::HostWatch;
-use super::monitoring::Monitoring;
-use super::paused_mark::PausedMark;
-use super::process::{Ended, Ran};
-use super::publishing::Publishing;
-use super::work::Work;
-use crate::amqp::{Channel, Consuming, Delivery, Link};
-use crate::base::Fault;
-use crate::queues::{Cancellation, QueueType, WorkQueue};
-use crate::task::Task;
-use crossbeam_channel::{Receiver, Sender};
+use super::args::Setup;
+use super::broker::{Learnt, Subscription};
+use super::core::{
+    Action, CannotRun, ConsumeOn, End, Ending, Event, Input, Job, Moment, Outcome, Outgoing,
+    Reason, Urgency, Verdict, Worker,
+};
+use super::process::{Order, Ran, Slots};
+use super::{monitoring::Monitoring, paused_mark, publishing::Publishing, reporter::Reporter};
+use crate::base::{ExitCode, Fault, Kind};
+use crate::queues::Destination;
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How long a signal may take that ends the reader of stdout, too.
 const SIGNAL_COMES: Duration = Duration::from_millis(100);
 
-/// A worker at work.
-pub(super) struct Session<'a> {
-    pub(super) settings: WorkerSettings,
-    pub(super) core: core::Worker,
-    pub(super) work: Work,
-    pub(super) teller: Teller<'a>,
-    pub(super) publishing: Publishing,
-    pub(super) messages: Receiver<Incoming>,
-    /// For further threads.
-    pub(super) sender: Sender<Incoming>,
-    pub(super) hearing: Hearing,
-    pub(super) known: Known,
-    pub(super) host: HostWatch,
-    pub(super) monitoring: Monitoring,
-    /// While the host is busy.
-    pub(super) paused: Option<PausedMark>,
+/// How long it may take to hear that a command has ended that was killed.
+const AFTER_KILL: Duration = Duration::from_secs(1);
+
+/// What reaches the loop besides deliveries.
+pub enum Incoming {
+    Input(Input),
+    Warning(String),
+    /// What came of the first task in a slot; and when, if another one stands behind it.
+    Ended(usize, Option<Moment>, Result<Ran, CannotRun>),
+    /// A command that reads lines has found the end of them.
+    Finished(Result<(), Fault>),
+    /// All is told that users had cancelled before.
+    CaughtUp,
 }
 
-/// What has been found out and said so far.
-#[derive(Default)]
-pub(super) struct Known {
-    /// The real type of the work queue.
-    pub(super) queue_type: Option<QueueType>,
-    /// It has been said that the command does not look at its tasks.
-    pub(super) has_noted_ignored_task: bool,
-    /// With `--no-declare`: the other queues were looked for.
-    pub(super) has_looked: bool,
-    /// How many tasks it holds, for the terminal, and when that is asked next.
-    pub(super) ready: Option<u32>,
-    pub(super) next_count: Option<Instant>,
-    /// Where the connection leads.
-    pub(super) broker: String,
-}
+/// The way to the inbox.
+#[derive(Clone)]
+pub struct Outbox(Sender<Incoming>);
 
-impl Known {
-    /// What the user says of it.
-    pub(super) fn of(queue: &WorkQueue) -> Self {
-        Self {
-            queue_type: queue.queue_type,
-            ..Self::default()
-        }
+impl Outbox {
+    pub fn new() -> (Self, Receiver<Incoming>) {
+        let (sender, inbox) = unbounded();
+        (Self(sender), inbox)
+    }
+
+    pub fn send(&self, incoming: Incoming) {
+        // Nobody is there only where the worker has ended.
+        let _ = self.0.send(incoming);
+    }
+
+    pub fn input(&self, input: Input) {
+        self.send(Incoming::Input(input));
+    }
+
+    pub fn warn(&self, text: String) {
+        self.send(Incoming::Warning(text));
     }
 }
 
-/// What cannot be done in the middle of things.
-pub(super) enum Turn {
+/// What ends the loop over one consumer, or without any.
+pub enum Interrupt {
     Connect,
-    Consume(core::ConsumeOn),
+    Consume(ConsumeOn),
     End(End),
     Lost(Fault),
 }
 
-/// A consumer, and what it runs on.
-pub(super) struct Place<'p, 'c> {
-    pub(super) link: &'p mut Link,
-    pub(super) channel: &'c Channel,
-    /// Channels on which earlier deliveries are still to be settled.
-    pub(super) earlier: &'p mut Vec<Channel>,
-    pub(super) consuming: Consuming<'c>,
-    /// When deliveries were last taken in, or looked for.
-    pub(super) took_in: Instant,
+impl From<Fault> for Interrupt {
+    fn from(fault: Fault) -> Self {
+        Self::Lost(fault)
+    }
+}
+
+/// A worker at work.
+pub struct Session<'a> {
+    pub setup: &'a Setup<'a>,
+    pub core: Worker,
+    /// `None`: there is no command.
+    pub slots: Option<Slots>,
+    /// Then the work is pretended: when it ends, and in which slot.
+    pub pretended: BTreeSet<(Instant, usize)>,
+    pub reporter: Reporter<'a>,
+    pub publishing: Publishing,
+    pub learnt: Learnt,
+    pub monitoring: Monitoring,
+    /// While the host is busy.
+    pub paused: Option<paused_mark::PausedMark>,
 }
 
 impl Session<'_> {
-    /// A task has come.
-    pub(super) fn delivered(&mut self, now: Moment, delivery: Delivery) {
-        let Delivery {
-            body,
-            properties,
-            redelivered,
-            token,
-        } = delivery;
-        let body = body.into();
-        let task = Task { body, properties };
-        let has_come_back = match self.known.queue_type {
-            // It marks what workers have given back as well, and counts the rest.
-            Some(QueueType::Quorum) => messages::count(&task, messages::DELIVERY_COUNT) > 0,
-            _ => redelivered,
-        };
-        if has_come_back {
-            self.monitoring.redelivered();
+    /// Works to the end.
+    pub fn run(mut self) -> Result<ExitCode, Fault> {
+        let End { reason, fault } = self.work();
+        self.show();
+        self.reporter.bars.clear();
+        let (fault, unwritten) = (fault.or(self.finish_lines()), self.reporter.failure());
+        if self.core.is_told_to_stop() && unwritten.is_some() {
+            let text = "stdout could not be written any more; finished tasks count all the same";
+            self.reporter.warn(text);
         }
-        let delivery = core::Delivery::new(task, redelivered, token);
-        self.core.handle(now, Input::Delivery(delivery));
-    }
-
-    /// Something came in from a thread.
-    pub(super) fn handle(&mut self, message: Incoming) {
-        match message {
-            Incoming::Signal => self.happened(Input::Signal),
-            Incoming::Warning(text) => self.teller.warn(&text),
-            Incoming::Ran { slot, ran } => self.ran(Moment::now(), slot, ran),
-            Incoming::Answered(answered) => {
-                for ended in answered {
-                    self.ran(ended.at, ended.slot, Ok(ended.ran));
-                }
-            }
-            // It has been taken in by now.
-            Incoming::TookNext => {}
-            Incoming::Cancelled(cancellation) => self.cancelled(cancellation),
-            Incoming::Verdict { number, verdict } => {
-                self.happened(Input::Verdict { number, verdict });
-            }
+        self.reporter.stopped(reason.into());
+        match (fault, self.reporter.failure()) {
+            (None, _) if reason == Reason::Interrupted => Ok(ExitCode::INTERRUPTED),
+            (Some(fault), _) | (_, Some(fault)) => Err(fault),
+            _ if self.setup.args.fail && self.reporter.has_given_up() => Ok(ExitCode::FAILURE),
+            _ => Ok(ExitCode::DONE),
         }
     }
 
-    /// The command in a slot has ended, or could not be run.
-    pub(super) fn ran(&mut self, now: Moment, slot: usize, ran: Result<Ran, CannotRun>) {
-        let input = match ran {
-            Ok(ran) => {
-                self.teller.outputs.push_back((slot, ran.output));
-                if ran.outcome.ending != Ending::Exit(0) {
-                    // One that writes there itself may have failed for that.
-                    self.teller.report.look_at_stdout();
+    /// Waits for the end of commands that read lines. Returns what was wrong with them.
+    fn finish_lines(&mut self) -> Option<Fault> {
+        let Setup {
+            args, core, inbox, ..
+        } = self.setup;
+        let slots = self.slots.as_mut().filter(|_| core.reads_lines)?;
+        slots.close();
+        let until = Instant::now() + args.limits.kill_after + AFTER_KILL;
+        let mut finished = Vec::new();
+        while finished.len() < core.slots {
+            match inbox.recv_deadline(until) {
+                Ok(Incoming::Finished(Err(fault))) if fault.kind == Kind::Other => {
+                    self.reporter.warn(&fault.to_string());
+                    finished.push(Ok(()));
                 }
-                if ran.has_ignored_task && !self.known.has_noted_ignored_task {
-                    self.known.has_noted_ignored_task = true;
-                    self.teller.note(
-                        "the command did not read the task from its stdin; to have the task \
-                         in its arguments, write {}",
-                    );
-                }
-                let outcome = ran.outcome;
-                Input::Ended { slot, outcome }
+                Ok(Incoming::Finished(result)) => finished.push(result),
+                Ok(Incoming::Input(Input::Signal)) => slots.signal(Urgency::Term),
+                Ok(_) => {}
+                Err(_) => break,
             }
-            Err(why) => Input::NotStarted { slot, why },
-        };
-        self.core.handle(now, input);
-    }
-
-    /// Looks whether the host is too busy for more tasks.
-    pub(super) fn look_at_host(&mut self) {
-        let now = Moment::now();
-        if let Some(change) = self.host.look(now.instant) {
-            self.core.handle(now, change);
         }
+        finished.into_iter().find_map(Result::err)
     }
 
-    pub(super) fn happened(&mut self, input: Input) {
+    /// One round: carries out what is to be done, waits, and takes in all that has come.
+    pub fn round(&mut self, on: &mut Subscription) -> Result<(), Interrupt> {
+        self.follow(Some(on))?;
+        self.count_for_the_terminal(on)?;
+        self.show();
+        if let Some(slots) = &self.slots {
+            let has_lines = self.setup.core.reads_lines && self.core.waiting() > 0;
+            if slots.offer(self.core.next_tasks()) || (has_lines && self.core.is_full()) {
+                slots.rest(self.time_left());
+            }
+        }
+        let event = on.consuming.wait(&self.setup.inbox, self.time_left());
+        // Before anything else, which may change what is next.
+        if let Some(went_on) = self.slots.as_ref().map(Slots::take_back) {
+            for (slot, at, ran) in went_on {
+                let outcome = self.pass_on(slot, ran);
+                self.core.handle(at, Input::WentOn(slot, outcome));
+            }
+            self.tell_all();
+            self.reporter.flush();
+            self.slots.iter().for_each(Slots::told);
+        }
+        self.take_in(on, event)?;
+        self.empty_inbox();
+        Ok(())
+    }
+
+    /// How long nothing is due.
+    pub fn time_left(&self) -> Duration {
+        let pretended = self.pretended.first().map(|(at, _)| *at);
+        let shown = [self.monitoring.wakes_at(), self.reporter.wakes_at()];
+        let due = [self.core.wakes_at(), pretended].into_iter().chain(shown);
+        let left = |at: Instant| at.saturating_duration_since(Instant::now());
+        due.flatten().min().map_or(Duration::MAX, left)
+    }
+
+    /// Shows where the worker stands: on the terminal, and to those who watch.
+    pub fn show(&mut self) {
+        self.reporter.draw(&self.core);
+        self.monitoring.tick(&self.core, &self.reporter);
+    }
+
+    pub fn happened(&mut self, input: Input) {
         self.core.handle(Moment::now(), input);
     }
 
-    /// Writes out what was told. If nobody reads it any more the worker stops: `false`, once.
-    pub(super) fn flush(&mut self) -> bool {
-        self.teller.flush();
-        let Some(fault) = self.teller.failure().cloned() else {
-            return true;
-        };
-        if self.core.has_lost_output() {
-            return true;
+    pub fn handle(&mut self, incoming: Incoming) {
+        match incoming {
+            Incoming::Input(input) => self.happened(input),
+            Incoming::Warning(text) => self.reporter.warn(&text),
+            Incoming::Ended(slot, at, Ok(ran)) => {
+                let at = at.unwrap_or_else(Moment::now);
+                let outcome = self.pass_on(slot, ran);
+                self.core.handle(at, Input::Ended(slot, outcome));
+            }
+            Incoming::Ended(slot, _, Err(why)) => self.happened(Input::NotStarted(slot, why)),
+            Incoming::CaughtUp => self.learnt.awaits_cancelled = false,
+            Incoming::Finished(_) => {}
         }
-        self.await_signal();
-        self.happened(Input::OutputLost(fault));
-        self.core.is_told_to_stop()
     }
 
-    /// Ctrl+C ends the reader, too, often before it is heard of here.
-    fn await_signal(&mut self) {
-        let until = Instant::now() + SIGNAL_COMES;
-        while !self.core.is_told_to_stop() {
-            match self.messages.recv_deadline(until) {
-                Ok(message) => self.handle(message),
-                Err(_) => return,
+    /// Takes in what is in the inbox now.
+    pub fn empty_inbox(&mut self) {
+        for incoming in self.setup.inbox.try_iter().take(self.setup.inbox.len()) {
+            self.handle(incoming);
+        }
+    }
+
+    /// Takes in what comes to the inbox until `is_over`, for `limit` at most. Returns whether it is.
+    pub fn wait_until(&mut self, limit: Duration, is_over: fn(&Self) -> bool) -> bool {
+        let until = Instant::now() + limit;
+        while !is_over(self) {
+            match self.setup.inbox.recv_deadline(until) {
+                Ok(incoming) => self.handle(incoming),
+                Err(_) => return false,
+            }
+        }
+        true
+    }
+
+    /// Passes on what a command wrote, behind all that has happened before its end.
+    fn pass_on(&mut self, slot: usize, ran: Ran) -> Outcome {
+        self.tell_all();
+        self.reporter.pass_on(slot, ran)
+    }
+
+    fn tell_all(&mut self) {
+        while let Some(event) = self.core.poll_event() {
+            self.tell(event);
+        }
+    }
+
+    fn tell(&mut self, event: Event) {
+        match event {
+            Event::Paused(_) => self.paused = paused_mark::set(self.setup),
+            Event::Resumed | Event::Draining(_) => self.paused = None,
+            Event::Consuming if self.reporter.lost.is_some() => self.monitoring.count("reconnects"),
+            Event::Task(ref job, ref step) => self.monitoring.task(job, step),
+            _ => {}
+        }
+        self.reporter.tell(event, &self.learnt.address);
+    }
+
+    /// Carries out what is to be done now, until there is nothing left but to wait.
+    pub fn follow(&mut self, mut on: Option<&mut Subscription>) -> Result<(), Interrupt> {
+        loop {
+            let action = self.core.poll();
+            // Messages wait for each other, and for nothing else.
+            if !matches!(action, Some(Action::Publish(_))) {
+                self.publishing.pass_on();
+            }
+            match (action, self.pretended.first().copied()) {
+                (Some(action), _) => self.carry_out(action, on.as_deref_mut())?,
+                (None, Some((at, slot))) if at <= Instant::now() => {
+                    self.pretended.pop_first();
+                    self.reporter.bars.ended(slot);
+                    self.happened(Input::Ended(slot, Ending::Exit(0).into()));
+                }
+                (None, _) if self.loses_output() => {}
+                (None, _) => return Ok(()),
             }
         }
     }
 
-    /// Writes out what was told.
-    ///
-    /// # Errors
-    /// Why it is not read any more. Then nothing may begin that nobody would hear of.
-    pub(super) fn make_heard(&mut self) -> Result<(), Fault> {
-        self.flush();
-        self.teller.failure().cloned().map_or(Ok(()), Err)
+    fn carry_out(
+        &mut self,
+        action: Action,
+        on: Option<&mut Subscription>,
+    ) -> Result<(), Interrupt> {
+        match (action, on, &self.slots) {
+            (Action::Connect, ..) => return Err(Interrupt::Connect),
+            (Action::Consume(on), ..) => return Err(Interrupt::Consume(on)),
+            (Action::End(end), ..) => return Err(Interrupt::End(end)),
+            (Action::Report(event), ..) => self.tell(event),
+            (Action::Start(slot, job), _, Some(_)) => self.start(slot, job),
+            (Action::WriteAhead(slot, job), _, Some(to)) => to.order(slot, Order::WriteAhead(job)),
+            (Action::EndTask(slot, task), _, Some(slots)) => slots.end_task(slot, task),
+            (Action::Signal(urgency), _, Some(slots)) => slots.signal(urgency),
+            (Action::Start(slot, job), _, None) => {
+                let takes = self.setup.args.pretends(&job.task.body).unwrap_or_default();
+                self.pretended.insert((Instant::now() + takes, slot));
+            }
+            (Action::Signal(_), _, None) => {
+                let slots = self.pretended.iter();
+                self.pretended = slots.map(|(_, slot)| (Instant::now(), *slot)).collect();
+            }
+            (Action::Publish(outgoing), ..) => self.publish(*outgoing),
+            (Action::Withdraw(number), ..) => self.publishing.withdraw(number),
+            (Action::Acknowledge(tokens), on, _) => self.acknowledge(&tokens, on)?,
+            (Action::Return(token), Some(on), _) => on.each_channel(|of| of.requeue(token))?,
+            (Action::CancelConsumer, Some(on), _) => self.cancel_consumer(on)?,
+            (Action::Count(queues), Some(on), _) => self.count(&queues, on)?,
+            // Void without a connection, or without a command.
+            (Action::Return(_) | Action::CancelConsumer | Action::Count(_), None, _)
+            | (Action::WriteAhead(..) | Action::EndTask(..), _, None) => {}
+        }
+        Ok(())
     }
-}
 
-/// What reaches the loop besides deliveries.
-pub(super) enum Incoming {
-    /// Ctrl+C, SIGTERM or SIGHUP.
-    Signal,
-    /// The command in a slot has ended, or could not be run. The slot waits.
-    Ran {
-        slot: usize,
-        ran: Result<Ran, CannotRun>,
-    },
-    /// A command that reads lines has answered some.
-    Answered(Vec<Ended>),
-    /// Commands have ended, and their slots have begun the next tasks by themselves.
-    TookNext,
-    /// Something to warn of.
-    Warning(String),
-    /// Tasks are cancelled; `None`: all is told that was cancelled before.
-    Cancelled(Option<Cancellation>),
-    /// What came of a message.
-    Verdict { number: u64, verdict: Verdict },
+    /// Starts the command for a task, unless nobody hears that it begins.
+    fn start(&mut self, slot: usize, job: Job) {
+        self.loses_output();
+        if let Some(fault) = self.reporter.failure() {
+            self.reporter.bars.ended(slot);
+            self.happened(Input::NotStarted(slot, CannotRun::Ever(fault)));
+        } else if let Some(slots) = &self.slots {
+            slots.order(slot, Order::Start(job));
+        }
+    }
+
+    /// Others, who get a result or the task, must not be told of what this worker has not told.
+    fn publish(&mut self, outgoing: Outgoing) {
+        self.loses_output();
+        // A finished task stays finished. One that failed may have failed for want of a reader.
+        let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
+        let (number, queue_type) = (outgoing.number, self.learnt.queue_type);
+        let published = match self.reporter.failure() {
+            Some(fault) if !(is_result && self.core.is_told_to_stop()) => Err(fault),
+            _ => self.publishing.publish(outgoing, self.setup, queue_type),
+        };
+        if let Err(fault) = published {
+            self.happened(Input::Verdict(number, Verdict::Undecided(fault)));
+        }
+    }
+
+    /// Writes out what was told. If nobody reads it any more the worker stops: true, once.
+    pub fn loses_output(&mut self) -> bool {
+        self.reporter.flush();
+        let (Some(fault), false) = (self.reporter.failure(), self.core.has_lost_output()) else {
+            return false;
+        };
+        // Ctrl+C ends the reader, too, often before it is heard of here.
+        self.wait_until(SIGNAL_COMES, |session| session.core.is_told_to_stop());
+        self.happened(Input::OutputLost(fault));
+        true
+    }
 }

@@ -2,9 +2,7 @@
 
 use super::state::State;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{
-    AckMode, AckToken, Channel, ConsumeOptions, ConsumerEvent, Link, Prefetch, Properties,
-};
+use crate::amqp::{AckToken, Channel, ConsumeOptions, ConsumerEvent, Link, Prefetch, Properties};
 use crate::base::{Fault, Kind, escape, is_cancelled};
 use crate::queues::{Ask, Declare, QueueType, ResultsQueue, What, WorkQueue, inspect};
 use crossbeam_channel::never;
@@ -52,11 +50,7 @@ pub(super) fn read(link: &mut Link, queue: &ResultsQueue) -> Result<(u32, State)
 
 fn messages(channel: &Channel, link: &Link, queue: &str) -> Result<(State, Vec<AckToken>), Fault> {
     let ready = channel.inspect(queue)?.ready as usize;
-    let options = ConsumeOptions {
-        prefetch: Prefetch::Unlimited,
-        settlement: AckMode::ByUs,
-        timeout: None,
-    };
+    let options = ConsumeOptions::new(Prefetch::Unlimited);
     let mut consuming = channel.consume(link, queue, options)?;
     let (mut state, mut tokens) = (State::default(), Vec::new());
     while tokens.len() < ready {

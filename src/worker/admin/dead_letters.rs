@@ -1,297 +1,169 @@
-//! The dead letters that are there, taken one by one, and `worker --list-dead`. There may be two of one task: a worker that
-//! lost its connection at the wrong moment leaves them.
+//! `worker --list-dead`, `--replay-dead` and `--drop-dead`. There may be two dead letters of one task: a worker that lost its
+//! connection at the wrong moment leaves them.
 
-use super::{AdminArgs, connect};
-use crate::amqp::{
-    AckMode, AckToken, Channel, ConsumeOptions, ConsumerEvent, Delivery, Link, Prefetch,
-};
+use super::{Setup, browse::DeadLetters, consent};
 use crate::base::{Fault, Kind, counted, escape};
 use crate::output::{Fields, Report, insert_body};
-use crate::queues::QueueName;
+use crate::queues::Destination;
 use crate::task::Task;
-use crate::worker::args::WorkerSettings;
-use crate::worker::connecting::inspect;
-use crate::worker::core::messages::{self, STORY};
-use crossbeam_channel::never;
+use crate::worker::core::{Input, Outgoing, Verdict, messages};
+use crate::worker::{publishing::Publishing, session::Incoming};
 use serde_json::json;
-use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasher as _, RandomState};
-use std::num::NonZeroU16;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+use std::time::{Duration, Instant, SystemTime};
 
-/// How many a consumer takes together, and how many bytes, as far as the letter before them tells.
-///
-/// The broker takes back together what one consumer had. What came by `basic.get` it takes back one by
-/// one, even with `multiple`: 20,000 letters block their queue for minutes.
-const TOGETHER: u16 = 100;
-const BYTES_TOGETHER: usize = 16 << 20;
+/// How long the broker may take to confirm a task that is sent anew.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long to wait for letters that somebody else may have taken.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// A broker that is killed may forget a quorum queue that is younger than this.
+const YOUNG: Duration = Duration::from_secs(2);
 
-/// The dead letters that there were when it was opened. Those that are not acknowledged go back to
-/// their places when it is dropped.
-pub(super) struct DeadLetters<'a> {
-    queue: &'a QueueName,
-    /// Only those of the task with this id.
-    only: Option<&'a str>,
-    pub(super) link: Link,
-    channel: Channel,
-    /// How many there were.
-    pub(super) count: u32,
-    /// How many of them were not taken yet.
-    left: usize,
-    /// Those that were taken and not looked at.
-    taken: VecDeque<Delivery>,
-    /// The last ones of those that were taken together.
-    lots: Vec<AckToken>,
-}
-
-impl<'a> DeadLetters<'a> {
-    /// Connects, and counts them.
-    ///
-    /// # Errors
-    /// [`Kind::Queue`] if neither their queue nor the work queue exists: the name may be wrong.
-    pub(super) fn open(
-        settings: &'a WorkerSettings,
-        args: &'a AdminArgs,
-        report: &Report,
-    ) -> Result<Self, Fault> {
-        let (work, queue) = (&settings.queue.name, &settings.core.dead_letters);
-        let (mut link, found) = connect(settings, report, |mut link| {
-            let found = inspect(&mut link, queue.as_str())?;
-            if found.is_none() && inspect(&mut link, work.as_str())?.is_none() {
-                let text = format!("there is neither a queue `{work}` nor a queue `{queue}`");
-                return Err(Fault::new(Kind::Queue, text));
-            }
-            Ok((link, found))
-        })?;
-        let channel = link.channel()?;
-        let count = found.map_or(0, |queue| queue.ready);
-        Ok(Self {
-            queue,
-            only: args.id.as_deref(),
-            link,
-            channel,
-            count,
-            left: count as usize,
-            taken: VecDeque::new(),
-            lots: Vec::new(),
-        })
-    }
-
-    /// The next one. Those of other tasks are passed over.
-    pub(super) fn next(&mut self) -> Result<Option<(Task, AckToken)>, Fault> {
-        loop {
-            if self.taken.is_empty() {
-                self.take()?;
-            }
-            let Some(Delivery {
-                body,
-                properties,
-                token,
-                ..
-            }) = self.taken.pop_front()
-            else {
-                return Ok(None);
-            };
-            let body = body.into();
-            let task = Task { body, properties };
-            if self.only.is_none_or(|id| id == task.id()) {
-                return Ok(Some((task, token)));
-            }
-        }
-    }
-
-    /// Takes some, if there are any left.
-    fn take(&mut self) -> Result<(), Fault> {
-        let first = match self.left {
-            0 => None,
-            _ => self.channel.get(self.queue.as_str())?,
-        };
-        let Some(first) = first else {
-            self.left = 0;
-            return Ok(());
-        };
-        let together = BYTES_TOGETHER / first.body.len().max(1);
-        let together = together.min(TOGETHER.into()).min(self.left - 1);
-        self.taken.push_back(first);
-        if let Some(more) = u16::try_from(together).ok().and_then(NonZeroU16::new) {
-            self.consume(more)?;
-        }
-        self.left = self.left.saturating_sub(self.taken.len());
-        self.lots.extend(self.taken.back().map(|last| last.token));
-        Ok(())
-    }
-
-    fn consume(&mut self, count: NonZeroU16) -> Result<(), Fault> {
-        let options = ConsumeOptions {
-            prefetch: Prefetch::AtMost(count),
-            settlement: AckMode::ByUs,
-            timeout: None,
-        };
-        let queue = self.queue.as_str();
-        let mut consuming = self.channel.consume(&self.link, queue, options)?;
-        for _ in 0..count.get() {
-            match consuming.wait(&never::<()>(), PATIENCE) {
-                ConsumerEvent::Delivery(delivery) => self.taken.push_back(delivery),
-                ConsumerEvent::Ended(fault) => return Err(fault),
-                _ => break,
-            }
-        }
-        self.taken.extend(consuming.cancel()?);
-        Ok(())
-    }
-
-    /// This one is not needed any longer.
-    pub(super) fn acknowledge(&self, token: AckToken) -> Result<(), Fault> {
-        self.channel.ack_all([token])
-    }
-
-    /// All others go back to their places. By `basic.nack`, which from RabbitMQ 4.3 on does not count
-    /// towards a queue's delivery limit, as going back with the channel does.
-    ///
-    /// Waits until they are there: who looks next must find them, and a quorum queue keeps the order of
-    /// no more than 32 frames on their way.
-    pub(super) fn give_back(&mut self) -> Result<(), Fault> {
-        let ready = || Ok::<_, Fault>(self.channel.inspect(self.queue.as_str())?.ready as usize);
-        let mut patience = PATIENCE;
-        for last in self.lots.drain(..) {
-            let before = ready()?;
-            let count = self.channel.requeue_up_to(last)?;
-            let begun = Instant::now();
-            while count > 0 && ready()? < before + count {
-                if begun.elapsed() >= patience {
-                    // Somebody else takes them at the same time.
-                    patience = Duration::ZERO;
-                    break;
-                }
-                thread::sleep(Duration::from_millis(1));
-            }
-        }
-        Ok(())
-    }
-
-    /// Closes the connection. `found` of them were of the task that was asked for.
-    ///
-    /// # Errors
-    /// [`Kind::Other`] if there was none of that task.
-    pub(super) fn close(mut self, found: u32) -> Result<(), Fault> {
-        self.give_back()?;
-        // All that matters was answered.
-        let _ = self.link.close();
-        match self.only {
-            Some(id) if found == 0 => {
-                let (id, queue) = (escape(id.as_bytes()), self.queue);
-                let text = format!("no dead letter in queue `{queue}` has the ID `{id}`");
-                Err(Fault::new(Kind::Other, text))
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-impl Drop for DeadLetters<'_> {
-    fn drop(&mut self) {
-        // Without a connection they go back all the same.
-        let _ = self.give_back();
-    }
-}
-
-/// How many of each task there were. The id alone does not tell: users may give one to several tasks.
-#[derive(Default)]
-pub(super) struct SameTasks {
-    hasher: RandomState,
-    counts: HashMap<u64, u32>,
-}
-
-impl SameTasks {
-    /// One more of this task: how many there have been. Without an id equal ones are different tasks.
-    pub(super) fn add(&mut self, task: &Task) -> u32 {
-        if task.id().is_empty() {
-            return 1;
-        }
-        let count = self.counts.entry(self.key(task)).or_default();
-        *count += 1;
-        *count
-    }
-
-    /// How many there have been of the task with this key.
-    pub(super) fn count(&self, key: u64) -> u32 {
-        self.counts.get(&key).copied().unwrap_or(0)
-    }
-
-    /// What a task is known by.
-    pub(super) fn key(&self, task: &Task) -> u64 {
-        self.hasher.hash_one((task.id(), &task.body))
-    }
+/// Counts one more dead letter of a task: its key, and whether there was one before. Users may give one id to several tasks;
+/// without an id equal ones are different tasks.
+fn count(counts: &mut HashMap<u64, u32>, task: &Task) -> (u64, bool) {
+    let key = counts.hasher().hash_one((task.id(), &task.body));
+    let count = counts.entry(key).or_default();
+    *count += u32::from(!task.id().is_empty());
+    (key, *count > 1)
 }
 
 /// Shows the dead letters. They stay where they are: they are taken and given back, so that for a
 /// moment other listings miss them.
-pub fn list(args: &AdminArgs, settings: &WorkerSettings, report: &mut Report) -> Result<(), Fault> {
-    let mut letters = DeadLetters::open(settings, args, report)?;
-    let mut same = SameTasks::default();
+pub fn list(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
+    let mut letters = DeadLetters::open(setup, report)?;
     // Bodies are not kept: there may be more of them than memory.
-    let mut shown = Vec::new();
-    let mut found = 0;
+    let (mut counts, mut shown, mut found) = (HashMap::new(), Vec::new(), 0);
     while let Some((task, _)) = letters.next()? {
         found += 1;
-        let is_repeated = same.add(&task) > 1;
+        let (key, is_repeated) = count(&mut counts, &task);
         if report.is_json() {
-            report.silent("dead_letter", || fields(&task, is_repeated));
-            report.flush();
+            let mut fields = json!({ "id": task.id(), "repeated": is_repeated });
+            for name in messages::STORY {
+                fields[name.replace('-', "_")] = json!(task.properties.header(name));
+            }
+            tell(report, "dead_letter", &task, fields);
             report.result()?;
         } else if !is_repeated {
-            shown.push((same.key(&task), lines(&task)));
+            shown.push((key, lines(&task)));
         }
     }
     letters.give_back()?;
     for (key, [head, rest]) in shown {
-        let times = match same.count(key) {
-            0 | 1 => String::new(),
-            times => format!(" (×{times})"),
+        let line = match counts[&key] {
+            0 | 1 => head + &rest,
+            times => format!("{head} (×{times}){rest}"),
         };
-        let line = || Some(format!("{head}{times}{rest}"));
-        report.event("dead_letter", line, || json!({}));
+        report.event("dead_letter", || Some(line), || json!({}));
         report.flush();
     }
     let count = counted(letters.count.into(), "dead letter");
-    let queue = &settings.core.dead_letters;
-    report.note(&format!("{count} in queue `{queue}`"));
-    letters.close(found)?;
-    Ok(())
+    report.note(&format!("{count} in queue `{}`", setup.core.dead_letters));
+    letters.close(found)
 }
 
 /// A letter as people read it: the time and the id, then the rest.
 fn lines(task: &Task) -> [String; 2] {
-    let header = |name: &str| task.properties.header(name);
-    let at = header(messages::FAILED_AT).unwrap_or_default();
+    let header = |name| Some(escape(task.properties.header(name)?.trim_end().as_bytes()));
+    let [at, host, stderr] = [messages::FAILED_AT, messages::HOST, messages::STDERR]
+        .map(|name| header(name).unwrap_or_default());
     let error = header(messages::ERROR).unwrap_or_else(|| "no reason given".to_owned());
-    let attempts = messages::count(task, messages::ATTEMPTS);
-    let host = header(messages::HOST).unwrap_or_default();
-    let head = format!("{} {}", escape(at.as_bytes()), escape(task.id().as_bytes()));
-    let mut rest = format!(
-        " after {} on {}: {}\n    {}",
-        counted(attempts, "attempt"),
-        escape(host.as_bytes()),
-        escape(error.as_bytes()),
-        task.line()
-    );
-    if let Some(stderr) = header(messages::STDERR).filter(|text| !text.is_empty()) {
-        rest.push_str("\n    stderr: ");
-        rest.push_str(&escape(stderr.trim_end().as_bytes()));
-    }
-    [head, rest]
+    let attempts = counted(messages::count(task, messages::ATTEMPTS), "attempt");
+    let mut rest = format!(" after {attempts} on {host}: {error}\n    {}", task.line());
+    rest.extend((!stderr.is_empty()).then(|| format!("\n    stderr: {stderr}")));
+    [format!("{at} {}", escape(task.id().as_bytes())), rest]
 }
 
-/// A letter as programs read it: each one, and whether there was one of the same task before.
-fn fields(task: &Task, is_repeated: bool) -> Fields {
-    let mut fields = json!({ "id": task.id(), "repeated": is_repeated });
-    for name in STORY {
-        fields[name.replace('-', "_")] = json!(task.properties.header(name));
-    }
+/// Tells people that this has happened to a task, and programs the same in lower case.
+fn tell(report: &mut Report, what: &str, task: &Task, mut fields: Fields) {
     insert_body(&mut fields, &task.body);
-    fields
+    let line = || Some(format!(" [x] {what} {}", task.line()));
+    report.event(&what.to_lowercase(), line, || fields);
+    report.flush();
+}
+
+/// Discards the dead letters that are there now, if the user means it.
+pub fn discard(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
+    let mut letters = DeadLetters::open(setup, report)?;
+    let (queue, mut found) = (&setup.core.dead_letters, 0);
+    while let Some((task, token)) = letters.next()? {
+        found += 1;
+        if setup.args.admin.yes {
+            // Told before it is gone: a reader of the events must not miss one.
+            tell(report, "Discarded", &task, json!({ "id": task.id() }));
+            report.result()?;
+            letters.acknowledge(token)?;
+        }
+    }
+    letters.close(found)?;
+    let count = counted(found.into(), "dead letter");
+    consent(setup, found, &count, queue)?;
+    report.note(&format!("{count} discarded from queue `{queue}`"));
+    Ok(())
+}
+
+/// Sends the dead letters that are there now to the work queue, with their history begun anew: each
+/// is confirmed there before it is acknowledged here. Several of one task are sent once.
+pub fn replay(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
+    let (queue, dead) = (&setup.queue, &setup.core.dead_letters);
+    let mut letters = DeadLetters::open(setup, report)?;
+    if letters.count == 0 {
+        report.note(&format!("queue `{dead}` is empty"));
+        return letters.close(0);
+    }
+    let (_, known) = queue.open(&mut letters.link)?;
+    if known.is_young {
+        std::thread::sleep(YOUNG);
+    }
+    let (mut publishing, mut counts) = (Publishing::default(), HashMap::new());
+    let (mut replayed, mut repeated) = (0, 0);
+    while let Some((task, token)) = letters.next()? {
+        if let (_, true) = count(&mut counts, &task) {
+            letters.acknowledge(token)?;
+            repeated += 1;
+            continue;
+        }
+        replayed += 1;
+        let outgoing = Outgoing {
+            number: replayed.into(),
+            to: Destination::Work,
+            payload: messages::begun_anew(&task, SystemTime::now()),
+        };
+        publishing.publish(outgoing, setup, known.queue_type)?;
+        publishing.pass_on();
+        await_confirm(setup, report).inspect_err(|_| {
+            publishing.withdraw(replayed.into());
+            publishing.pass_on();
+        })?;
+        letters.acknowledge(token)?;
+        let attempts = messages::count(&task, messages::ATTEMPTS);
+        let fields = json!({ "id": task.id(), "attempts": attempts });
+        tell(report, "Replayed", &task, fields);
+    }
+    let all = counted(letters.count.into(), "dead letter");
+    let mut text = format!("{replayed} of {all} sent to queue `{}` again", queue.name);
+    if repeated > 0 {
+        text = format!("{text}; {repeated} of the same tasks removed");
+    }
+    report.note(&text);
+    letters.close(replayed)
+}
+
+/// Waits until the task is safe that was published last.
+fn await_confirm(setup: &Setup, report: &Report) -> Result<(), Fault> {
+    let deadline = Instant::now() + CONFIRM_TIMEOUT;
+    while let Ok(incoming) = setup.inbox.recv_deadline(deadline) {
+        match incoming {
+            Incoming::Warning(text) => report.warn(&text),
+            Incoming::Input(Input::Verdict(_, verdict)) => match verdict {
+                Verdict::Confirmed(_) => return Ok(()),
+                Verdict::Refused(fault) | Verdict::Undecided(fault) => return Err(fault),
+                Verdict::Withdrawn => break,
+            },
+            // Nothing else comes but a signal.
+            _ => return Err(Fault::new(Kind::Interrupted, "interrupted")),
+        }
+    }
+    let text = "the broker has not confirmed a task in time; it stays a dead letter, and may run all the same";
+    Err(Fault::new(Kind::NotTaken, text))
 }

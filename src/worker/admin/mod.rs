@@ -1,19 +1,19 @@
-//! What a worker shows and does without working.
+//! What a worker shows and does without working. `--empty` and `--cancel` are here.
 
+mod browse;
 mod dead_letters;
-mod dropping;
-mod replay;
 mod status;
 
-use super::args::WorkerSettings;
-use super::session::Incoming;
+use super::args::Setup;
 use crate::amqp::{Declared, Link};
-use crate::base::{ExitCode, Fault, Kind, is_cancelled};
+use crate::base::{ExitCode, Fault, Kind, counted, interruptible, is_cancelled};
+use crate::management::Address;
 use crate::output::Report;
 use crate::queues::{Cancelled, QueueName, inspect};
 use crate::task::ShortString;
 use clap::{Args, ValueHint};
-use crossbeam_channel::Receiver;
+use serde_json::json;
+use std::io;
 
 /// What to do instead of working.
 #[derive(Args, Clone, Debug)]
@@ -83,49 +83,38 @@ fn batch(text: &str) -> Result<String, String> {
 impl AdminArgs {
     /// Whether any of it is asked for.
     pub fn is_any(&self) -> bool {
-        let flags = [
-            self.status,
-            self.empty,
-            self.list_dead,
-            self.replay_dead,
-            self.drop_dead,
-        ];
-        flags.contains(&true) || self.cancel_batch.is_some() || !self.cancel.is_empty()
+        let cancels = self.cancel_batch.is_some() || !self.cancel.is_empty();
+        cancels || self.status || self.empty || self.list_dead || self.replay_dead || self.drop_dead
+    }
+
+    /// The management API, which is asked for the status alone.
+    pub fn management(&self) -> Result<Option<Address>, Fault> {
+        let by_variable = || std::env::var("AMQP_MANAGEMENT_URL").ok();
+        let url = self.management.clone().or_else(by_variable);
+        let url = url.filter(|url| self.status && !url.is_empty());
+        url.as_deref().map(Address::parse).transpose()
     }
 }
 
 /// Does it. With `--watch` a signal ends it.
-pub fn run(
-    args: &AdminArgs,
-    settings: &WorkerSettings,
-    signals: &Receiver<Incoming>,
-    report: &mut Report,
-) -> Result<ExitCode, Fault> {
-    let done = if args.status {
-        status::show(args, settings, signals, report)
-    } else if let Some(mark) = &args.cancel_batch {
-        dropping::cancel(settings, Cancelled::Batch(mark.clone()), report)
-    } else if args.empty {
-        dropping::empty(args, settings, report)
-    } else if args.list_dead {
-        dead_letters::list(args, settings, report)
-    } else if args.replay_dead {
-        replay::replay(args, settings, report)
-    } else if args.drop_dead {
-        dropping::discard(args, settings, report)
-    } else {
-        dropping::cancel(settings, Cancelled::Ids(args.cancel.clone()), report)
+pub fn run(setup: &Setup, report: &mut Report) -> Result<ExitCode, Fault> {
+    let args = &setup.args.admin;
+    let done = match &args.cancel_batch {
+        Some(mark) => cancel(setup, Cancelled::Batch(mark.clone()), report),
+        _ if args.status => status::show(setup, report),
+        _ if args.empty => empty(setup, report),
+        _ if args.list_dead => dead_letters::list(setup, report),
+        _ if args.replay_dead => dead_letters::replay(setup, report),
+        _ if args.drop_dead => dead_letters::discard(setup, report),
+        _ => cancel(setup, Cancelled::Ids(args.cancel.clone()), report),
     };
-    done.map_err(|fault| {
-        // Ctrl+C ends the connection, and with it the call that waits for the broker.
-        let is_ended = is_cancelled(&settings.connector.options.when_cancelled);
-        match fault.kind {
-            Kind::Lost if is_ended => Fault::new(Kind::Interrupted, "interrupted"),
-            _ => fault,
-        }
+    // Ctrl+C ends the connection, and with it the call that waits for the broker.
+    let is_ended = is_cancelled(&setup.connector.options.when_cancelled);
+    done.map_err(|fault| match fault.kind {
+        Kind::Lost if is_ended => Fault::new(Kind::Interrupted, "interrupted"),
+        _ => fault,
     })?;
-    report.result()?;
-    Ok(ExitCode::DONE)
+    report.result().map(|()| ExitCode::DONE)
 }
 
 /// What the broker says of a queue that must be there.
@@ -139,10 +128,103 @@ fn existing(link: &mut Link, queue: &QueueName) -> Result<Declared, Fault> {
 
 /// Connects, and asks for what is to be known first.
 fn connect<T>(
-    settings: &WorkerSettings,
+    setup: &Setup,
     report: &Report,
     ask: impl FnMut(Link) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
-    settings.connector.begin(None, ask, retrying)
+    setup.connector.begin(None, ask, retrying)
+}
+
+/// Without `--yes` nothing is discarded: the error says `what` there is, and how to discard it.
+fn consent(setup: &Setup, count: u32, what: &str, queue: &QueueName) -> Result<(), Fault> {
+    let text = format!("{what} in queue `{queue}`; to discard, add --yes");
+    let is_meant = setup.args.admin.yes || count == 0;
+    is_meant.then_some(()).ok_or(Fault::new(Kind::Other, text))
+}
+
+/// Discards the tasks that wait in the work queue, if the user means it. Those that workers have are done.
+///
+/// # Errors
+/// Without consent: how many there are, and how to discard them.
+fn empty(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
+    let queue = &setup.queue.name;
+    let count = connect(setup, report, |mut link| {
+        let found = existing(&mut link, queue)?;
+        let purged = if setup.args.admin.yes {
+            link.channel()?.purge(queue.as_str())
+        } else {
+            Ok(found.ready)
+        };
+        let count = purged.map_err(|fault| {
+            if !fault.is_transient() {
+                return fault;
+            }
+            // Not tried again: what came meanwhile is not meant.
+            let text = format!("{fault}. The queue may or may not have been emptied");
+            Fault::new(Kind::NotTaken, text)
+        })?;
+        let _ = link.close();
+        Ok(count)
+    })?;
+    let tasks = counted(count.into(), "task");
+    consent(setup, count, &tasks, queue)?;
+    let fields = json!({ "queue": queue.as_str(), "tasks": count });
+    report.silent("emptied", || fields);
+    report.flush();
+    report.note(&format!(
+        "{tasks} discarded from queue `{queue}`; delayed ones still come"
+    ));
+    Ok(())
+}
+
+/// Tells all workers that these tasks are not to be done.
+///
+/// # Errors
+/// [`Kind::Queue`] if there is no such work queue: its name may be wrong.
+fn cancel(setup: &Setup, mut tasks: Cancelled, report: &mut Report) -> Result<(), Fault> {
+    if let Cancelled::Ids(ids) = &mut tasks {
+        if *ids == ["-"] {
+            *ids = interruptible(&setup.connector.options.when_cancelled, read_ids)?;
+        }
+        if let Some(mark) = ids.iter().find(|id| batch(id).is_ok()) {
+            report.warn(&format!(
+                "`{mark}` looks like a batch; --cancel-batch cancels all of its tasks"
+            ));
+        }
+    }
+    let queue = &setup.queue.name;
+    let is_none = matches!(&tasks, Cancelled::Ids(ids) if ids.is_empty());
+    connect(setup, report, |mut link| {
+        existing(&mut link, queue)?;
+        if !is_none {
+            tasks.tell(&mut link, queue)?;
+        }
+        // All is confirmed.
+        let _ = link.close();
+        Ok(())
+    })?;
+    let (what, fields) = match &tasks {
+        Cancelled::Ids(ids) => (
+            counted(ids.len() as u64, "task"),
+            json!({ "tasks": ids.len() }),
+        ),
+        Cancelled::Batch(mark) => (format!("batch {mark}"), json!({ "batch": mark })),
+    };
+    report.silent("cancel", || fields);
+    report.flush();
+    report.note(&format!(
+        "{what} cancelled in queue `{queue}`; workers end what runs, and begin none of the rest"
+    ));
+    Ok(())
+}
+
+/// The lines of stdin.
+fn read_ids() -> Result<Vec<String>, Fault> {
+    let text = io::read_to_string(io::stdin()).map_err(|error| {
+        let text = format!("cannot read IDs from stdin: {error}");
+        Fault::new(Kind::InputOutput, text)
+    })?;
+    let ids = text.lines().filter(|id| !id.is_empty());
+    Ok(ids.map(str::to_owned).collect())
 }

@@ -1,16 +1,12 @@
-//! `worker --status`: how much waits, and for whom.
+//! `worker --status`: how many tasks are ready, delayed and dead, and how many workers there are.
 
-use super::{AdminArgs, connect};
+use super::{Setup, connect};
 use crate::amqp::Link;
 use crate::base::{Fault, Kind};
-use crate::management::Told;
-use crate::output::Report;
-use crate::queues::Destination;
-use crate::worker::args::WorkerSettings;
-use crate::worker::connecting::inspect;
+use crate::management::{Management, Told};
+use crate::output::{Fields, Report};
+use crate::queues::{Destination, inspect};
 use crate::worker::paused_mark;
-use crate::worker::session::Incoming;
-use crossbeam_channel::{Receiver, RecvTimeoutError};
 use serde_json::json;
 use std::time::{Duration, Instant};
 
@@ -20,174 +16,106 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// How soon a management API is asked again that has told nothing.
 const ASKS_AGAIN: Duration = Duration::from_secs(10);
 
-/// What is known of the queues at one time.
+/// What is kept from one look to the next.
+#[derive(Default)]
 struct Status {
-    at: Instant,
-    ready: u32,
-    /// As the management API tells.
-    told: Option<Told>,
-    consumers: u32,
-    /// Workers that take no tasks, as their hosts are busy.
-    paused: u32,
-    /// Tasks that wait to be retried.
-    retries: u32,
-    dead: u32,
+    management: Option<Management>,
+    /// When the management API last told nothing, if it has not told anything since.
+    silent: Option<Instant>,
+    /// When the last look was, and how many tasks were ready.
+    last: Option<(Instant, u32)>,
 }
 
 /// Shows the counts of the queues, once or until a signal comes.
-///
-/// # Errors
-/// [`Kind::Queue`] if the work queue does not exist.
-pub fn show(
-    args: &AdminArgs,
-    settings: &WorkerSettings,
-    signals: &Receiver<Incoming>,
-    report: &mut Report,
-) -> Result<(), Fault> {
-    let mut silent = None;
-    let (mut link, mut status) = begin(settings, &mut silent, report)?;
-    tell(&status, None, settings, report);
+pub fn show(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
+    let (mut status, connector) = (Status::default(), &setup.connector);
+    if let (Some(api), [node, ..]) = (setup.args.admin.management()?, &connector.endpoints[..]) {
+        status.management = Some(Management::new(&api, node, &connector.options)?);
+    }
     loop {
-        report.result()?;
-        if !args.watch {
-            break;
-        }
-        match signals.recv_deadline(status.at + INTERVAL) {
-            Err(RecvTimeoutError::Timeout) => {}
-            Ok(_) | Err(RecvTimeoutError::Disconnected) => break,
-        }
-        let before = status;
-        status = match look(settings, &mut link, &mut silent, report) {
-            Err(_) if !signals.is_empty() => break,
-            Err(fault) if matches!(fault.kind, Kind::Lost | Kind::Unreachable) => {
-                report.warn(&format!("{fault}; reconnecting"));
-                let (again, status) = begin(settings, &mut silent, report)?;
-                link = again;
-                status
+        let first = |mut link| Ok((status.look(setup, &mut link, report)?, link));
+        let ((mut text, mut fields), mut link) = connect(setup, report, first)?;
+        loop {
+            report.event("status", || Some(text), || fields);
+            report.flush();
+            report.result()?;
+            let next = status.last.filter(|_| setup.args.admin.watch);
+            if next.is_none_or(|(at, _)| setup.inbox.recv_deadline(at + INTERVAL).is_ok()) {
+                return link.close().or(Ok(()));
             }
-            status => status?,
+            (text, fields) = match status.look(setup, &mut link, report) {
+                Err(_) if !setup.inbox.is_empty() => return Ok(()),
+                Err(fault) if fault.is_transient() => {
+                    break report.warn(&format!("{fault}; reconnecting"));
+                }
+                seen => seen?,
+            };
+        }
+    }
+}
+
+impl Status {
+    /// The counts, for people and for programs. AMQP cannot list queues, so without the management API only the retries
+    /// of a worker with the same options count as delayed.
+    fn look(
+        &mut self,
+        setup: &Setup,
+        link: &mut Link,
+        report: &Report,
+    ) -> Result<(String, Fields), Fault> {
+        let (at, name) = (Instant::now(), &setup.queue.name);
+        let Some(work) = inspect(link, name.as_str())? else {
+            let text = format!(
+                "queue `{name}` does not exist yet; the first new_task or worker creates it"
+            );
+            return Err(Fault::new(Kind::Queue, text));
         };
-        tell(&status, Some(&before), settings, report);
-    }
-    link.close().ok();
-    Ok(())
-}
-
-fn begin(
-    settings: &WorkerSettings,
-    silent: &mut Option<Instant>,
-    report: &Report,
-) -> Result<(Link, Status), Fault> {
-    connect(settings, report, |mut link| {
-        let status = look(settings, &mut link, silent, report)?;
-        Ok((link, status))
-    })
-}
-
-/// AMQP cannot list queues, so of the delay queues only those of the retries of a worker with the same
-/// options are counted.
-fn look(
-    settings: &WorkerSettings,
-    link: &mut Link,
-    silent: &mut Option<Instant>,
-    report: &Report,
-) -> Result<Status, Fault> {
-    let at = Instant::now();
-    let name = &settings.queue.name;
-    let Some(work) = inspect(link, name.as_str())? else {
-        let text =
-            format!("queue `{name}` does not exist yet; the first new_task or worker creates it");
-        return Err(Fault::new(Kind::Queue, text));
-    };
-    let mut retries = 0;
-    for delay in settings.core.policy.retry_delays() {
-        let name = Destination::Delay(delay).queue(name);
-        retries += inspect(link, &name)?.map_or(0, |queue| queue.ready);
-    }
-    let dead = inspect(link, settings.core.dead_letters.as_str())?;
-    Ok(Status {
-        at,
-        ready: work.ready,
-        told: ask_management(settings, silent, report)?,
-        consumers: work.consumers,
-        paused: paused_mark::count(link, name)?,
-        retries,
-        dead: dead.map_or(0, |queue| queue.ready),
-    })
-}
-
-/// What the management API tells, if it may be asked. Since when it does not is told once; then it is asked now and then,
-/// as it may take all of its time.
-fn ask_management(
-    settings: &WorkerSettings,
-    silent: &mut Option<Instant>,
-    report: &Report,
-) -> Result<Option<Told>, Fault> {
-    let asks = silent.is_none_or(|since| since.elapsed() >= ASKS_AGAIN);
-    let Some(management) = settings.management.as_ref().filter(|_| asks) else {
-        return Ok(None);
-    };
-    match management.ask(&settings.queue.name) {
-        Ok(told) => {
-            *silent = None;
-            Ok(Some(told))
+        let mut count = |queue: &str| inspect(link, queue).map(|is| is.map_or(0, |is| is.ready));
+        let mut retries = 0;
+        for delay in setup.core.policy.retry_delays() {
+            retries += u64::from(count(&Destination::Delay(delay).queue(name))?);
         }
-        Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
-        Err(fault) => {
-            if silent.replace(Instant::now()).is_none() {
-                report.warn(&format!("unacknowledged tasks are not shown: {fault}"));
-            }
-            Ok(None)
+        let dead = count(setup.core.dead_letters.as_str())?;
+        let (told, paused) = (self.ask(setup, report)?, paused_mark::count(link, name)?);
+        // The API hears of them some seconds later.
+        let (label, delayed) = match told.and_then(|told| told.delayed) {
+            Some(delayed) => ("delayed", delayed.max(retries)),
+            None => ("retries", retries),
+        };
+        let (ready, consumers) = (work.ready, work.consumers);
+        let mut fields = json!({
+            "queue": name.as_str(), "ready": ready, "consumers": consumers, "paused": paused,
+            "delayed": delayed, "dead": dead,
+        });
+        let (mut text, mut held) = (format!("queue {name}: ready {ready}"), String::new());
+        if let Some(Told { unacknowledged, .. }) = told {
+            fields["unacknowledged"] = json!(unacknowledged);
+            held = format!(", unacknowledged {unacknowledged}");
         }
+        if let Some((then, before)) = self.last.replace((at, ready)) {
+            let rate = (f64::from(ready) - f64::from(before)) / (at - then).as_secs_f64();
+            fields["ready_per_second"] = json!(rate);
+            text = format!("{text} ({rate:+.1}/s)");
+        }
+        text = format!("{text}{held}, consumers {consumers}");
+        text.extend((paused > 0).then(|| format!(" ({paused} paused)")));
+        Ok((format!("{text}, {label} {delayed}, dead {dead}"), fields))
     }
-}
 
-fn tell(now: &Status, before: Option<&Status>, settings: &WorkerSettings, report: &mut Report) {
-    let name = &settings.queue.name;
-    let change = before.map(|before| {
-        let seconds = now.at.duration_since(before.at).as_secs_f64();
-        (f64::from(now.ready) - f64::from(before.ready)) / seconds
-    });
-    // The API hears of them some seconds later.
-    let delayed = now.told.and_then(|told| told.delayed);
-    let delayed = delayed.map(|count| count.max(now.retries.into()));
-    report.event(
-        "status",
-        || {
-            let change = change.map_or(String::new(), |rate| format!(" ({rate:+.1}/s)"));
-            let paused = match now.paused {
-                0 => String::new(),
-                count => format!(" ({count} paused)"),
-            };
-            let held = now.told.map_or(String::new(), |told| {
-                format!(", unacknowledged {}", told.unacknowledged)
-            });
-            let delayed = match delayed {
-                Some(count) => format!("delayed {count}"),
-                None => format!("retries {}", now.retries),
-            };
-            Some(format!(
-                "queue {name}: ready {}{change}{held}, consumers {}{paused}, {delayed}, dead {}",
-                now.ready, now.consumers, now.dead
-            ))
-        },
-        || {
-            let mut fields = json!({
-                "queue": name.as_str(),
-                "ready": now.ready,
-                "consumers": now.consumers,
-                "paused": now.paused,
-                "delayed": delayed.unwrap_or(now.retries.into()),
-                "dead": now.dead,
-            });
-            if let Some(told) = now.told {
-                fields["unacknowledged"] = json!(told.unacknowledged);
-            }
-            if let Some(change) = change {
-                fields["ready_per_second"] = json!(change);
-            }
-            fields
-        },
-    );
-    report.flush();
+    /// What the management API tells, if it may be asked. That it does not is told once; then it is asked now and then, as
+    /// it may take all of its time.
+    fn ask(&mut self, setup: &Setup, report: &Report) -> Result<Option<Told>, Fault> {
+        let asks = self.silent.is_none_or(|at| at.elapsed() >= ASKS_AGAIN);
+        let Some(management) = self.management.as_ref().filter(|_| asks) else {
+            return Ok(None);
+        };
+        let told = management.ask(&setup.queue.name);
+        match (&told, self.silent) {
+            (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
+            (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),
+            _ => {}
+        }
+        self.silent = told.is_err().then(Instant::now);
+        Ok(told.ok())
+    }
 }

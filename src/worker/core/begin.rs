@@ -4,7 +4,7 @@
 use super::consumer::Phase;
 use super::messages::{self, Account};
 use super::tasks::{BUSY, COPIED, Held, STARTABLE, Stage};
-use super::{Ack, Action, CannotRun, Event, Next, Outcome, Start, TaskEvent, Worker};
+use super::{Ack, Action, CannotRun, Job, Next, Outcome, Step, Worker};
 use crate::queues::{Cancellation, Cancelled};
 use crate::task::Task;
 use std::collections::HashMap;
@@ -39,12 +39,14 @@ impl Worker {
             }
             self.tally.begun += 1;
             held.job.slot = Some(slot);
-            let start = start(&held.job, load == 0);
-            match load {
-                0 => self.runs(held),
-                _ => self.put(Stage::Behind, held),
+            let job = held.job.clone();
+            if load == 0 {
+                self.runs(held);
+                self.act(Action::Start(slot, job));
+            } else {
+                self.put(Stage::Behind, held);
+                self.act(Action::WriteAhead(slot, job));
             }
-            self.act(start);
         }
     }
 
@@ -64,7 +66,7 @@ impl Worker {
     }
 
     /// The tasks that slots may begin by themselves, in this order, until this worker is told of anything else.
-    pub fn next_tasks(&self) -> impl Iterator<Item = &TaskEvent> {
+    pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
         let is_certain = self.consumer.phase == Phase::Consuming
             && self.settings.ack == Ack::After
             && !self.settings.reads_lines
@@ -85,10 +87,20 @@ impl Worker {
         }
     }
 
+    /// The same where the slot has begun the first of [`Self::next_tasks`].
+    pub(super) fn went_on(&mut self, slot: usize, outcome: Outcome) {
+        self.slot_ended(slot, outcome);
+        if let Some(mut next) = self.tasks.take_first(&[Stage::Ready]) {
+            self.tally.begun += 1;
+            next.job.slot = Some(slot);
+            self.runs(next);
+        }
+    }
+
     /// The turn of a task in its slot has come.
     pub(super) fn runs(&mut self, mut held: Held) {
         self.stop.task_begins(self.now);
-        self.report(Event::Received(held.job.clone()));
+        self.tell(&held, Step::Received);
         held.unstarted = None;
         self.put(Stage::Running, held);
     }
@@ -116,12 +128,13 @@ impl Worker {
 
     /// Tries again to start the command for a task.
     pub(super) fn start_again(&mut self, held: Held) {
-        if let (true, Some(slot)) = (self.cancelled.has(&held.job.task), held.job.slot) {
+        let slot = held.job.slot.unwrap_or_default();
+        if self.cancelled.has(&held.job.task) {
             self.tally.begun -= 1;
             self.cancel(held);
             return self.clear_slot(slot);
         }
-        self.act(start(&held.job, true));
+        self.act(Action::Start(slot, held.job.clone()));
         self.put(Stage::Running, held);
     }
 
@@ -131,25 +144,16 @@ impl Worker {
         running.retain(|job| !self.cancelled.has(&job.task));
         self.cancelled.add(cancellation);
         running.retain(|job| self.cancelled.has(&job.task));
-        let end = |job: &TaskEvent| Some(Action::EndTask(job.slot?, job.task.clone()));
+        let end = |job: &Job| Some(Action::EndTask(job.slot?, job.task.clone()));
         self.actions.extend(running.into_iter().filter_map(end));
     }
 
     /// A task is not done, or not again, as it was cancelled.
     pub(super) fn cancel(&mut self, held: Held) {
-        self.report(Event::Cancelled(held.job.clone()));
+        self.tell(&held, Step::Cancelled);
         let account = Account::not_run("a user has cancelled it".to_owned());
         self.settle(held, Next::Cancel, account);
     }
-}
-
-fn start(job: &TaskEvent, is_first: bool) -> Action {
-    Action::Start(Start {
-        slot: job.slot.unwrap_or_default(),
-        task: job.task.clone(),
-        redelivered: job.redelivered,
-        is_first,
-    })
 }
 
 /// When tasks were cancelled, in seconds since 1970: by id, and by the mark that a batch shares.

@@ -13,7 +13,6 @@ use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
 use super::{Ack, Action, ConsumeOn, Event, Prefetching, Worker};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::Fault;
-use std::num::NonZeroU16;
 
 /// How many tasks may be postponed, or slow to settle, beyond the prefetch.
 const BEYOND_MAX: usize = 256;
@@ -97,8 +96,7 @@ impl Consumer {
 impl Worker {
     /// How many unsettled tasks the consumer may have that is being started.
     pub fn prefetch(&self) -> Prefetch {
-        let count = u16::try_from(self.consumer.limit).unwrap_or(0);
-        NonZeroU16::new(count).map_or(Prefetch::Unlimited, Prefetch::AtMost)
+        u16::try_from(self.consumer.limit).unwrap_or(0).into()
     }
 
     /// How many unsettled tasks this worker may have with all its consumers.

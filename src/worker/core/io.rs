@@ -1,16 +1,97 @@
-//! What a worker is told ([`Input`]), what it wants done ([`Action`]), and what it tells ([`Event`]).
+//! What a worker is set to do ([`Settings`]), what it is told ([`Input`]), what it wants done
+//! ([`Action`]), and what it tells ([`Event`]).
 
 use super::idle::Counts;
-use super::known::Delivery;
 use super::stop::End;
-use super::{Ending, Next, Outcome};
-use crate::amqp::AckToken;
-use crate::base::Fault;
+use super::{Ending, FailurePolicy, Next, Outcome};
+use crate::amqp::{AckToken, Prefetch};
+use crate::base::{Fault, duration};
+use crate::cli::positive;
 use crate::publisher::core::Message;
-use crate::queues::Cancellation;
+use crate::queues::{Cancellation, QueueName, ReplyPolicy};
 use crate::task::Task;
+use clap::{Args, ValueEnum};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
+
+/// What a worker works with.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The work queue.
+    pub queue: QueueName,
+    /// Where dead letters go.
+    pub dead_letters: QueueName,
+    /// Which addresses are answered.
+    pub replies: ReplyPolicy,
+    /// The name of this machine.
+    pub host: String,
+    /// Tasks at once: at least 1.
+    pub slots: usize,
+    /// Whether a slot may be given short tasks ahead: its command reads them as lines.
+    pub reads_lines: bool,
+    /// Unsettled tasks that the broker delivers, at first.
+    pub prefetch: Prefetch,
+    /// Whether that stays.
+    pub prefetching: Prefetching,
+    /// When a task is acknowledged.
+    pub ack: Ack,
+    /// What becomes of failed tasks.
+    pub policy: FailurePolicy,
+    /// A task that came back this often without an outcome becomes a dead letter; 0: returns are not
+    /// counted.
+    pub max_redeliveries: u32,
+    /// When it ends, and how.
+    pub ending: EndSettings,
+    /// How long before the end of a connection an acknowledgement may have been lost with it.
+    pub unnoticed_loss: Duration,
+}
+
+/// How the number of unsettled tasks is found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prefetching {
+    /// The user has set it.
+    Fixed,
+    /// It follows from what is measured (`--prefetch auto`).
+    Auto,
+    /// The same, by default: not on a queue where one consumer does all tasks in their order.
+    AutoUnlessOrdered,
+}
+
+/// When a worker ends by itself, and how it stops.
+#[derive(Args, Clone, Debug)]
+pub struct EndSettings {
+    /// Exit when the queue is empty and this worker has no running task and no pending retry
+    #[arg(long)]
+    pub exit_when_empty: bool,
+
+    /// Exit after DUR without a task
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    pub idle_timeout: Option<Duration>,
+
+    /// Exit after N tasks
+    #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
+    pub max_tasks: Option<NonZeroU64>,
+
+    /// After the first signal, wait at most DUR for running tasks [default: no limit]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    pub grace: Option<Duration>,
+
+    /// `--kill-after`; `None` where the work is pretended and ends at once when it is told to.
+    #[arg(skip)]
+    pub kill_after: Option<Duration>,
+}
+
+/// When a task is acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Ack {
+    /// After the work
+    After,
+    /// On delivery: a killed worker loses tasks
+    Auto,
+    /// Not at all: tasks return when the worker ends, and the broker's memory grows
+    Never,
+}
 
 /// What is to be done. The order counts.
 #[derive(Clone, Debug)]
@@ -23,8 +104,10 @@ pub enum Action {
     Consume(ConsumeOn),
     /// Cancel the consumer.
     CancelConsumer,
-    /// Run the command for a task.
-    Start(Start),
+    /// Run the command for a task, in this slot.
+    Start(usize, Job),
+    /// Write a task to the command in this slot, which reads lines, behind those that it has.
+    WriteAhead(usize, Job),
     /// Signal all commands that run.
     Signal(Urgency),
     /// End the command for this task, in this slot.
@@ -54,17 +137,29 @@ pub enum ConsumeOn {
     Same,
 }
 
-/// A task to be run.
+/// A task as it was delivered.
 #[derive(Clone, Debug)]
-pub struct Start {
-    /// Where, from 0.
-    pub slot: usize,
-    /// The task.
+pub struct Job {
     pub task: Arc<Task>,
     /// Whether it was, or may have been, delivered before.
     pub redelivered: bool,
-    /// Whether its turn has come. Otherwise it stands behind others in its slot.
-    pub is_first: bool,
+    /// Where it runs or ran, from 0.
+    pub slot: Option<usize>,
+}
+
+impl Job {
+    pub fn new(task: Task, redelivered: bool) -> Self {
+        Self {
+            task: Arc::new(task),
+            redelivered,
+            slot: None,
+        }
+    }
+
+    /// How often it came back without an outcome.
+    pub(super) fn returns(&self) -> u64 {
+        super::messages::redeliveries(&self.task, self.redelivered)
+    }
 }
 
 /// How commands are to end.
@@ -91,7 +186,7 @@ pub enum Input {
     /// The consumer has been started. Answers [`super::Action::Consume`].
     Consuming,
     /// A task was delivered.
-    Delivery(Delivery),
+    Delivery(Job, AckToken),
     /// The consumer is cancelled, and all that it had received was told before. Answers
     /// [`super::Action::CancelConsumer`].
     ConsumerStopped,
@@ -100,30 +195,18 @@ pub enum Input {
     ConsumerCancelled(String),
     /// The connection or its channel is gone, and with it all that it delivered.
     ConnectionLost(Fault),
-    /// These acknowledgements could not be sent, or not all of them. [`Input::ConnectionLost`]
+    /// This many acknowledgements could not be sent, or not all of them. [`Input::ConnectionLost`]
     /// follows.
-    NotAcknowledged(Vec<AckToken>),
-    /// A command has ended.
-    Ended {
-        /// Where it ran.
-        slot: usize,
-        /// How.
-        outcome: Outcome,
-    },
-    /// A command could not be started.
-    NotStarted {
-        /// Where it was to run.
-        slot: usize,
-        /// Why.
-        why: CannotRun,
-    },
-    /// What came of a message.
-    Verdict {
-        /// Its number.
-        number: u64,
-        /// What came of it.
-        verdict: Verdict,
-    },
+    NotAcknowledged(usize),
+    /// The command in this slot has ended.
+    Ended(usize, Outcome),
+    /// The same, and the slot has begun the first of [`super::Worker::next_tasks`] by itself. What else follows from it
+    /// comes with the next input of another kind.
+    WentOn(usize, Outcome),
+    /// The command in this slot could not be started.
+    NotStarted(usize, CannotRun),
+    /// What came of the message of this number.
+    Verdict(u64, Verdict),
     /// Users have cancelled tasks.
     Cancelled(Cancellation),
     /// What the queues hold. Answers [`super::Action::Count`]. Deliveries that came before the
@@ -143,30 +226,26 @@ pub enum Input {
     Time,
 }
 
-/// The task that an event is about.
-#[derive(Clone, Debug)]
-pub struct TaskEvent {
-    /// The task.
-    pub task: Arc<Task>,
-    /// Whether it was, or may have been, delivered before.
-    pub redelivered: bool,
-    /// Where it ran, from 0, if it did.
-    pub slot: Option<usize>,
-}
-
-impl TaskEvent {
-    pub(super) fn of(delivery: &Delivery) -> Self {
-        Self {
-            task: Arc::clone(&delivery.task),
-            redelivered: delivery.redelivered,
-            slot: None,
-        }
-    }
-
-    /// How often it came back without an outcome.
-    pub(super) fn returns(&self) -> u64 {
-        super::messages::redeliveries(&self.task, self.redelivered)
-    }
+/// What has happened to a task. The names are those of the JSON events.
+#[derive(Clone, Debug, strum::AsRefStr, strum::VariantNames)]
+#[strum(serialize_all = "snake_case")]
+pub enum Step {
+    /// It begins.
+    Received,
+    /// It is done, after this time.
+    Done(Duration),
+    /// It has failed after this time; how, and what becomes of it.
+    Failed(Duration, Ending, Next),
+    /// It waits this long in a delay queue, confirmed.
+    Retried(Duration),
+    /// It lies with the dead letters, confirmed; why.
+    DeadLettered(String),
+    Dropped,
+    Cancelled,
+    /// It goes back to the queue without an outcome, or a copy of it does.
+    Returned,
+    /// It has had its outcome here before, and is acknowledged without being done again.
+    Skipped,
 }
 
 /// Something to tell.
@@ -174,48 +253,7 @@ impl TaskEvent {
 pub enum Event {
     /// Consuming began on a new channel.
     Consuming,
-    /// A task begins.
-    Received(TaskEvent),
-    /// A task is done.
-    Done {
-        /// Which.
-        of: TaskEvent,
-        /// How long it took.
-        took: Duration,
-    },
-    /// A task has failed.
-    Failed {
-        /// Which.
-        of: TaskEvent,
-        /// How long it took.
-        took: Duration,
-        /// How it ended.
-        ending: Ending,
-        /// What becomes of it.
-        next: Next,
-    },
-    /// A task waits in a delay queue, confirmed.
-    Retried {
-        /// Which.
-        of: TaskEvent,
-        /// How long.
-        pause: Duration,
-    },
-    /// A task lies with the dead letters, confirmed.
-    DeadLettered {
-        /// Which.
-        of: TaskEvent,
-        /// Why.
-        reason: String,
-    },
-    /// A task is forgotten.
-    Dropped(TaskEvent),
-    /// A task is not done, as it was cancelled.
-    Cancelled(TaskEvent),
-    /// A task goes back to the queue without an outcome, or a copy of it does.
-    Returned(TaskEvent),
-    /// A task that has had its outcome here before is acknowledged without being done again.
-    Skipped(TaskEvent),
+    Task(Job, Step),
     /// The connection was lost; why.
     Disconnected(String),
     /// No tasks are taken for now; why.
@@ -231,8 +269,6 @@ pub enum Event {
     /// Of interest to those who want to know everything.
     Detail(String),
 }
-
-pub use crate::queues::Destination;
 
 /// A message to publish. Its number, from 1 and never used twice, comes back with the verdict.
 pub type Outgoing = Message<Task>;
@@ -262,10 +298,8 @@ pub struct Moment {
 impl Moment {
     /// What the system's clocks show.
     pub fn now() -> Self {
-        Self {
-            instant: Instant::now(),
-            wall: SystemTime::now(),
-        }
+        let (instant, wall) = (Instant::now(), SystemTime::now());
+        Self { instant, wall }
     }
 }
 

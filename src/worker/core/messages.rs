@@ -14,7 +14,7 @@
 //! from RabbitMQ 4.0 on discards silently, is not reached either.
 
 use super::settle::Settlement;
-use super::{Ending, Next, Outcome, Settings, TaskEvent};
+use super::{Ending, Job, Next, Outcome, Settings};
 use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::{Task, without_body};
@@ -95,7 +95,7 @@ const TRUNCATED: &str = "task-truncated";
 /// The message that a task waits for next, and where it goes.
 pub(super) fn next(
     settings: &Settings,
-    job: &TaskEvent,
+    job: &Job,
     of: &Settlement,
     now: SystemTime,
 ) -> (Destination, Task) {

@@ -15,7 +15,7 @@
 //! in one stage. The other files move them on; in the order in which a task meets them:
 //!
 //! - `consumer`: how many tasks may come. `ahead`: how many more than run are of use;
-//! - `arrivals`: a task comes. Where it came back, `known` tells whether it was done here;
+//! - `arrivals`: a task comes, or comes back;
 //! - `begin`: it gets a slot, unless users have cancelled it;
 //! - `outcome`: it has ended, and what becomes of it;
 //! - `settle`: its retry, dead letter or result is published ([`messages`] makes them), and it is acknowledged.
@@ -30,10 +30,8 @@ mod consumer;
 mod fuzz;
 mod idle;
 mod io;
-mod known;
 pub mod messages;
 mod outcome;
-mod settings;
 mod settle;
 mod stop;
 mod tasks;
@@ -47,9 +45,7 @@ use tasks::{BUSY, Held, POSTPONED, Stage, Tasks, WAITING};
 
 pub use idle::Counts;
 pub use io::*;
-pub use known::Delivery;
-pub use outcome::{FailurePolicy, OnFailure};
-pub use settings::{Ack, EndSettings, Ending, Next, Outcome, Prefetching, Settings};
+pub use outcome::{Ending, FailurePolicy, Next, OnFailure, Outcome};
 pub use stop::{End, Reason};
 
 /// The decisions of one worker.
@@ -63,7 +59,7 @@ pub struct Worker {
     consumer: consumer::Consumer,
     ahead: ahead::Ahead,
     cancelled: begin::CancelledTasks,
-    known: known::Known,
+    known: arrivals::Known,
     idle: idle::Idle,
     stop: stop::Stop,
     tally: Tally,
@@ -97,7 +93,7 @@ struct Tally {
 impl Worker {
     /// A worker that is about to connect.
     pub fn new(settings: Settings, now: Moment) -> Self {
-        let (mut ahead, mut known) = (ahead::Ahead::default(), known::Known::default());
+        let (mut ahead, mut known) = (ahead::Ahead::default(), arrivals::Known::default());
         ahead.is_on = settings.prefetching != Prefetching::Fixed;
         known.unnoticed = settings.unnoticed_loss;
         Self {
@@ -122,6 +118,16 @@ impl Worker {
         self.actions.pop_front()
     }
 
+    /// The next thing to tell, ahead of what is to be done before it.
+    pub fn poll_event(&mut self) -> Option<Event> {
+        let is_event = |action: &Action| matches!(action, Action::Report(_));
+        let first = self.actions.iter().position(is_event)?;
+        match self.actions.remove(first)? {
+            Action::Report(event) => Some(event),
+            _ => None,
+        }
+    }
+
     /// Takes in what has happened.
     pub fn handle(&mut self, now: Moment, input: Input) {
         (self.now, self.wall) = (now.instant, now.wall);
@@ -135,17 +141,19 @@ impl Worker {
                 returns_are_free,
             } => self.opened(has_unknown_arguments, returns_are_free),
             Input::Consuming => self.consuming(),
-            Input::Delivery(delivery) => self.arrived(delivery),
+            Input::Delivery(job, token) => self.arrived(job, token),
             // Otherwise it was an earlier one, in whose place there is another.
             Input::ConsumerStopped if self.consumer.phase == Phase::Cancelling => {
-                self.consumer.phase = Phase::Stopped
+                self.consumer.phase = Phase::Stopped;
             }
             Input::ConsumerCancelled(why) => self.consumer_cancelled(why),
             Input::ConnectionLost(fault) => self.connection_lost(fault),
-            Input::NotAcknowledged(tokens) => self.not_acknowledged(tokens.len()),
-            Input::Ended { slot, outcome } => self.slot_ended(slot, outcome),
-            Input::NotStarted { slot, why } => self.not_started(slot, why),
-            Input::Verdict { number, verdict } => self.verdict(number, verdict),
+            Input::NotAcknowledged(count) => self.not_acknowledged(count),
+            Input::Ended(slot, outcome) => self.slot_ended(slot, outcome),
+            // Nothing may change which tasks are next: other slots may have begun them.
+            Input::WentOn(slot, outcome) => return self.went_on(slot, outcome),
+            Input::NotStarted(slot, why) => self.not_started(slot, why),
+            Input::Verdict(number, verdict) => self.verdict(number, verdict),
             Input::Cancelled(cancellation) => self.heard_of_cancelled(cancellation),
             Input::Counts(counts) => self.counted(counts),
             Input::Signal => self.signalled(),
@@ -264,6 +272,10 @@ impl Worker {
         self.act(Action::Report(event));
     }
 
+    fn tell(&mut self, held: &Held, step: Step) {
+        self.report(Event::Task(held.job.clone(), step));
+    }
+
     fn warn(&mut self, text: String) {
         self.report(Event::Warning(text));
     }
@@ -282,13 +294,6 @@ impl Worker {
     fn max_tasks(&self) -> usize {
         let max = self.settings.ending.max_tasks.map_or(u64::MAX, u64::from);
         usize::try_from(max).unwrap_or(usize::MAX)
-    }
-
-    /// After how many ends of commands there is more to do than to begin the next tasks.
-    pub fn ends_until_due(&self) -> usize {
-        self.batch()
-            .saturating_sub(self.tasks.count(&[Stage::Done, Stage::Answering]))
-            .max(1)
     }
 
     /// Whether it has begun to stop.

@@ -4,10 +4,11 @@
 use super::messages::{self, Account};
 use super::stop::Reason;
 use super::tasks::Held;
-use super::{Ack, Ending, Event, Next, Outcome, Worker};
+use super::{Ack, Step, Worker};
 use crate::base::{Fault, Kind, duration_in, escape};
 use crate::task::Task;
 use clap::{Args, ValueEnum};
+use humantime::format_duration;
 use std::time::Duration;
 
 /// If this many tasks end as if a program was missing, and no command ended otherwise, the host is at fault.
@@ -37,16 +38,10 @@ impl Worker {
         self.ahead.ran(held.since, took, self.settings.slots);
         let attempt = messages::attempt(task);
         let next = self.settings.policy.decide(&outcome.ending, attempt);
-        let of = held.job.clone();
-        self.report(match next {
-            Next::Done => Event::Done { of, took },
-            next => Event::Failed {
-                of,
-                took,
-                ending: outcome.ending.clone(),
-                next,
-            },
-        });
+        match next {
+            Next::Done => self.tell(&held, Step::Done(took)),
+            _ => self.tell(&held, Step::Failed(took, outcome.ending.clone(), next)),
+        }
         if acks_after {
             self.settle(held, next, Account::of(outcome, took, self.wall));
         }
@@ -83,6 +78,131 @@ impl Worker {
             self.fail(Fault::new(Kind::SetUp, text));
         }
         true
+    }
+}
+
+/// How a command ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It ended by itself.
+    Exit(i32),
+    /// A signal ended it.
+    Signal(i32),
+    /// It was ended because it took longer than `--timeout`.
+    TimedOut(Duration),
+    /// It could not be started for now; why.
+    NotStarted(String),
+    /// It can never be started for this task; why.
+    Impossible(String),
+    /// A command that reads lines refused this one, or did not answer it; why.
+    Refused(String),
+}
+
+impl Ending {
+    /// The words for people, and for the header `task-error`.
+    pub fn describe(&self) -> String {
+        match self {
+            Self::Exit(code) => format!("exit code {code}"),
+            Self::Signal(signal) => format!("ended by signal {signal}{}", signal_name(*signal)),
+            Self::TimedOut(limit) => {
+                format!("took longer than {} (--timeout)", format_duration(*limit))
+            }
+            Self::NotStarted(why) => format!("could not be started: {why}"),
+            Self::Impossible(why) | Self::Refused(why) => why.clone(),
+        }
+    }
+
+    /// Whether the worker may stop with it, or for it, so that no slot begins its next task by itself.
+    pub fn leaves_open(&self) -> bool {
+        self.is_stop() || matches!(self, Self::Exit(126 | 127))
+    }
+
+    /// Whether programs end like this when they are told to stop: by HUP, INT or TERM, or with the exit
+    /// code that a shell makes of these. ffmpeg's is 255.
+    pub fn is_stop(&self) -> bool {
+        matches!(
+            self,
+            Self::Signal(1 | 2 | 15) | Self::Exit(129 | 130 | 143 | 255)
+        )
+    }
+}
+
+/// The names of the signals that end programs in practice. Their numbers are those of POSIX.
+fn signal_name(signal: i32) -> &'static str {
+    match signal {
+        1 => " (HUP)",
+        2 => " (INT)",
+        6 => " (ABRT)",
+        9 => " (KILL; out of memory?)",
+        13 => " (PIPE)",
+        15 => " (TERM)",
+        _ if signal == rustix::process::Signal::SEGV.as_raw() => " (SEGV)",
+        _ => "",
+    }
+}
+
+/// What a command left: how it ended, and what of its output others are told.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// How it ended.
+    pub ending: Ending,
+    /// The last 2 KiB of stderr.
+    pub stderr: Vec<u8>,
+    /// stdout, where a result is wanted.
+    pub result: Vec<u8>,
+    /// Whether `result` is not all of it.
+    pub is_truncated: bool,
+}
+
+impl From<Ending> for Outcome {
+    /// An outcome without output.
+    fn from(ending: Ending) -> Self {
+        Self {
+            ending,
+            stderr: Vec::new(),
+            result: Vec::new(),
+            is_truncated: false,
+        }
+    }
+}
+
+/// What becomes of a task.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Next {
+    /// It is done.
+    #[default]
+    Done,
+    /// It is tried again after a pause.
+    Retry(Duration),
+    /// It goes to the end of the queue.
+    Requeue,
+    /// It is put with the dead letters.
+    DeadLetter,
+    /// It is forgotten.
+    Drop,
+    /// The same, as users have cancelled it.
+    Cancel,
+    /// It has no outcome: a copy that counts one more return goes to the end of the queue.
+    CountReturn,
+    /// The same with a copy that counts nothing, for other workers.
+    HandOn,
+}
+
+impl Next {
+    /// What its result says, if the task is over.
+    pub(super) fn word_in_result(self) -> Option<&'static str> {
+        match self {
+            Self::Done => Some("done"),
+            Self::DeadLetter => Some("dead-lettered"),
+            Self::Drop => Some("dropped"),
+            Self::Cancel => Some("cancelled"),
+            Self::Retry(_) | Self::Requeue | Self::CountReturn | Self::HandOn => None,
+        }
+    }
+
+    /// Whether the task has had an outcome.
+    pub(super) fn is_outcome(self) -> bool {
+        !matches!(self, Self::CountReturn | Self::HandOn)
     }
 }
 

@@ -9,7 +9,7 @@
 use super::consumer::Phase;
 use super::messages::{self, Account};
 use super::tasks::{Held, STARTABLE, Stage};
-use super::{Ack, Action, Event, Next, Outgoing, Verdict, Worker};
+use super::{Ack, Action, Event, Next, Outgoing, Step, Verdict, Worker};
 use crate::amqp::AckToken;
 use crate::base::{Fault, Kind, escape};
 use crate::queues::Destination;
@@ -90,7 +90,7 @@ impl Worker {
                 self.answer(held);
             }
             (Verdict::Confirmed(_), _) | (Verdict::Undecided(_), Some(Destination::Reply(_))) => {
-                self.settled(held)
+                self.settled(held);
             }
             (Verdict::Refused(fault), None) if next.is_outcome() => self.not_moved(held, &fault),
             (Verdict::Refused(fault), None) => self.not_copied(held, &fault),
@@ -154,7 +154,7 @@ impl Worker {
         match std::mem::take(&mut held.settlement).next {
             Next::CountReturn => self.begin_uncounted(held),
             _ if self.tally.cannot_copy && self.is_paused && held.token.is_some() => {
-                self.put(Stage::Ready, held)
+                self.put(Stage::Ready, held);
             }
             // Behind a long task it would wait too long. No more tasks are taken ahead then.
             _ => self.put_back(held),
@@ -173,16 +173,12 @@ impl Worker {
     fn settled(&mut self, mut held: Held) {
         self.idle.since = Some(self.now);
         let Settlement { next, account, .. } = std::mem::take(&mut held.settlement);
-        let of = held.job.clone();
         match next {
             Next::Done | Next::Cancel | Next::CountReturn => {}
-            Next::Drop => self.report(Event::Dropped(of)),
-            Next::Retry(pause) => self.report(Event::Retried { of, pause }),
-            Next::Requeue | Next::HandOn => self.report(Event::Returned(of)),
-            Next::DeadLetter => self.report(Event::DeadLettered {
-                of,
-                reason: account.reason,
-            }),
+            Next::Drop => self.tell(&held, Step::Dropped),
+            Next::Retry(pause) => self.tell(&held, Step::Retried(pause)),
+            Next::Requeue | Next::HandOn => self.tell(&held, Step::Returned),
+            Next::DeadLetter => self.tell(&held, Step::DeadLettered(account.reason)),
         }
         if next.is_outcome() {
             return self.done(held);
@@ -254,7 +250,7 @@ impl Worker {
 
     /// The task itself goes back, and that is told.
     pub(super) fn put_back(&mut self, held: Held) {
-        self.report(Event::Returned(held.job));
+        self.report(Event::Task(held.job, Step::Returned));
         self.requeue(held.token);
     }
 

@@ -35,8 +35,9 @@ enum Force {
     Left,
 }
 
-/// Why a worker stops.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Why a worker stops. The names are those in the event `stopped`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Reason {
     /// The first signal.
     Signal,
@@ -50,20 +51,6 @@ pub enum Reason {
     Idle,
     /// It cannot go on.
     Failed,
-}
-
-impl Reason {
-    /// The word for it in the event `stopped`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Signal => "signal",
-            Self::Interrupted => "interrupted",
-            Self::MaxTasks => "max-tasks",
-            Self::Empty => "empty",
-            Self::Idle => "idle",
-            Self::Failed => "failed",
-        }
-    }
 }
 
 /// How a worker has stopped.
@@ -277,8 +264,10 @@ impl Worker {
         while let Some(held) = self.tasks.take_from_slot(slot) {
             self.interrupt(held);
         }
-        let begins = |action: &Action| matches!(action, Action::Start(start) if start.slot == slot);
-        self.actions.retain(|action| !begins(action));
+        self.actions.retain(|action| match action {
+            Action::Start(at, _) | Action::WriteAhead(at, _) => *at != slot,
+            _ => true,
+        });
     }
 
     /// The same for each slot with a task in one of these stages.

@@ -3,7 +3,7 @@
 //! The tasks of a stage stand in the order in which they entered it. A stage may have a time limit, so only its first
 //! task needs a timer.
 
-use super::TaskEvent;
+use super::Job;
 use super::settle::Settlement;
 use crate::amqp::AckToken;
 use Stage::{
@@ -74,7 +74,7 @@ const LIMITS: [(Stage, Duration); 8] = [
 /// A task in this worker.
 #[derive(Debug)]
 pub(super) struct Held {
-    pub job: TaskEvent,
+    pub job: Job,
     /// What it is settled with. `None` once the connection is gone over which it came.
     pub token: Option<AckToken>,
     /// When it was delivered, and when it entered its stage.

@@ -2,6 +2,7 @@ use super::testing::{moment, settings};
 use super::{Ack, Ending, OnFailure, Outcome, *};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::{Fault, Kind, Reply};
+use crate::queues::Destination;
 use crate::task::Task;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ mod next_tasks;
 mod pause;
 mod sending;
 mod stopping;
+mod time_limits;
 mod unproven;
 mod working;
 
@@ -75,28 +77,28 @@ impl Script {
     }
 
     /// The next delivery of a task over the present channel.
-    fn next(&mut self, task: &Task, redelivered: bool) -> Delivery {
+    fn next(&mut self, task: &Task, redelivered: bool) -> Input {
         self.tag += 1;
         let token = AckToken {
             channel: self.channel,
             tag: self.tag,
         };
-        Delivery::new(task.clone(), redelivered, token)
+        Input::Delivery(Job::new(task.clone(), redelivered), token)
     }
 
     fn fresh(&mut self, task: &Task) -> Vec<String> {
         let delivery = self.next(task, false);
-        self.on(Input::Delivery(delivery))
+        self.on(delivery)
     }
 
     fn again(&mut self, task: &Task) -> Vec<String> {
         let delivery = self.next(task, true);
-        self.on(Input::Delivery(delivery))
+        self.on(delivery)
     }
 
     fn ends(&mut self, slot: usize, code: i32) -> Vec<String> {
         let outcome = Outcome::from(Ending::Exit(code));
-        self.on(Input::Ended { slot, outcome })
+        self.on(Input::Ended(slot, outcome))
     }
 
     fn confirmed(&mut self, number: u64) -> Vec<String> {
@@ -109,7 +111,7 @@ impl Script {
     }
 
     fn verdict(&mut self, number: u64, verdict: Verdict) -> Vec<String> {
-        self.on(Input::Verdict { number, verdict })
+        self.on(Input::Verdict(number, verdict))
     }
 
     fn loses_the_connection(&mut self) -> Vec<String> {
@@ -174,7 +176,9 @@ fn shown(action: &Action) -> Option<String> {
         Action::Consume(ConsumeOn::New) => "consume on new".to_owned(),
         Action::Consume(ConsumeOn::Same) => "consume".to_owned(),
         Action::CancelConsumer => "cancel".to_owned(),
-        Action::Start(start) => format!("start {} in {}", body(&start.task), start.slot),
+        Action::Start(slot, job) | Action::WriteAhead(slot, job) => {
+            format!("start {} in {slot}", body(&job.task))
+        }
         Action::Signal(Urgency::Term) => "term".to_owned(),
         Action::Signal(Urgency::Kill) => "kill".to_owned(),
         Action::EndTask(slot, _) => format!("end {slot}"),
@@ -189,8 +193,8 @@ fn shown(action: &Action) -> Option<String> {
         Action::Count(queues) => format!("count {}", queues.join(" ")),
         Action::Report(event) => return told(event),
         Action::End(end) => match &end.fault {
-            Some(fault) => format!("end {}: {fault}", end.reason.name()),
-            None => format!("end {}", end.reason.name()),
+            Some(fault) => format!("end {}: {fault}", <&str>::from(end.reason)),
+            None => format!("end {}", <&str>::from(end.reason)),
         },
     })
 }
@@ -213,19 +217,19 @@ fn published(message: &Outgoing) -> String {
 fn told(event: &Event) -> Option<String> {
     Some(match event {
         Event::Consuming => "consuming".to_owned(),
-        Event::Done { of, .. } => format!("done {}", body(&of.task)),
-        Event::Failed { of, .. } => format!("failed {}", body(&of.task)),
-        Event::Retried { of, .. } => format!("retried {}", body(&of.task)),
-        Event::DeadLettered { of, .. } => format!("dead {}", body(&of.task)),
-        Event::Dropped(of) => format!("dropped {}", body(&of.task)),
-        Event::Cancelled(of) => format!("cancelled {}", body(&of.task)),
-        Event::Returned(of) => format!("returned {}", body(&of.task)),
-        Event::Skipped(of) => format!("skipped {}", body(&of.task)),
+        Event::Task(of, Step::Done(..)) => format!("done {}", body(&of.task)),
+        Event::Task(of, Step::Failed(..)) => format!("failed {}", body(&of.task)),
+        Event::Task(of, Step::Retried(..)) => format!("retried {}", body(&of.task)),
+        Event::Task(of, Step::DeadLettered(..)) => format!("dead {}", body(&of.task)),
+        Event::Task(of, Step::Dropped) => format!("dropped {}", body(&of.task)),
+        Event::Task(of, Step::Cancelled) => format!("cancelled {}", body(&of.task)),
+        Event::Task(of, Step::Returned) => format!("returned {}", body(&of.task)),
+        Event::Task(of, Step::Skipped) => format!("skipped {}", body(&of.task)),
         Event::Disconnected(_) => "disconnected".to_owned(),
         Event::Draining(count) => format!("draining {count}"),
         Event::Paused(why) => format!("paused: {why}"),
         Event::Resumed => "resumed".to_owned(),
-        Event::Received(_) | Event::Note(_) | Event::Detail(_) => return None,
+        Event::Task(_, Step::Received) | Event::Note(_) | Event::Detail(_) => return None,
         Event::Warning(text) => format!("warning: {}", text.split([':', ',', ';']).next()?),
     })
 }

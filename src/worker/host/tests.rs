@@ -2,25 +2,15 @@ use super::*;
 
 #[test]
 fn tasks_are_begun_again_only_after_some_calm() {
-    let mut now = Instant::now();
-    let mut watch = HostWatch::new(HostLimits::default(), now).unwrap();
-    assert!(watch.look(now).is_none());
-    let mut seen = |busy: bool| {
-        now += LOOK;
-        watch.judge(now, busy.then(|| "busy".to_owned()))
-    };
-    assert!(seen(false).is_none());
-    assert!(matches!(seen(true), Some(Input::Pause(why)) if why == "busy"));
-    assert!(seen(true).is_none());
-    for _ in 0..3 {
-        assert!(seen(false).is_none());
+    let mut calm = 0;
+    let mut seen = |busy: bool| judge(&mut calm, busy.then(|| "busy".to_owned()));
+    for looks in [3, 5] {
+        assert!(matches!(seen(true), Input::Pause(why) if why == "busy"));
+        for _ in 0..looks {
+            assert!(matches!(seen(false), Input::Time));
+        }
     }
-    assert!(seen(true).is_none(), "it was not calm for long");
-    for _ in 0..5 {
-        assert!(seen(false).is_none());
-    }
-    assert!(matches!(seen(false), Some(Input::Resume)));
-    assert!(seen(false).is_none());
+    assert!(matches!(seen(false), Input::Resume));
 }
 
 /// A root directory with these files.

@@ -2,14 +2,13 @@
 
 use super::{Phase, State};
 use crate::task::Task;
-use crate::worker::core::{Ending, Event, messages};
-use prometheus::core::Collector;
+use crate::worker::core::{Ending, Step, messages};
 use prometheus::{
-    GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts, Registry,
-    Result, TextEncoder,
+    GaugeVec, Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts, Registry, Result,
+    TextEncoder,
 };
 use std::collections::HashMap;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The limits of the histograms, in seconds: from 10 ms to 2 h.
 const BUCKETS: [f64; 18] = [
@@ -17,136 +16,114 @@ const BUCKETS: [f64; 18] = [
     1800.0, 3600.0, 7200.0,
 ];
 
-/// Where it stands, see [`Metrics::text`].
-const STANDING: [(&str, &str); 6] = [
-    ("tasks_running", "Tasks that run"),
-    ("slots", "Tasks that can run at once"),
-    ("tasks_prefetched", "Tasks delivered that have not begun"),
-    ("connected", "Whether the worker is connected to the broker"),
-    (
-        "draining",
-        "Whether the worker takes no more tasks and ends when those that run are done",
-    ),
-    (
-        "paused",
-        "Whether the worker takes no tasks for now, as its host is busy",
-    ),
-];
+/// The steps with which a task is over.
+const OUTCOMES: [&str; 4] = ["done", "dead_lettered", "dropped", "cancelled"];
 
 /// All numbers of a worker.
-#[derive(Debug)]
 pub(super) struct Metrics {
-    /// Its own, and those of its process.
-    registries: [Registry; 2],
-    attempts: IntCounterVec,
-    attempts_failed: IntCounterVec,
-    tasks: IntCounterVec,
-    retries: IntCounter,
-    pub(super) redeliveries: IntCounter,
-    pub(super) reconnects: IntCounter,
+    registry: Registry,
+    /// By name, without `_total`.
+    counters: HashMap<&'static str, IntCounterVec>,
+    /// By name. Each is there from its first value on.
+    gauges: HashMap<&'static str, GaugeVec>,
     duration: Histogram,
     wait: Histogram,
-    /// In seconds since 1970; not there before the first.
-    last_outcome: GaugeVec,
-    standing: Vec<IntGauge>,
 }
 
 impl Metrics {
     /// Those of a worker on `queue`.
-    pub(super) fn new(queue: &str) -> Result<Self> {
-        let queue = HashMap::from([("queue".to_owned(), queue.to_owned())]);
-        let own = Registry::new_custom(Some("task_worker".to_owned()), Some(queue))?;
-        let process = Registry::new();
+    pub fn new(queue: &str) -> Result<Self> {
+        let registry = Registry::new();
         #[cfg(target_os = "linux")]
-        process.register(Box::new(
+        registry.register(Box::new(
             prometheus::process_collector::ProcessCollector::for_self(),
         ))?;
-        let counters = |name: &str, help: &str, label: &str, first: &[&str]| {
-            let counters = registered(&own, IntCounterVec::new(Opts::new(name, help), &[label]))?;
+        let options = |name: &str, help| {
+            Opts::new(format!("task_worker_{name}"), help).const_label("queue", queue)
+        };
+        let (mut counters, mut gauges) = (HashMap::new(), HashMap::new());
+        let mut counter = |name, labels: &[&str], first: &[&str], help| {
+            let counter = IntCounterVec::new(options(&format!("{name}_total"), help), labels)?;
             // A series that begins with its first count has no rate until the second.
-            for value in first {
-                counters.with_label_values(&[value]);
+            for values in first.chunks(1).chain(first.is_empty().then_some(first)) {
+                counter.get_metric_with_label_values(values)?;
             }
-            Result::Ok(counters)
+            counters.insert(name, counter.clone());
+            registry.register(Box::new(counter))
         };
-        let counter = |name: &str, help: &str| registered(&own, IntCounter::new(name, help));
-        let histogram = |name: &str, help: &str| {
-            let options = HistogramOpts::new(name, help).buckets(BUCKETS.to_vec());
-            registered(&own, Histogram::with_opts(options))
+        let help = "Attempts that have ended, by exit code; it is empty where a signal or a time-out ended the command";
+        counter("attempts", &["exit_code"], &["0"], help)?;
+        let help = "Attempts that have failed: by an exit code, a signal, a time-out, or as the command could not be started";
+        let reasons = ["exit", "signal", "timeout", "not_started", "refused"];
+        counter("attempts_failed", &["reason"], &reasons, help)?;
+        let help = "Tasks that are over: done, dead letters, dropped, or cancelled";
+        counter("tasks", &["outcome"], &OUTCOMES, help)?;
+        let help = "Tasks that were put off for another attempt";
+        counter("retries", &[], &[], help)?;
+        let help = "Tasks that came back, as their worker died or lost the connection";
+        counter("redeliveries", &[], &[], help)?;
+        let help = "Connections to the broker that followed a lost one";
+        counter("reconnects", &[], &[], help)?;
+
+        let mut gauge = |name, help| {
+            let gauge = GaugeVec::new(options(name, help), &[])?;
+            gauges.insert(name, gauge.clone());
+            registry.register(Box::new(gauge))
         };
-        let version = Opts::new("build_info", "Version of the worker");
-        let version = version.const_label("version", env!("CARGO_PKG_VERSION"));
-        registered(&own, IntGauge::with_opts(version))?.set(1);
-        let standing = STANDING.map(|(name, help)| registered(&own, IntGauge::new(name, help)));
+        gauge("tasks_running", "Tasks that run")?;
+        gauge("slots", "Tasks that can run at once")?;
+        gauge("tasks_prefetched", "Tasks delivered that have not begun")?;
+        gauge("connected", "Whether the worker is connected to the broker")?;
+        let help = "Whether the worker takes no more tasks and ends when those that run are done";
+        gauge("draining", help)?;
+        let help = "Whether the worker takes no tasks for now, as its host is busy";
+        gauge("paused", help)?;
+        let help = "When an attempt ended last, in seconds since 1970";
+        gauge("last_outcome_timestamp_seconds", help)?;
+        let info = options("build_info", "Version of the worker");
+        let info = IntGauge::with_opts(info.const_label("version", env!("CARGO_PKG_VERSION")))?;
+        info.set(1);
+        registry.register(Box::new(info))?;
+
+        let histogram = |name, help| {
+            let options = HistogramOpts::from(options(name, help)).buckets(BUCKETS.to_vec());
+            let histogram = Histogram::with_opts(options)?;
+            registry.register(Box::new(histogram.clone()))?;
+            Result::Ok(histogram)
+        };
+        let help = "From when a task was sent to when its first attempt began, delays included; exact to \
+                    a millisecond for tasks of new_task, to a second for others; tasks that do not say \
+                    when they were sent are left out";
         Ok(Self {
-            attempts: counters(
-                "attempts_total",
-                "Attempts that have ended, by exit code; it is empty where a signal or a time-out \
-                 ended the command",
-                "exit_code",
-                &["0"],
-            )?,
-            attempts_failed: counters(
-                "attempts_failed_total",
-                "Attempts that have failed: by an exit code, a signal, a time-out, or as the command \
-                 could not be started",
-                "reason",
-                &["exit", "signal", "timeout", "not_started", "refused"],
-            )?,
-            tasks: counters(
-                "tasks_total",
-                "Tasks that are over: done, dead letters, dropped, or cancelled",
-                "outcome",
-                &["done", "dead_lettered", "dropped", "cancelled"],
-            )?,
-            retries: counter(
-                "retries_total",
-                "Tasks that were put off for another attempt",
-            )?,
-            redeliveries: counter(
-                "redeliveries_total",
-                "Tasks that came back, as their worker died or lost the connection",
-            )?,
-            reconnects: counter(
-                "reconnects_total",
-                "Connections to the broker that followed a lost one",
-            )?,
+            wait: histogram("task_wait_seconds", help)?,
             duration: histogram("task_duration_seconds", "How long attempts took")?,
-            wait: histogram(
-                "task_wait_seconds",
-                "From when a task was sent to when its first attempt began, delays included; exact to \
-                 a millisecond for tasks of new_task, to a second for others; tasks that do not say \
-                 when they were sent are left out",
-            )?,
-            last_outcome: registered(
-                &own,
-                GaugeVec::new(
-                    Opts::new(
-                        "last_outcome_timestamp_seconds",
-                        "When an attempt ended last, in seconds since 1970",
-                    ),
-                    &[],
-                ),
-            )?,
-            standing: standing.into_iter().collect::<Result<_>>()?,
-            registries: [own, process],
+            registry,
+            counters,
+            gauges,
         })
     }
 
-    /// Counts what has happened.
-    pub(super) fn count(&self, event: &Event) {
-        let over = |outcome: &str| self.tasks.with_label_values(&[outcome]).inc();
-        match event {
-            Event::Received(of) => {
-                if let Some(waited) = waited(&of.task) {
+    pub fn count(&self, name: &str, labels: &[&str]) {
+        self.counters[name].with_label_values(labels).inc();
+    }
+
+    fn set(&self, name: &str, value: f64) {
+        self.gauges[name].with_label_values::<&str>(&[]).set(value);
+    }
+
+    /// Counts what has happened to a task.
+    pub fn task(&self, task: &Task, step: &Step) {
+        if OUTCOMES.contains(&step.as_ref()) {
+            self.count("tasks", &[step.as_ref()]);
+        }
+        match step {
+            Step::Received => {
+                if let Some(waited) = waited(task) {
                     self.wait.observe(waited.as_secs_f64());
                 }
             }
-            Event::Done { took, .. } => {
-                over("done");
-                self.ended("0", *took);
-            }
-            Event::Failed { took, ending, .. } => {
+            Step::Done(took) => self.ended("0", *took),
+            Step::Failed(took, ending, _) => {
                 let (code, why) = match ending {
                     Ending::Exit(code) => (code.to_string(), "exit"),
                     Ending::Signal(_) => (String::new(), "signal"),
@@ -154,47 +131,31 @@ impl Metrics {
                     Ending::NotStarted(_) | Ending::Impossible(_) => (String::new(), "not_started"),
                     Ending::Refused(_) => (String::new(), "refused"),
                 };
-                self.attempts_failed.with_label_values(&[why]).inc();
+                self.count("attempts_failed", &[why]);
                 self.ended(&code, *took);
             }
-            Event::Retried { .. } => self.retries.inc(),
-            Event::DeadLettered { .. } => over("dead_lettered"),
-            Event::Dropped(_) => over("dropped"),
-            Event::Cancelled(_) => over("cancelled"),
+            Step::Retried(_) => self.count("retries", &[]),
             _ => {}
         }
     }
 
     fn ended(&self, exit_code: &str, took: Duration) {
-        self.attempts.with_label_values(&[exit_code]).inc();
+        self.count("attempts", &[exit_code]);
         self.duration.observe(took.as_secs_f64());
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let last = self.last_outcome.with_label_values::<&str>(&[]);
-        last.set(now.unwrap_or_default().as_secs_f64());
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        self.set("last_outcome_timestamp_seconds", now.as_secs_f64());
     }
 
     /// All numbers of a worker that stands there.
-    pub(super) fn text(&self, state: State) -> Result<String> {
-        let numbers = [
-            state.running,
-            state.slots,
-            state.prefetched,
-            state.connected.into(),
-            (state.phase == Phase::Draining).into(),
-            (state.phase == Phase::Busy).into(),
-        ];
-        for (gauge, number) in self.standing.iter().zip(numbers) {
-            gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
-        }
-        let all = self.registries.iter().flat_map(Registry::gather);
-        TextEncoder::new().encode_to_string(&all.collect::<Vec<_>>())
+    pub fn text(&self, state: State) -> Result<String> {
+        self.set("tasks_running", state.running as f64);
+        self.set("slots", state.slots as f64);
+        self.set("tasks_prefetched", state.prefetched as f64);
+        self.set("connected", state.connected.into());
+        self.set("draining", (state.phase == Phase::Draining).into());
+        self.set("paused", (state.phase == Phase::Busy).into());
+        TextEncoder::new().encode_to_string(&self.registry.gather())
     }
-}
-
-fn registered<C: Collector + Clone + 'static>(to: &Registry, metric: Result<C>) -> Result<C> {
-    let metric = metric?;
-    to.register(Box::new(metric.clone()))?;
-    Ok(metric)
 }
 
 /// How long a task that begins its first attempt has waited. Later ones wait because a pause, or a

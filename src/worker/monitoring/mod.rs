@@ -7,128 +7,116 @@
 mod metrics;
 mod systemd;
 
-use super::args::WorkerSettings;
-use super::core::Event;
+use super::args::Setup;
+use super::core::{Job, Step, Worker};
+use super::reporter::Reporter;
 use crate::base::{Fault, Kind, counted, spawn};
 use crate::http::{self, ListenAddress, Request, Response, SocketFile};
 use crate::output::Report;
 use metrics::Metrics;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use systemd::Notifier;
 
 /// How often the main loop ticks of itself while it is watched.
 const TICK: Duration = Duration::from_secs(10);
 
+/// How long the main loop may take until its next tick. Idle, it ticks every ten seconds. But it waits for the broker's
+/// answers, each of which is given up after half a minute, by a thread that ends the connection; and a few may follow each
+/// other.
+const STUCK_AFTER: Duration = Duration::from_secs(5 * 60);
+
 /// What the main loop feeds.
-pub(super) struct Monitoring {
+#[derive(Default)]
+pub struct Monitoring {
     served: Option<Arc<Served>>,
     /// It goes when the worker ends.
-    _file: Option<SocketFile>,
+    file: Option<SocketFile>,
     notifier: Option<Notifier>,
-    /// The connection was lost, and there is no other one yet.
-    is_lost: bool,
+    state: State,
+}
+
+/// What is served over HTTP: the numbers, the state at the last tick, and when that was.
+struct Served {
+    metrics: Metrics,
+    state: Mutex<(State, Instant)>,
 }
 
 impl Monitoring {
-    /// Begins to serve, if the user wants it, and says where; finds the service manager, if there is
-    /// one.
-    ///
-    /// # Errors
-    /// [`Kind::SetUp`] where nothing can be served at this address.
-    pub(super) fn begin(
-        address: Option<&ListenAddress>,
-        settings: &WorkerSettings,
-        report: &Report,
-    ) -> Result<Self, Fault> {
-        let served = address.map(|address| serve(address, settings, report));
-        let (served, file) = served.transpose()?.unzip();
-        Ok(Self {
-            served,
-            _file: file.flatten(),
-            notifier: Notifier::from_environment(),
-            is_lost: false,
-        })
+    /// Finds the service manager, if there is one. Begins to serve, if the user wants it, and says where.
+    pub fn begin(setup: &Setup, report: &Report) -> Result<Self, Fault> {
+        let mut all = Self::default();
+        (all.notifier, all.state.slots) = (Notifier::from_environment(), setup.core.slots);
+        let Some(address) = &setup.args.metrics else {
+            return Ok(all);
+        };
+        let cannot = |what| Fault::new(Kind::SetUp, format!("cannot {what}"));
+        let (listener, bound, file) = http::listen(address)
+            .map_err(|error| cannot(format!("listen on {address} (--metrics): {error}")))?;
+        let metrics = Metrics::new(setup.queue.name.as_str())
+            .map_err(|error| cannot(format!("count for --metrics: {error}")))?;
+        let state = Mutex::new((all.state, Instant::now()));
+        let served = Arc::new(Served { metrics, state });
+        (all.served, all.file) = (Some(Arc::clone(&served)), file);
+        let answer = move |request: &Request| served.answer(&request.path);
+        spawn("metrics", move || http::serve(&listener, answer))?;
+        report.note(&match bound {
+            ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
+            ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),
+        });
+        Ok(all)
     }
 
-    /// Counts what happens.
-    pub(super) fn happened(&mut self, event: &Event) {
-        let Some(served) = &self.served else { return };
-        served.metrics.count(event);
-        match event {
-            Event::Disconnected(_) => self.is_lost = true,
-            Event::Consuming if std::mem::take(&mut self.is_lost) => {
-                served.metrics.reconnects.inc();
-            }
-            _ => {}
-        }
-    }
-
-    /// A task was delivered again.
-    pub(super) fn redelivered(&self) {
+    /// Counts what has happened to a task.
+    pub fn task(&self, job: &Job, step: &Step) {
         if let Some(served) = &self.served {
-            served.metrics.redeliveries.inc();
+            served.metrics.task(&job.task, step);
         }
     }
 
-    /// The main loop has come round. An error is to be told.
-    pub(super) fn tick(&mut self, state: State, now: Instant) -> Result<(), String> {
+    /// Raises the counter of this name.
+    pub fn count(&self, name: &str) {
         if let Some(served) = &self.served {
-            served.state.tick(state, now);
+            served.metrics.count(name, &[]);
         }
-        let told = self.notifier.as_mut().map(|to| to.tick(state, now));
-        told.unwrap_or(Ok(()))
-            .map_err(|error| format!("cannot tell the service manager (NOTIFY_SOCKET): {error}"))
+    }
+
+    /// The main loop has come round.
+    pub fn tick(&mut self, core: &Worker, reporter: &Reporter) {
+        let state = &mut self.state;
+        state.phase = match core.is_consuming() {
+            _ if core.is_stopping() => Phase::Draining,
+            true if core.is_paused() => Phase::Busy,
+            true => Phase::Consuming,
+            false if reporter.starting.is_some() => Phase::Starting,
+            false => Phase::Away,
+        };
+        state.connected = core.is_connected();
+        (state.running, state.prefetched) = (core.running(), core.waiting());
+        (state.done, state.dead) = (reporter.total("done"), reporter.total("dead_lettered"));
+        if let Some(served) = &self.served {
+            *served.state.lock().unwrap_or_else(PoisonError::into_inner) = (*state, Instant::now());
+        }
+        let notifier = self.notifier.as_mut();
+        if let Some(Err(error)) = notifier.map(|to| to.tick(*state, Instant::now())) {
+            let text = format!("cannot tell the service manager (NOTIFY_SOCKET): {error}");
+            reporter.warn(&text);
+        }
     }
 
     /// When the main loop is to come round at the latest.
-    pub(super) fn wakes_at(&self, now: Instant) -> Option<Instant> {
-        let tick = self.served.is_some().then(|| now + TICK);
+    pub fn wakes_at(&self) -> Option<Instant> {
+        let tick = self.served.is_some().then(|| Instant::now() + TICK);
         let due = self.notifier.as_ref().and_then(|to| to.next);
         tick.into_iter().chain(due).min()
     }
 }
 
-fn serve(
-    address: &ListenAddress,
-    settings: &WorkerSettings,
-    report: &Report,
-) -> Result<(Arc<Served>, Option<SocketFile>), Fault> {
-    let (listener, bound, file) = http::listen(address).map_err(|error| {
-        let text = format!("cannot listen on {address} (--metrics): {error}");
-        Fault::new(Kind::SetUp, text)
-    })?;
-    let state = State {
-        slots: settings.core.slots,
-        ..State::default()
-    };
-    let state = SharedState(Mutex::new((state, Instant::now())));
-    let metrics = Metrics::new(settings.queue.name.as_str()).map_err(|error| {
-        let text = format!("cannot count for --metrics: {error}");
-        Fault::new(Kind::SetUp, text)
-    })?;
-    let served = Arc::new(Served { metrics, state });
-    let answering = Arc::clone(&served);
-    spawn("metrics", move || {
-        http::serve(&listener, move |request| answering.answer(request));
-    })?;
-    report.note(&match bound {
-        ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
-        ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),
-    });
-    Ok((served, file))
-}
-
-/// What is served over HTTP: `/metrics`, `/livez`, `/readyz`.
-struct Served {
-    metrics: Metrics,
-    state: SharedState,
-}
-
 impl Served {
-    fn answer(&self, request: &Request) -> Response {
-        match request.path.as_str() {
-            "/metrics" => match self.metrics.text(self.state.state()) {
+    fn answer(&self, path: &str) -> Response {
+        let (state, ticked) = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        match path {
+            "/metrics" => match self.metrics.text(state) {
                 Ok(body) => Response {
                     status: http::OK,
                     content_type: prometheus::TEXT_FORMAT,
@@ -137,32 +125,28 @@ impl Served {
                 Err(_) => Response::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
             },
             // A broker that is away does not count: no restart of the worker brings it back.
-            "/livez" => match self.state.stuck_for(Instant::now()) {
-                None => Response::line(http::OK, "live"),
-                Some(age) => {
-                    let age = age.as_secs();
-                    let text = format!("not live: the main loop has not ticked for {age} s");
-                    Response::line(http::UNAVAILABLE, &text)
-                }
-            },
-            "/readyz" => ready(self.state.state()),
+            "/livez" if ticked.elapsed() <= STUCK_AFTER => Response::line(http::OK, "live"),
+            "/livez" => {
+                let age = ticked.elapsed().as_secs();
+                let text = format!("not live: the main loop has not ticked for {age} s");
+                Response::line(http::UNAVAILABLE, &text)
+            }
+            "/readyz" => ready(state),
             _ => Response::line(http::NOT_FOUND, "there are /metrics, /livez and /readyz"),
         }
     }
 }
 
 fn ready(state: State) -> Response {
+    let running = counted(state.running as u64, "running task");
     let why = match (state.phase, state.connected) {
         (Phase::Consuming, _) => return Response::line(http::OK, "ready"),
-        (Phase::Starting, false) => "starting, not connected to the broker yet".to_owned(),
-        (Phase::Starting, true) => "starting, connected to the broker".to_owned(),
-        (Phase::Away, false) => "the connection to the broker is lost; reconnecting".to_owned(),
-        (Phase::Away, true) => "the broker has cancelled the consumer".to_owned(),
-        (Phase::Busy, _) => "the host is busy (--max-load, --min-memory)".to_owned(),
-        (Phase::Draining, _) => {
-            let running = counted(state.running as u64, "running task");
-            format!("draining, {running}")
-        }
+        (Phase::Starting, false) => "starting, not connected to the broker yet",
+        (Phase::Starting, true) => "starting, connected to the broker",
+        (Phase::Away, false) => "the connection to the broker is lost; reconnecting",
+        (Phase::Away, true) => "the broker has cancelled the consumer",
+        (Phase::Busy, _) => "the host is busy (--max-load, --min-memory)",
+        (Phase::Draining, _) => &format!("draining, {running}"),
     };
     Response::line(http::UNAVAILABLE, &format!("not ready: {why}"))
 }
@@ -197,36 +181,5 @@ pub struct State {
     pub prefetched: usize,
     /// Tasks done, and tasks that became dead letters.
     pub done: u64,
-    pub dead_lettered: u64,
-}
-
-/// How long the main loop may take until its next tick. Idle, it ticks every ten seconds. But it waits for the broker's
-/// answers, each of which is given up after half a minute, by a thread that ends the connection; and a few may follow each
-/// other.
-const TICKS: Duration = Duration::from_secs(5 * 60);
-
-/// The state as the main loop left it at its last tick, and when that was. Other threads read it.
-#[derive(Debug)]
-pub struct SharedState(Mutex<(State, Instant)>);
-
-impl SharedState {
-    fn lock(&self) -> MutexGuard<'_, (State, Instant)> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The main loop has come round.
-    pub fn tick(&self, state: State, now: Instant) {
-        *self.lock() = (state, now);
-    }
-
-    /// The state at the last tick.
-    pub fn state(&self) -> State {
-        self.lock().0
-    }
-
-    /// For how long the main loop has not ticked, if that is too long.
-    pub fn stuck_for(&self, now: Instant) -> Option<Duration> {
-        let age = now.saturating_duration_since(self.lock().1);
-        (age > TICKS).then_some(age)
-    }
+    pub dead: u64,
 }

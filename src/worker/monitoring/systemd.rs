@@ -13,9 +13,10 @@ const EVERY: Duration = Duration::from_secs(10);
 const CHANGES: Duration = Duration::from_secs(1);
 
 /// By how much its time-outs are put off each time, while the worker starts or stops.
-const EXTEND: &str = "EXTEND_TIMEOUT_USEC=30000000";
+const EXTEND: &str = "\nEXTEND_TIMEOUT_USEC=30000000";
 
 /// Tells the service manager where the worker stands.
+#[derive(Default)]
 pub(super) struct Notifier {
     socket: OsString,
     /// How often it is told at least.
@@ -39,21 +40,13 @@ impl Notifier {
         let own = u64::from(std::process::id());
         let is_meant = number("WATCHDOG_PID").is_none_or(|pid| pid == own);
         let watchdog = number("WATCHDOG_USEC").filter(|usec| is_meant && *usec > 0);
-        Some(Self::new(socket, watchdog.map(Duration::from_micros)))
-    }
-
-    /// The manager takes a worker for stuck that is silent for as long as `watchdog`.
-    fn new(socket: OsString, watchdog: Option<Duration>) -> Self {
-        Self {
+        // The manager takes a worker for stuck that is silent for as long as that.
+        let every = watchdog.map_or(EVERY, |usec| EVERY.min(Duration::from_micros(usec) / 2));
+        Some(Self {
             socket,
-            every: watchdog.map_or(EVERY, |limit| EVERY.min(limit / 2)),
-            told: None,
-            is_ready: false,
-            last: None,
-            next: None,
-            is_deaf: false,
-            has_failed: false,
-        }
+            every,
+            ..Self::default()
+        })
     }
 
     /// The main loop has come round. The first time that the manager cannot be told is an error.
@@ -71,32 +64,21 @@ impl Notifier {
             return Ok(());
         }
         (self.last, self.next) = (Some(now), Some(now + self.every));
-        let mut news = format!("STATUS={}\nWATCHDOG=1", describe(state));
-        let mut tell = |line: &str| {
-            news.push('\n');
-            news.push_str(line);
-        };
         let is_ready = self.is_ready || matches!(state.phase, Phase::Consuming | Phase::Busy);
-        if is_ready && !self.is_ready {
-            tell("READY=1");
-        }
-        if state.phase == Phase::Draining && before != Some(Phase::Draining) {
-            tell("STOPPING=1");
-        }
-        if !is_ready || state.phase == Phase::Draining {
-            tell(EXTEND);
-        }
+        let is_draining = state.phase == Phase::Draining;
+        let mut news = format!("STATUS={}\nWATCHDOG=1", describe(state));
+        news.extend((is_ready && !self.is_ready).then_some("\nREADY=1"));
+        news.extend((is_draining && before != Some(Phase::Draining)).then_some("\nSTOPPING=1"));
+        news.extend((is_draining || !is_ready).then_some(EXTEND));
         let sent = self.send(&news);
         self.is_deaf = sent.is_err();
-        if sent.is_ok() {
-            (self.told, self.is_ready) = (Some(state), is_ready);
-        } else {
+        if self.is_deaf {
             self.next = Some(now + CHANGES);
-        }
-        sent.or_else(|error| {
             let is_new = !std::mem::replace(&mut self.has_failed, true);
-            if is_new { Err(error) } else { Ok(()) }
-        })
+            return if is_new { sent } else { Ok(()) };
+        }
+        (self.told, self.is_ready) = (Some(state), is_ready);
+        Ok(())
     }
 
     fn send(&self, news: &str) -> io::Result<()> {
@@ -127,14 +109,8 @@ fn describe(state: State) -> String {
         (Phase::Busy, _) => "the host is busy, ",
         (Phase::Draining, _) => "draining, ",
     };
-    let State {
-        running,
-        slots,
-        done,
-        dead_lettered,
-        ..
-    } = state;
-    format!("{before}{running} of {slots} slots busy, {done} done, {dead_lettered} dead")
+    let (running, slots, done, dead) = (state.running, state.slots, state.done, state.dead);
+    format!("{before}{running} of {slots} slots busy, {done} done, {dead} dead")
 }
 
 #[cfg(test)]
@@ -151,7 +127,11 @@ mod tests {
         let filler = UnixDatagram::unbound().unwrap();
         filler.set_nonblocking(true).unwrap();
         while filler.send_to(b"x", &path).is_ok() {}
-        let mut notifier = Notifier::new(path.into(), None);
+        let mut notifier = Notifier {
+            socket: path.into(),
+            every: EVERY,
+            ..Notifier::default()
+        };
         let state = State {
             phase: Phase::Consuming,
             ..State::default()

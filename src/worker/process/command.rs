@@ -1,20 +1,22 @@
 //! The command that is run for each task: found once, made ready for each.
 
-use super::environment::{Variables, in_common};
-use super::group::spawn;
+use super::environment::{in_common, of_run};
+use super::group::{Stdio, TimeLimits, spawn};
 use super::placeholder::{Values, has_body};
-use crate::base::{Fault, Kind, escape, quoted};
-use crate::worker::core::Start;
+use crate::base::{Fault, Kind, escape};
+use crate::worker::WorkerArgs;
+use crate::worker::core::{CannotRun, Ending, Job};
 use clap::Args;
 use rustix::fs::Access;
+use rustix::io::Errno;
 use rustix::process::Pid;
 use std::borrow::Cow;
 use std::ffi::{CStr, CString, OsStr, OsString};
 use std::fs::File;
-use std::os::fd::{AsFd as _, BorrowedFd};
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::{io, iter};
+use std::{env, io, iter};
 
 /// How a command gets its task.
 #[derive(Args, Clone, Debug, Default)]
@@ -60,15 +62,17 @@ fn colsep(text: &str) -> Result<String, String> {
 }
 
 /// A command that was found and may be executed.
-#[derive(Debug)]
 pub struct TaskCommand {
     path: CString,
+    /// As the user wrote it.
     name: CString,
     arguments: Vec<CString>,
     passing: TaskPassing,
-    has_body: bool,
+    pub(super) limits: TimeLimits,
+    /// The task's body, or a part of it, stands in its arguments.
+    pub(super) has_body: bool,
     environment: Vec<CString>,
-    empty_stdin: File,
+    pub(super) empty_stdin: OwnedFd,
 }
 
 impl TaskCommand {
@@ -76,36 +80,26 @@ impl TaskCommand {
     ///
     /// # Errors
     /// [`Kind::SetUp`] if there is none, or it may not be executed.
-    pub fn find(
-        words: &[OsString],
-        passing: &TaskPassing,
-        queue: &str,
-        url: Option<&str>,
-    ) -> Result<Option<Self>, Fault> {
-        let Some((name, arguments)) = words.split_first() else {
+    pub fn find(args: &WorkerArgs) -> Result<Option<Self>, Fault> {
+        let Some((name, words)) = args.command.split_first() else {
             return Ok(None);
         };
-        let arguments = arguments.iter().map(|argument| c_string(argument));
-        let arguments = arguments.collect::<Result<Vec<_>, _>>()?;
-        let colsep = passing.colsep.as_deref();
-        let mut words = arguments.iter().map(|argument| argument.to_bytes());
-        let has_body = !passing.lines && words.any(|word| has_body(word, colsep));
-        let empty_stdin = File::open("/dev/null")
-            .map_err(|error| Fault::new(Kind::SetUp, format!("cannot open /dev/null: {error}")))?;
+        let (passing, queue) = (&args.passing, args.common.work_queue().name);
+        let url = passing.pass_url.then(|| args.common.url_with_password());
+        let is_body = |word: &OsString| has_body(word.as_bytes(), passing.colsep.as_deref());
+        // Words of a command line hold no NUL.
+        let c_string = |word: &OsString| CString::new(word.as_bytes()).unwrap_or_default();
+        let no_null = |error| Fault::new(Kind::SetUp, format!("cannot open /dev/null: {error}"));
         Ok(Some(Self {
-            path: c_string(find_program(name)?.as_os_str())?,
-            name: c_string(name)?,
-            arguments,
+            environment: in_common(env::vars_os(), queue.as_str(), url.transpose()?.as_deref()),
+            path: c_string(&find_program(name)?.into()),
+            name: c_string(name),
+            arguments: words.iter().map(c_string).collect(),
             passing: passing.clone(),
-            has_body,
-            environment: in_common(std::env::vars_os(), queue, url),
-            empty_stdin,
+            limits: args.limits,
+            has_body: !passing.lines && words.iter().any(is_body),
+            empty_stdin: File::open("/dev/null").map_err(no_null)?.into(),
         }))
-    }
-
-    /// Whether the task's body, or a part of it, stands in its arguments.
-    pub(super) fn has_body(&self) -> bool {
-        self.has_body
     }
 
     /// Whether the task's body is on its stdin.
@@ -119,89 +113,58 @@ impl TaskCommand {
         self.passing.lines.then_some(end)
     }
 
-    /// Whether the program's file is there.
-    pub(super) fn is_there(&self) -> bool {
-        Path::new(OsStr::from_bytes(self.path.to_bytes())).exists()
-    }
-
-    /// The name as the user wrote it, made harmless.
-    pub(super) fn name(&self) -> String {
-        escape(self.name.to_bytes())
-    }
-
-    /// The command for one task.
-    ///
-    /// # Errors
-    /// Why what a placeholder stands for cannot be an argument.
-    pub(super) fn prepare(&self, start: &Start) -> Result<Prepared<'_>, String> {
-        let (slot, task) = (start.slot, &start.task);
-        Ok(Prepared {
-            command: self,
-            arguments: self.arguments(&task.body, task.number())?,
-            variables: Variables::new(slot, (!self.passing.lines).then_some(start)),
-        })
-    }
-
-    fn arguments(&self, body: &[u8], number: Option<u64>) -> Result<Vec<Cow<'_, CStr>>, String> {
-        let arguments = self.arguments.iter();
-        if self.passing.lines {
-            return Ok(arguments.map(|word| word.as_c_str().into()).collect());
-        }
+    /// Its name and arguments for the task with this body and number; or why a placeholder cannot be filled.
+    pub fn words(&self, body: &[u8], number: Option<u64>) -> Result<Vec<Cow<'_, CStr>>, String> {
         let colsep = self.passing.colsep.as_deref();
         let values = Values {
             body,
             number,
             colsep,
         };
-        arguments.map(|word| values.put_into(word)).collect()
+        let arguments = self.arguments.iter().map(|word| match self.line_end() {
+            Some(_) => Ok(word.into()),
+            None => values.put_into(word),
+        });
+        let name = iter::once(Ok(Cow::from(&self.name)));
+        name.chain(arguments).collect()
     }
 
-    /// What it would run for a list's first task, with this body, as a line for a shell.
-    ///
-    /// # Errors
-    /// As for a task.
-    pub fn line(&self, body: &[u8]) -> Result<String, String> {
-        let arguments = self.arguments(body, Some(1))?;
-        let words = iter::once(self.name.as_c_str()).chain(arguments.iter().map(AsRef::as_ref));
-        let words: Vec<String> = words.map(|word| quoted(word.to_bytes())).collect();
-        Ok(words.join(" "))
+    /// Starts it in a slot. An error that is not the system's is the task's.
+    pub(super) fn spawn(&self, slot: usize, job: &Job, streams: Stdio<'_>) -> io::Result<Pid> {
+        let words = self.words(&job.task.body, job.task.number());
+        let words = words.map_err(io::Error::other)?;
+        let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
+        let own = of_run(slot, (!self.passing.lines).then_some(job));
+        let environment = self.environment.iter().chain(&own).map(AsRef::as_ref);
+        let all: Vec<&CStr> = environment.collect();
+        spawn(&self.path, &words, &all, streams)
     }
 
-    /// What a command reads that has nothing to read.
-    pub(super) fn empty_stdin(&self) -> BorrowedFd<'_> {
-        self.empty_stdin.as_fd()
+    /// What it means that it was not started: for this task, or for all.
+    pub(super) fn not_started(&self, job: &Job, error: &io::Error) -> Result<Ending, CannotRun> {
+        let is_there = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
+        let why = match Errno::from_io_error(error) {
+            None => return Ok(Ending::Impossible(error.to_string())),
+            Some(Errno::TOOBIG) => {
+                let why = "the argument list is too long for the system: the body has";
+                let size = job.task.body.len();
+                let text = format!("{why} {size} bytes; read it from stdin instead of {{}}");
+                return Ok(Ending::Impossible(text));
+            }
+            // Want of descriptors, processes or memory is not the task's fault, and passes.
+            Some(Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM) => {
+                return Err(CannotRun::ForNow(error.to_string()));
+            }
+            Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
+            Some(Errno::NOENT) if is_there => "; the interpreter in its first line is missing",
+            Some(Errno::TXTBSY) => "",
+            Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
+            Some(_) => return Ok(Ending::NotStarted(error.to_string())),
+        };
+        let name = escape(self.name.to_bytes());
+        let text = format!("cannot run `{name}`: {error}{why}");
+        Err(CannotRun::Missing(Fault::new(Kind::SetUp, text)))
     }
-}
-
-/// The command for one task, or for all of a slot.
-pub(super) struct Prepared<'a> {
-    command: &'a TaskCommand,
-    arguments: Vec<Cow<'a, CStr>>,
-    variables: Variables,
-}
-
-impl Prepared<'_> {
-    /// Starts it with these as stdin, stdout and stderr; `None`: the worker's own.
-    ///
-    /// # Errors
-    /// Why the system does not.
-    pub(super) fn spawn(&self, streams: [Option<BorrowedFd<'_>>; 3]) -> io::Result<Pid> {
-        let name = iter::once(self.command.name.as_c_str());
-        let arguments: Vec<&CStr> = name
-            .chain(self.arguments.iter().map(AsRef::as_ref))
-            .collect();
-        let in_common = self.command.environment.iter().map(AsRef::as_ref);
-        let environment: Vec<&CStr> = in_common.chain(self.variables.values()).collect();
-        spawn(&self.command.path, &arguments, &environment, streams)
-    }
-}
-
-/// Words of a command line hold no NUL.
-fn c_string(word: &OsStr) -> Result<CString, Fault> {
-    CString::new(word.as_bytes()).map_err(|_| {
-        let shown = escape(word.as_bytes());
-        Fault::new(Kind::SetUp, format!("`{shown}` contains a NUL byte"))
-    })
 }
 
 /// Said of a whole command line in one word, as GNU parallel takes it.
@@ -209,9 +172,9 @@ const NO_SHELL: &str =
     "no shell reads it: write its words apart, or sh -c 'gzip < \"$1\" > \"$1.gz\"' sh {}";
 
 fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
-    let path = std::env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin"));
+    let path = env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin"));
     let is_path = name.as_bytes().contains(&b'/');
-    let folders = std::env::split_paths(&path);
+    let folders = env::split_paths(&path);
     let found: Vec<PathBuf> = if is_path {
         vec![name.into()]
     } else {

@@ -5,10 +5,9 @@
 
 use crate::cli::CONCEALED;
 use crate::task::{TRACE_CONTEXT, is_sound_trace};
-use crate::worker::core::{Start, messages};
-use std::borrow::Cow;
+use crate::worker::core::{Job, messages};
 use std::collections::BTreeMap;
-use std::ffi::{CStr, CString, OsStr, OsString};
+use std::ffi::{CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
 /// They may hold a password or lead to one, and the command has no business with the broker; or they would
@@ -24,16 +23,18 @@ const NOT_PASSED_ON: [&str; 8] = [
     "WATCHDOG_PID",
 ];
 
-/// All that describe a task.
-const OF_TASK: [&str; 8] = [
-    "TASK_ID",
-    "TASK_NUMBER",
-    "TASK_QUEUE",
-    "TASK_ATTEMPT",
-    "TASK_REDELIVERED",
-    "TASK_PRIORITY",
-    "TASK_TIMESTAMP",
-    "WORKER_SLOT",
+/// The value of a variable for a task, if it has one.
+type Value = fn(&Job) -> Option<u64>;
+
+/// The numbers that describe a task.
+const NUMBERS: [(&str, Value); 5] = [
+    ("TASK_NUMBER", |job| job.task.number()),
+    ("TASK_ATTEMPT", |job| Some(messages::attempt(&job.task))),
+    ("TASK_REDELIVERED", |job| Some(job.redelivered.into())),
+    ("TASK_PRIORITY", |job| {
+        job.task.properties.priority().map(u64::from)
+    }),
+    ("TASK_TIMESTAMP", |job| job.task.properties.timestamp()),
 ];
 
 /// What holds a header begins with this.
@@ -47,73 +48,41 @@ pub(super) fn in_common(
     url: Option<&str>,
 ) -> Vec<CString> {
     let own = own.filter(|(name, _)| is_passed_on(name));
-    let own = own.map(|(name, value)| variable(name.as_bytes(), value.as_bytes()));
-    let queue = variable(b"TASK_QUEUE", queue.as_bytes());
-    let url = url.map(|url| variable(b"AMQP_URL", url.as_bytes()));
-    own.chain([queue]).chain(url).collect()
+    let own = own.map(|(name, value)| variable(name, value));
+    let own = own.chain([variable("TASK_QUEUE", queue)]);
+    let url = url.map(|url| variable("AMQP_URL", url));
+    own.chain(url).collect()
 }
 
 /// What describes the worker's own task is not passed on, if it runs for one: nor is its trace.
 fn is_passed_on(name: &OsStr) -> bool {
     let name = name.as_bytes();
     let traces = TRACE_CONTEXT.into_iter().map(|(_, variable)| variable);
-    let mut others = NOT_PASSED_ON.into_iter().chain(OF_TASK).chain(traces);
+    let of_task = traces.chain(["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"]);
+    let mut others = of_task.chain(NUMBERS.map(|of| of.0)).chain(NOT_PASSED_ON);
     !(name.starts_with(HEADER.as_bytes()) || others.any(|other| other.as_bytes() == name))
 }
 
-/// The variables of one command, by name.
-#[derive(Debug, Default)]
-pub(super) struct Variables(BTreeMap<Cow<'static, str>, CString>);
-
-impl Variables {
-    /// Those of a slot, and of the task that runs there, if the command is for it alone.
-    pub(super) fn new(slot: usize, of: Option<&Start>) -> Self {
-        let mut all = Self::default();
-        all.set("WORKER_SLOT", &(slot + 1).to_string());
-        if let Some(Start {
-            task, redelivered, ..
-        }) = of
-        {
-            let properties = &task.properties;
-            all.set("TASK_ID", task.id());
-            all.set("TASK_ATTEMPT", &messages::attempt(task).to_string());
-            all.set("TASK_REDELIVERED", if *redelivered { "1" } else { "0" });
-            let numbers = [
-                ("TASK_NUMBER", task.number()),
-                ("TASK_PRIORITY", properties.priority().map(u64::from)),
-                ("TASK_TIMESTAMP", properties.timestamp()),
-            ];
-            for (name, number) in numbers {
-                if let Some(number) = number {
-                    all.set(name, &number.to_string());
-                }
-            }
-            for (name, value) in properties.headers() {
-                if !messages::is_ours(name) {
-                    all.set(header_variable(name), &value);
-                }
-            }
-            for (header, variable) in TRACE_CONTEXT {
-                // Commands put it into headers of their own, which a line end would add to.
-                let value = properties.header(header);
-                if let Some(value) = value.filter(|value| is_sound_trace(value)) {
-                    all.set(variable, &value);
-                }
-            }
-        }
-        all
+/// The variables of a slot, and of the task that runs there, if the command is for it alone.
+pub(super) fn of_run(slot: usize, job: Option<&Job>) -> Vec<CString> {
+    let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
+    let Some(job) = job else { return all };
+    all.push(variable("TASK_ID", job.task.id()));
+    for (name, value) in NUMBERS {
+        all.extend(value(job).map(|number| variable(name, number.to_string())));
     }
-
-    pub(super) fn values(&self) -> impl Iterator<Item = &CStr> {
-        self.0.values().map(AsRef::as_ref)
+    // Of headers that differ in case, the last counts.
+    let headers = job.task.properties.headers();
+    let headers = headers.filter(|(name, _)| !messages::is_ours(name));
+    let headers: BTreeMap<_, _> = headers.map(|(of, is)| (header_variable(of), is)).collect();
+    all.extend(headers.iter().map(|(name, value)| variable(name, value)));
+    for (header, name) in TRACE_CONTEXT {
+        // Commands put it into headers of their own, which a line end would add to.
+        let value = job.task.properties.header(header);
+        let sound = value.filter(|value| is_sound_trace(value));
+        all.extend(sound.map(|value| variable(name, value)));
     }
-
-    /// Of two with the same name, as of headers that differ in case, the last counts.
-    fn set(&mut self, name: impl Into<Cow<'static, str>>, value: &str) {
-        let name = name.into();
-        let variable = variable(name.as_bytes(), value.as_bytes());
-        self.0.insert(name, variable);
-    }
+    all
 }
 
 /// `TASK_HEADER_` and the header's name in upper case, with `_` for what is no letter or digit.
@@ -126,11 +95,9 @@ fn header_variable(header: &str) -> String {
 }
 
 /// A variable ends at a NUL, so it cannot hold one.
-fn variable(name: &[u8], value: &[u8]) -> CString {
-    let mut text = Vec::with_capacity(name.len() + value.len() + 2);
-    text.extend_from_slice(name);
-    text.push(b'=');
-    text.extend(value.iter().filter(|byte| **byte != 0));
+fn variable(name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> CString {
+    let mut text = [name.as_ref().as_bytes(), b"=", value.as_ref().as_bytes()].concat();
+    text.retain(|byte| *byte != 0);
     CString::new(text).unwrap_or_default()
 }
 
@@ -170,10 +137,12 @@ mod tests {
 
     #[test]
     fn of_two_with_the_same_name_the_last_counts() {
-        let mut task = Variables::default();
-        task.set("A", "1");
-        task.set("B", "2");
-        task.set("A", "3\0 4");
-        assert!(task.values().eq([c"A=3 4", c"B=2"]));
+        let mut task = crate::worker::core::testing::task("x");
+        for (name, value) in [("A", "1"), ("b", "2"), ("a", "3\0 4")] {
+            task.properties = task.properties.with_header(name, value.to_owned());
+        }
+        let mut all = of_run(0, Some(&Job::new(task, false)));
+        all.retain(|variable| variable.to_bytes().starts_with(HEADER.as_bytes()));
+        assert_eq!(all, [c"TASK_HEADER_A=3 4", c"TASK_HEADER_B=2"]);
     }
 }

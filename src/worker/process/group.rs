@@ -14,7 +14,7 @@ use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd as _, AsRawFd as _, BorrowedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 /// `POSIX_SPAWN_SETSID`, which `nix` does not name.
@@ -24,8 +24,11 @@ const SETSID: i32 = if cfg!(target_vendor = "apple") {
     0x80
 };
 
-/// Starts the program at `path` with these arguments, from its name on, and these as stdin, stdout and stderr;
-/// `None`: the worker's own. Not by the standard library, which makes a map of the whole environment for each command.
+/// A command's stdin, stdout and stderr; `None`: the worker's own.
+pub(super) type Stdio<'a> = [Option<BorrowedFd<'a>>; 3];
+
+/// Starts the program at `path` with these arguments, from its name on.
+/// Not by the standard library, which makes a map of the whole environment for each command.
 ///
 /// It leads a session of its own, and so a process group: a terminal's Ctrl+C does not reach it, a time-out reaches
 /// its children, and what would ask the terminal fails instead of being stopped.
@@ -36,7 +39,7 @@ pub(super) fn spawn(
     path: &CStr,
     arguments: &[&CStr],
     environment: &[&CStr],
-    streams: [Option<BorrowedFd<'_>>; 3],
+    streams: Stdio<'_>,
 ) -> io::Result<Pid> {
     let mut actions = PosixSpawnFileActions::init()?;
     for (stream, number) in streams.into_iter().zip(0..) {
@@ -53,7 +56,7 @@ pub(super) fn spawn(
     // Rust's runtime ignores it, which commands would inherit.
     attributes.set_sigdefault(&SigSet::from(nix::sys::signal::Signal::SIGPIPE))?;
     let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
-    Pid::from_raw(pid.as_raw()).ok_or_else(|| io::Error::other("it has no process id"))
+    Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())
 }
 
 /// How long another slot's command that is being started may hold a pipe of this one.
@@ -72,107 +75,66 @@ pub(super) fn read_on(pipe: &File) {
     }
     // The shell ends at once, so that the system waits for `cat`.
     let arguments = [c"sh", c"-c", c"cat <&1 >/dev/null 2>&1 &"];
-    let _ = spawn(
-        c"/bin/sh",
-        &arguments,
-        &[],
-        [None, Some(pipe.as_fd()), None],
-    )
-    .map(wait_for);
+    let streams = [None, Some(pipe.as_fd()), None];
+    let _ = spawn(c"/bin/sh", &arguments, &[], streams).map(wait_for);
 }
 
 /// The process group of the command that runs in a slot, if one does.
 ///
 /// A process id is reused once its process was waited for. So the id is here only while it
 /// belongs to our child: it is taken out under the same lock under which the child is waited for.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Group(Arc<Mutex<Led>>);
-
 #[derive(Debug, Default)]
-struct Led {
+pub(super) struct Group {
     /// The task in hand.
     task: Weak<Task>,
     leader: Option<Pid>,
     /// The signal that is to end it, which may come while its leader is being started. What outlives the
     /// leader is ended, too.
-    told: Option<Signal>,
+    pub told: Option<Signal>,
     /// The worker ends all commands: no other is to follow.
-    is_last: bool,
+    pub is_last: bool,
 }
 
-impl Led {
-    fn signal(&mut self, signal: Signal) {
+impl Group {
+    /// Sends `signal`, which is to end them, to all processes of the group, and to those of the command
+    /// that is being started in it.
+    pub fn signal(&mut self, signal: Signal) {
         self.told = Some(signal);
         if let Some(leader) = self.leader {
             // It fails only if all of them have ended by now.
             let _ = kill_process_group(leader, signal);
         }
     }
-}
-
-impl Group {
-    /// Sends `signal`, which is to end them, to all processes of the group, and to those of the command
-    /// that is being started in it.
-    pub(super) fn signal(&self, signal: Signal) {
-        self.lock().signal(signal);
-    }
 
     /// The same, but only while this task is in hand: no other one is to be hit.
-    pub(super) fn signal_for(&self, task: &Arc<Task>, signal: Signal) {
-        let mut led = self.lock();
-        if led.task.as_ptr() == Arc::as_ptr(task) {
-            led.signal(signal);
+    pub fn signal_for(&mut self, task: &Arc<Task>, signal: Signal) {
+        if self.task.as_ptr() == Arc::as_ptr(task) {
+            self.signal(signal);
         }
     }
 
-    /// This task is in hand from now on.
-    pub(super) fn begin(&self, task: &Arc<Task>) {
-        let mut led = self.lock();
-        if led.task.as_ptr() != Arc::as_ptr(task) {
-            led.task = Arc::downgrade(task);
-            if !led.is_last {
-                // That was for another one.
-                led.told = None;
-            }
+    /// This task is in hand from now on. A signal for another one is void.
+    pub fn begin(&mut self, task: &Arc<Task>) {
+        if self.task.as_ptr() != Arc::as_ptr(task) {
+            self.task = Arc::downgrade(task);
+            self.told.take_if(|_| !self.is_last);
         }
-    }
-
-    /// Whether the command was told to end.
-    pub(super) fn is_told(&self) -> bool {
-        self.lock().told.is_some()
-    }
-
-    /// The same for the last command of the slot.
-    pub(super) fn end(&self, signal: Signal) {
-        self.lock().is_last = true;
-        self.signal(signal);
-    }
-
-    /// Whether no other command is to follow.
-    pub(super) fn is_last(&self) -> bool {
-        self.lock().is_last
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Led> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The child leads the group from now on.
-    pub(super) fn enter(&self, leader: Pid) {
-        let mut led = self.lock();
-        led.leader = Some(leader);
-        if let Some(signal) = led.told {
-            let _ = kill_process_group(leader, signal);
+    pub fn enter(&mut self, leader: Pid) {
+        self.leader = Some(leader);
+        if let Some(signal) = self.told {
+            self.signal(signal);
         }
     }
 
     /// Waits for the leader, which has ended: how.
-    pub(super) fn reap(&self, leader: Pid) -> Ending {
-        let mut led = self.lock();
-        if led.told.take().is_some() {
+    pub fn reap(&mut self, leader: Pid) -> Ending {
+        if self.told.take().is_some() {
             let _ = kill_process_group(leader, Signal::KILL);
         }
-        led.leader = None;
+        self.leader = None;
         match wait_for(leader) {
             Ok(status) => match status.exit_status() {
                 Some(code) => Ending::Exit(code),
@@ -222,12 +184,9 @@ pub(super) struct Deadline {
 impl Deadline {
     /// That of a task that begins now.
     pub(super) fn new(limits: TimeLimits) -> Self {
-        let at = limits
-            .timeout
-            .and_then(|time| Instant::now().checked_add(time));
         Self {
             limits,
-            at,
+            at: limits.timeout.map(|time| Instant::now() + time),
             is_ending: false,
             timed_out: None,
         }
@@ -236,11 +195,11 @@ impl Deadline {
     /// The command is to end by itself, and is killed if that takes long.
     pub(super) fn ends(&mut self) {
         self.is_ending = true;
-        self.at = Instant::now().checked_add(self.limits.kill_after);
+        self.at = Some(Instant::now() + self.limits.kill_after);
     }
 
     /// Tells the command what is due.
-    pub(super) fn check(&mut self, group: &Group) {
+    pub(super) fn check(&mut self, group: &mut Group) {
         if self.at.take_if(|at| *at <= Instant::now()).is_none() {
             return;
         }
@@ -263,36 +222,36 @@ mod tests {
 
     #[test]
     fn a_signal_reaches_a_command_that_is_being_started_and_not_the_next_one() {
-        let group = Group::default();
-        let run = |seconds: &CStr| {
+        let mut group = Group::default();
+        group.signal(Signal::TERM);
+        let mut run = |seconds: &CStr| {
             let leader = spawn(c"/bin/sleep", &[c"sleep", seconds], &[], [None; 3]).unwrap();
             group.enter(leader);
             group.reap(leader)
         };
-        group.signal(Signal::TERM);
         assert!(matches!(run(c"5"), Ending::Signal(_)));
         assert_eq!(run(c"0"), Ending::Exit(0));
     }
 
     #[test]
     fn a_task_may_be_told_to_end_before_its_thread_has_taken_it() {
-        let group = Group::default();
+        let mut group = Group::default();
         let [task, next] = ["x", "y"].map(|body| Arc::new(task(body)));
         group.begin(&task);
         group.signal_for(&task, Signal::TERM);
         group.begin(&task);
-        assert!(group.is_told());
+        assert!(group.told.is_some());
         group.begin(&next);
-        assert!(!group.is_told());
+        assert!(group.told.is_none());
     }
 
-    fn shell(script: &CStr, streams: [Option<BorrowedFd<'_>>; 3]) -> io::Result<Pid> {
+    fn shell(script: &CStr, streams: Stdio<'_>) -> io::Result<Pid> {
         spawn(c"/bin/sh", &[c"name", c"-c", script], &[c"A=1"], streams)
     }
 
     #[test]
     fn it_has_the_streams_arguments_environment_and_signals_that_it_should() {
-        let (reader, writer) = super::super::child::close_on_exec_pipe().unwrap();
+        let (reader, writer) = super::super::run::close_on_exec_pipe().unwrap();
         let script = c"echo $0 $A $HOME; ps -o sid= -p $$ >&2; echo $$; kill -PIPE $$; echo no";
         let streams = [None, Some(writer.as_fd()), Some(writer.as_fd())];
         let pid = shell(script, streams).unwrap();

@@ -1,10 +1,8 @@
 //! Where a command's output goes.
 
-use super::pool::Job;
-use super::run::Ran;
 use crate::output::Report;
 use crate::queues::ReplyPolicy;
-use crate::worker::core::Ending;
+use crate::worker::core::{Ending, Job, Outcome};
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
 
@@ -38,15 +36,49 @@ impl To {
         }
     }
 
-    fn write(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
-        match self {
-            Self::Stdout => write(&mut io::stdout().lock()),
-            Self::Stderr => {
-                // Nobody is left to tell if stderr is gone.
-                let _ = write(&mut io::stderr().lock());
-                Ok(())
+    /// Writes what is in `file`, and then `bytes`.
+    fn write(self, file: Option<File>, bytes: &[u8]) -> io::Result<()> {
+        let copy = |to: &mut dyn Write| {
+            if let Some(mut file) = file {
+                file.rewind()?;
+                io::copy(&mut file, to)?;
             }
+            to.write_all(bytes)?;
+            to.flush()
+        };
+        match self {
+            Self::Stdout => copy(&mut io::stdout().lock()),
+            // Nobody is left to tell if stderr is gone.
+            Self::Stderr => copy(&mut io::stderr().lock()).or(Ok(())),
         }
+    }
+}
+
+/// What a run came to.
+#[derive(Debug)]
+pub struct Ran {
+    pub outcome: Outcome,
+    /// What was kept until the end, to be passed on.
+    pub output: CommandOutput,
+    /// It succeeded without having looked at the task.
+    pub has_ignored_task: bool,
+}
+
+impl From<Ending> for Ran {
+    fn from(ending: Ending) -> Self {
+        Self {
+            outcome: Outcome::from(ending),
+            output: CommandOutput::default(),
+            has_ignored_task: false,
+        }
+    }
+}
+
+impl Ran {
+    /// Whether the slot may begin its next task by itself. Open files must not pile up.
+    pub(super) fn lets_go_on(&self) -> bool {
+        let is_in_file = self.output.stdout.file.is_some() || self.output.stderr.file.is_some();
+        !is_in_file && !self.outcome.ending.leaves_open()
     }
 }
 
@@ -92,6 +124,8 @@ impl OutputPlan {
 pub struct CommandOutput {
     stdout: Kept,
     stderr: Kept,
+    /// How many bytes there were, kept or not.
+    pub(super) size: usize,
     /// The last line of stdout has no end.
     pub is_line_open: bool,
     /// Why some of stdout could not be passed on.
@@ -104,19 +138,14 @@ impl CommandOutput {
         self.stdout.is_empty() && self.stderr.is_empty() && self.failure.is_none()
     }
 
-    /// Whether it takes an open file.
-    pub(super) fn is_in_file(&self) -> bool {
-        self.stdout.file.is_some() || self.stderr.file.is_some()
-    }
-
     /// Passes on what was kept.
     ///
     /// # Errors
     /// Why stdout, or what was to be passed on before, could not be written.
     pub fn write(self, to: To) -> io::Result<()> {
         self.failure.map_or(Ok(()), Err)?;
-        to.write(|out| self.stdout.copy(out))?;
-        To::Stderr.write(|out| self.stderr.copy(out))
+        to.write(self.stdout.file, &self.stdout.memory)?;
+        To::Stderr.write(self.stderr.file, &self.stderr.memory)
     }
 }
 
@@ -154,35 +183,24 @@ impl Kept {
         }
         Ok(())
     }
-
-    fn copy(self, to: &mut dyn Write) -> io::Result<()> {
-        if let Some(mut file) = self.file {
-            file.rewind()?;
-            io::copy(&mut file, to)?;
-        }
-        to.write_all(&self.memory)?;
-        to.flush()
-    }
 }
 
 /// Takes in the output of a running command.
 pub(super) struct Streams<'a> {
     plan: &'a OutputPlan,
-    job: &'a Job,
     wants_result: bool,
-    is_kept: [bool; 2],
+    pub is_kept: [bool; 2],
     ran: Ran,
     /// The beginning of stderr is missing.
     is_cut: bool,
 }
 
 impl<'a> Streams<'a> {
-    pub(super) fn new(plan: &'a OutputPlan, job: &'a Job) -> Self {
-        let reply_to = job.start.task.properties.reply_to();
+    pub(super) fn new(plan: &'a OutputPlan, job: &Job) -> Self {
+        let reply_to = job.task.properties.reply_to();
         let reply = reply_to.and_then(|to| plan.replies.destination(to));
         Self {
             plan,
-            job,
             wants_result: reply.is_some(),
             is_kept: plan.is_kept,
             ran: Ending::Exit(0).into(),
@@ -195,18 +213,9 @@ impl<'a> Streams<'a> {
         (self.plan.inherits && !self.wants_result).then_some(self.plan.stdout)
     }
 
-    /// The command has ended. Where the line that says that it has begun may not have been told, the owner
-    /// passes on the rest of its output behind it.
-    pub(super) fn keep_rest(&mut self) {
-        if self.job.told.is_some() {
-            self.is_kept = [true; 2];
-        }
-    }
-
     pub(super) fn stdout(&mut self, bytes: &[u8]) {
-        let Ran {
-            outcome, output, ..
-        } = &mut self.ran;
+        let (outcome, output) = (&mut self.ran.outcome, &mut self.ran.output);
+        output.size = output.size.saturating_add(bytes.len());
         output.is_line_open = bytes.last().is_some_and(|byte| *byte != b'\n');
         if self.wants_result {
             let room = RESULT_MAX - outcome.result.len();
@@ -216,26 +225,30 @@ impl<'a> Streams<'a> {
         }
         if self.is_kept[0] {
             output.stdout.push(bytes);
-        } else if let Err(error) = pass_on(self.plan.stdout, self.job, bytes) {
+        } else if let Err(error) = self.plan.stdout.write(None, bytes) {
             output.failure.get_or_insert(error);
         }
     }
 
     pub(super) fn stderr(&mut self, bytes: &[u8]) {
+        self.ran.output.size = self.ran.output.size.saturating_add(bytes.len());
         self.is_cut |= push_to_tail(&mut self.ran.outcome.stderr, bytes);
         if self.is_kept[1] {
             self.ran.output.stderr.push(bytes);
         } else {
-            let _ = pass_on(To::Stderr, self.job, bytes);
+            let _ = To::Stderr.write(None, bytes);
         }
     }
 
     /// Why no more can be kept for now, if so.
-    pub(super) fn lacks_room(&mut self) -> Option<io::Error> {
+    pub(super) fn lacks_room(&mut self) -> Option<String> {
         let CommandOutput { stdout, stderr, .. } = &mut self.ran.output;
         let full = [stdout, stderr].into_iter();
         let mut full = full.filter(|kept| kept.memory.len() >= WITHOUT_FILE);
-        full.find_map(|kept| kept.spill().err())
+        let error = full.find_map(|kept| kept.spill().err())?;
+        let folder = std::env::temp_dir().display().to_string();
+        let text = format!("the output of a command cannot be kept in {folder}: {error}");
+        Some(text + "; the command waits until it can")
     }
 
     /// Whether nobody reads stdout any more. The command is to notice as if it had written there itself.
@@ -261,18 +274,6 @@ fn push_to_tail(tail: &mut Vec<u8>, bytes: &[u8]) -> bool {
     tail.drain(..excess.min(tail.len()));
     tail.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL)..]);
     excess > 0
-}
-
-/// Writes this behind the line that says that the task begins.
-fn pass_on(to: To, job: &Job, bytes: &[u8]) -> io::Result<()> {
-    if let Some(told) = &job.told {
-        // There is never a message, but an end.
-        let _ = told.recv();
-    }
-    to.write(|out| {
-        out.write_all(bytes)?;
-        out.flush()
-    })
 }
 
 #[cfg(test)]

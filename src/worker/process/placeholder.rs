@@ -186,19 +186,19 @@ pub fn script_mistake(words: &[OsString], colsep: Option<&str>) -> Option<Script
 }
 
 fn is_one_of(word: &OsString, names: &[&[u8]]) -> bool {
-    let word = word.as_bytes();
-    let name = word.rsplit(|byte| *byte == b'/').next().unwrap_or(word);
-    names.contains(&name)
+    names.contains(&file_name(word.as_bytes()))
 }
 
 /// `env -S` splits its argument into words: a script may stand in it.
 fn has_task_in_split_string(arguments: &[OsString], colsep: Option<&str>) -> bool {
-    let mut words = arguments.iter().map(|word| word.as_bytes());
-    words.any(|word| {
-        (word.starts_with(b"-S") || word.starts_with(b"--split-string")) && has_any(word, colsep)
-    }) || arguments.windows(2).any(|pair| {
-        matches!(pair[0].as_bytes(), b"-S" | b"--split-string")
-            && has_any(pair[1].as_bytes(), colsep)
+    let mut before: &[u8] = b"";
+    arguments.iter().map(|word| word.as_bytes()).any(|word| {
+        let is_value = matches!(
+            std::mem::replace(&mut before, word),
+            b"-S" | b"--split-string"
+        );
+        let is_option = word.starts_with(b"-S") || word.starts_with(b"--split-string");
+        (is_value || is_option) && has_any(word, colsep)
     })
 }
 

@@ -99,13 +99,13 @@ impl Dispatch {
         while let Some(turn) = world.step().filter(|_| world.now < 60 * BEGIN) {
             match turn {
                 Turn::Fault(actor) => {
-                    workers.push(WorkerActor::new(plan.clone(), (actor, 0), WORK, world))
+                    workers.push(WorkerActor::new(plan.clone(), (actor, 0), WORK, world));
                 }
                 Turn::Happens(port, what) if port.actor == count => {
-                    sender.happen(world, ledger, what)
+                    sender.happen(world, ledger, what);
                 }
                 Turn::Happens(port, what) => {
-                    workers[port.actor].happen(world, ledger, port.line, what)
+                    workers[port.actor].happen(world, ledger, port.line, what);
                 }
                 Turn::Nothing => {}
             }

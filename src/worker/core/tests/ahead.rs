@@ -188,11 +188,11 @@ fn what_went_back_is_not_written_to_a_command_that_reads_lines() {
     script.ends(0, 0);
     for body in ["b", "c"] {
         let delivery = script.next(&task(body), false);
-        script.worker.handle(script.now, Input::Delivery(delivery));
+        script.worker.handle(script.now, delivery);
     }
-    while !matches!(script.worker.poll(), Some(Action::Start(_))) {}
+    while !matches!(script.worker.poll(), Some(Action::Start(..))) {}
     let why = CannotRun::Ever(Fault::new(Kind::ReaderGone, "gone"));
-    let follows = script.on(Input::NotStarted { slot: 0, why });
+    let follows = script.on(Input::NotStarted(0, why));
     assert!(follows.contains(&"returned c".to_owned()), "{follows:?}");
     assert!(!follows.contains(&"start c in 0".to_owned()), "{follows:?}");
 }
@@ -203,7 +203,7 @@ fn where_no_task_can_be_done_a_stop_lets_none_begin() {
     assert_eq!(script.fresh(&task("next")), [""; 0]);
     script.on(Input::Signal);
     let why = CannotRun::Ever(Fault::new(Kind::SetUp, "it cannot be run"));
-    let follows = script.on(Input::NotStarted { slot: 0, why });
+    let follows = script.on(Input::NotStarted(0, why));
     assert!(
         !follows.contains(&"start next in 0".to_owned()),
         "{follows:?}"

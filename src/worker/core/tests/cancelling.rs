@@ -26,10 +26,7 @@ fn what_waits_is_acknowledged_and_what_runs_is_ended() {
     // The others' is the next turn.
     assert!(script.worker.next_tasks().next().is_none());
     assert_eq!(script.on(cancelled(&[&a])), [""; 0]);
-    let ended = Input::Ended {
-        slot: 0,
-        outcome: Outcome::from(Ending::Signal(9)),
-    };
+    let ended = Input::Ended(0, Outcome::from(Ending::Signal(9)));
     let follows = script.on(ended);
     assert_eq!(follows, ["cancelled a", "cancelled c", "start d in 0"]);
     assert_eq!(script.ends(0, 0), ["done d"]);
@@ -46,10 +43,10 @@ fn a_command_that_ends_well_has_done_its_task_and_one_that_cannot_start_is_not_a
     assert_eq!(script.fresh(&b), ["cancelled b", "ack 2"]);
     let c = task("c");
     script.fresh(&c);
-    script.on(Input::NotStarted {
-        slot: 0,
-        why: CannotRun::ForNow("too many open files".to_owned()),
-    });
+    script.on(Input::NotStarted(
+        0,
+        CannotRun::ForNow("too many open files".to_owned()),
+    ));
     script.on(cancelled(&[&c]));
     let (_, follows) = script.waits_until_due();
     assert_eq!(follows, ["cancelled c", "ack 3"]);

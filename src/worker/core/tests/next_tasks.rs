@@ -2,7 +2,7 @@
 
 use super::super::testing::task;
 use super::*;
-use std::num::{NonZeroU16, NonZeroU64};
+use std::num::NonZeroU64;
 
 /// A worker with one slot that runs `a` and has `b` here.
 fn busy(settings: Settings) -> Script {
@@ -53,16 +53,14 @@ fn behind_one_that_came_back_none_is_known() {
 }
 
 #[test]
-fn it_is_told_after_how_many_ends_they_are_to_be_acknowledged() {
-    let mut script = busy(Settings {
-        prefetch: Prefetch::AtMost(NonZeroU16::new(21).unwrap()),
-        ..settings()
-    });
-    assert_eq!(script.worker.ends_until_due(), 10);
-    script.ends(0, 0);
-    assert_eq!(script.worker.ends_until_due(), 9, "one waits");
-    let script = busy(settings());
-    assert_eq!(script.worker.ends_until_due(), 1);
+fn a_slot_that_went_on_is_not_told_to_start() {
+    let mut script = busy(many());
+    script.fresh(&task("c"));
+    let went_on = || Input::WentOn(0, Ending::Exit(0).into());
+    assert_eq!(script.on(went_on()), ["done a"]);
+    assert_eq!(script.on(went_on()), ["done b"]);
+    assert_eq!(script.waits(0.02), ["ack 1 2"]);
+    assert_eq!(script.ends(0, 0), ["done c", "ack 3"]);
 }
 
 #[test]

@@ -167,10 +167,7 @@ fn a_task_whose_command_could_not_be_started_goes_back() {
     let mut script = Script::new(slots(2));
     script.fresh(&task("x"));
     let why = || CannotRun::ForNow("no memory".to_owned());
-    script.on(Input::NotStarted {
-        slot: 0,
-        why: why(),
-    });
+    script.on(Input::NotStarted(0, why()));
     let signalled = script.on(Input::Signal);
     assert_eq!(signalled, ["draining 1", "cancel", "publish 1 x to work"]);
     assert!(script.on(Input::ConsumerStopped).is_empty());
@@ -182,7 +179,7 @@ fn a_command_that_is_gone_ends_the_worker_and_keeps_its_task() {
     let mut script = Script::new(settings());
     script.fresh(&task("x"));
     let why = CannotRun::Ever(Fault::new(Kind::SetUp, "gone"));
-    let gone = script.on(Input::NotStarted { slot: 0, why });
+    let gone = script.on(Input::NotStarted(0, why));
     assert_eq!(gone, ["draining 1", "cancel", "publish 1 x to work"]);
     assert!(script.on(Input::ConsumerStopped).is_empty());
     let returned = ["returned x", "ack 1", "end failed: gone"];
@@ -313,7 +310,7 @@ fn where_returns_are_free_the_task_itself_goes_back() {
         script.fresh(&task("film"));
         assert_eq!(script.on(Input::Signal), ["draining 1", "cancel"]);
         let outcome = Outcome::from(Ending::Signal(15));
-        let follows = script.on(Input::Ended { slot: 0, outcome });
+        let follows = script.on(Input::Ended(0, outcome));
         let goes_back = follows.iter().any(|action| action == "return 1");
         assert_eq!(goes_back, are_free, "{follows:?}");
     }

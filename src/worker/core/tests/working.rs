@@ -34,10 +34,7 @@ fn the_next_task_begins_when_a_slot_is_free() {
 #[test]
 fn a_command_that_cannot_be_started_for_now_is_tried_again_and_has_not_failed() {
     let mut script = Script::new(slots(2));
-    let not_started = || Input::NotStarted {
-        slot: 0,
-        why: CannotRun::ForNow("too many open files".to_owned()),
-    };
+    let not_started = || Input::NotStarted(0, CannotRun::ForNow("too many open files".to_owned()));
     script.fresh(&task("x"));
     let warned = script.on(not_started());
     assert_eq!(warned, ["warning: cannot start a command for now"]);

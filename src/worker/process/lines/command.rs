@@ -1,12 +1,9 @@
 //! A running command that reads tasks as lines, and what it says to one of them.
 
 use crate::base::{Fault, Kind};
-use crate::worker::core::Ending;
-use crate::worker::process::child::{Child, PIECE, Scratch};
-use crate::worker::process::group::Deadline;
-use crate::worker::process::output::Streams;
-use crate::worker::process::pool::Job;
-use crate::worker::process::run::{Ran, SlotThread};
+use crate::worker::core::{Ending, Job};
+use crate::worker::process::run::{Child, PIECE, read_all};
+use crate::worker::process::{Ran, Slot, group::Deadline, output::Streams};
 use rustix::event::PollFlags;
 use std::io::{self, BufRead as _, ErrorKind, Read as _, Write as _};
 use std::time::Instant;
@@ -31,12 +28,10 @@ pub(super) struct Command {
 
 impl Command {
     /// Starts it. `job` is its first task.
-    pub(super) fn start(thread: &SlotThread, job: &Job) -> io::Result<Self> {
-        let prepared = thread.shared.command.prepare(&job.start);
-        let mut child = Child::start(&prepared.map_err(io::Error::other)?, None, None)?;
+    pub(super) fn start(slot: &Slot, job: &Job) -> io::Result<Self> {
+        let mut child = Child::start(slot, job, None)?;
         // It is to be noticed if the command closes its end.
         child.unread = None;
-        thread.group.enter(child.pid);
         Ok(Self {
             child,
             unwritten: Vec::new(),
@@ -107,35 +102,31 @@ impl Command {
     ///
     /// # Errors
     /// It has answered more than it was asked, or did not end well ([`Kind::Other`]).
-    pub(super) fn finish(self, thread: &SlotThread) -> Result<(), Fault> {
-        let (mut child, group) = (self.child, &thread.group);
-        let mut deadline = Deadline::new(thread.shared.limits);
+    pub(super) fn finish(self, slot: &Slot) -> Result<(), Fault> {
+        let mut child = self.child;
+        let mut deadline = Deadline::new(slot.shared.command.limits);
         deadline.ends();
         child.stdin = None;
-        let (mut scratch, mut says_more) = (Scratch::default(), false);
+        let (mut piece, mut says_more) = (vec![0; PIECE], false);
         loop {
-            scratch.read_all(&mut child.stderr, |bytes| {
+            read_all(&mut child.stderr, &mut piece, |bytes| {
                 let _ = io::stderr().write_all(bytes);
             });
-            scratch.read_all(&mut child.stdout, |_| says_more = true);
+            read_all(&mut child.stdout, &mut piece, |_| says_more = true);
             if child.has_ended {
                 break;
             }
             child.wait(PollFlags::IN, deadline.at);
-            deadline.check(group);
+            deadline.check(&mut slot.group());
         }
-        let ending = group.reap(child.pid);
-        child.leave();
-        if group.is_last() || ending.is_stop() {
-            Ok(())
-        } else if says_more {
-            Err(more_than_asked())
-        } else if ending == Ending::Exit(0) {
-            Ok(())
-        } else {
-            let ending = ending.describe();
-            let text = format!("COMMAND ended badly behind its last task: {ending}");
-            Err(Fault::new(Kind::Other, text))
+        let ending = child.reap(slot);
+        let is_stopped = slot.group().is_last || ending.is_stop();
+        let text = "COMMAND ended badly behind its last task: ".to_owned() + &ending.describe();
+        match ending {
+            _ if is_stopped => Ok(()),
+            _ if says_more => Err(more_than_asked()),
+            Ending::Exit(0) => Ok(()),
+            _ => Err(Fault::new(Kind::Other, text)),
         }
     }
 }

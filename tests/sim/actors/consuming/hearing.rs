@@ -9,7 +9,7 @@ use std::sync::Arc;
 use work_queue::amqp::AckToken;
 use work_queue::base::refusal::Mismatch;
 use work_queue::task::Task;
-use work_queue::worker::core::{Counts, Delivery, Input};
+use work_queue::worker::core::{Counts, Input, Job};
 
 impl Consuming {
     pub(super) fn heard(
@@ -42,10 +42,10 @@ impl Consuming {
                 if world.sabotage == Some(Sabotage::TakesEqualForSame) {
                     task = with_id_of_its_body(task);
                 }
-                let delivery = Delivery::new(task, redelivered, token);
+                let job = Job::new(task, redelivered);
                 self.taken.retain(|(task, _)| Arc::strong_count(task) > 1);
-                self.taken.push((Arc::clone(&delivery.task), serial));
-                Some(Input::Delivery(delivery))
+                self.taken.push((Arc::clone(&job.task), serial));
+                Some(Input::Delivery(job, token))
             }
             Reply::Declared { ready, consumers } => {
                 self.declared(world, wire, channel, [ready, consumers])

@@ -9,9 +9,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;
+use work_queue::queues::Destination;
 use work_queue::worker::core::{
-    Action, CannotRun, Destination, Ending, Input, Outcome, Outgoing, Reason, Start, Verdict,
-    messages,
+    Action, CannotRun, Ending, Input, Job, Outcome, Outgoing, Verdict, messages,
 };
 
 impl WorkerActor {
@@ -26,12 +26,20 @@ impl WorkerActor {
                 self.consuming.consume(world, on, prefetch);
             }
             Action::CancelConsumer => self.consuming.cancel(world),
-            Action::Start(start) => {
-                // A command that could not be started is tried again all the same.
-                if self.host == Host::Busy && self.plan.scarcity == 0 {
-                    ledger.wrong(format!("{:?} begins a task on a busy host", self.port));
+            // A command that could not be started is tried again all the same.
+            Action::Start(..) | Action::WriteAhead(..)
+                if self.host == Host::Busy && self.plan.scarcity == 0 =>
+            {
+                ledger.wrong(format!("{:?} begins a task on a busy host", self.port));
+            }
+            Action::WriteAhead(slot, job) => self.ahead.entry(slot).or_default().push_back(job),
+            Action::Start(slot, job) => {
+                let before = self.put_off.remove(&slot);
+                if before.is_some_and(|before| !Arc::ptr_eq(&before, &job.task)) {
+                    // That one was given back, with all behind it.
+                    self.ahead.remove(&slot);
                 }
-                self.write_or_start(world, ledger, start);
+                self.start(world, ledger, slot, &job);
             }
             Action::Signal(urgency) => {
                 self.is_signalled = true;
@@ -61,13 +69,10 @@ impl WorkerActor {
                 }
                 let fault = end.fault.map(|fault| fault.to_string());
                 world.trace.note(world.now, || {
-                    format!("{:?} ends: {} {fault:?}", self.port, end.reason.name())
+                    format!("{:?} ends: {:?} {fault:?}", self.port, end.reason)
                 });
-                let name = match end.reason {
-                    Reason::Failed => "failed",
-                    reason => reason.name(),
-                };
-                self.life = Life::Ended(name, fault);
+
+                self.life = Life::Ended(end.reason.into(), fault);
             }
         }
     }
@@ -86,7 +91,7 @@ impl WorkerActor {
     fn acknowledge(&mut self, world: &mut World, mut tokens: Vec<AckToken>) {
         let held = tokens.iter().all(|token| self.consuming.holds(*token));
         if !held && world.sabotage != Some(Sabotage::ReusesTokens) {
-            let input = Input::NotAcknowledged(tokens);
+            let input = Input::NotAcknowledged(tokens.len());
             self.tell(world, input);
             return;
         }
@@ -99,33 +104,17 @@ impl WorkerActor {
         self.consuming.acknowledge(world, &tokens, joint);
     }
 
-    /// A command that reads lines gets them in their order.
-    fn write_or_start(&mut self, world: &mut World, ledger: &mut Ledger, start: Start) {
-        let ahead = self.ahead.entry(start.slot).or_default();
-        if !start.is_first {
-            return ahead.push_back(start);
-        }
-        if let Some(before) = self.put_off.remove(&start.slot) {
-            if !Arc::ptr_eq(&before, &start.task) {
-                // That one was given back, with all behind it.
-                ahead.clear();
-            }
-        }
-        self.start(world, ledger, &start);
-    }
-
-    pub(super) fn start(&mut self, world: &mut World, ledger: &mut Ledger, start: &Start) {
-        let Start { slot, task, .. } = start;
-        let slot = *slot;
+    pub(super) fn start(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize, job: &Job) {
+        let task = &job.task;
         if world.sabotage == Some(Sabotage::TakesLineForAnswer) && self.plan.reads_lines {
             let outcome = Outcome::from(Ending::Exit(0));
-            self.tell(world, Input::Ended { slot, outcome });
+            self.tell(world, Input::Ended(slot, outcome));
             return self.read_line(world, ledger, slot);
         }
         if world.random.chance(self.plan.scarcity) {
             self.put_off.insert(slot, Arc::clone(task));
             let why = CannotRun::ForNow("out of descriptors".to_owned());
-            self.tell(world, Input::NotStarted { slot, why });
+            self.tell(world, Input::NotStarted(slot, why));
             return;
         }
         let key = crate::ledger::key(task);
@@ -202,7 +191,7 @@ impl WorkerActor {
         }
         if is_lost || sabotage == Some(Sabotage::AcksBeforeConfirm) {
             let verdict = Verdict::Confirmed(queue);
-            self.tell(world, Input::Verdict { number, verdict });
+            self.tell(world, Input::Verdict(number, verdict));
         }
     }
 }

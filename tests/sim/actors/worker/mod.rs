@@ -1,7 +1,6 @@
 //! A model `worker`: the worker's core, its publishing core, its commands.
 
 mod acting;
-mod promised;
 mod settings;
 
 use super::consuming::Consuming;
@@ -10,7 +9,6 @@ use super::sender::type_name;
 use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
 use crate::world::{ActorId, Happening, Line, Mark, Port, Rest, Wakes, World};
-use promised::{Promised, begins};
 use settings::{config, settings};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,7 +17,8 @@ use work_queue::publisher::core::Sent;
 use work_queue::queues::{Cancellation, QueueType};
 use work_queue::task::Task;
 use work_queue::worker::core::{
-    Action, Ending, Event, Input, Moment, OnFailure, Outcome, Prefetching, Start, Verdict, Worker,
+    Action, Ending, Event, Input, Job, Moment, OnFailure, Outcome, Prefetching, Step, Verdict,
+    Worker,
 };
 
 /// What a worker is started with.
@@ -62,7 +61,7 @@ pub struct WorkerActor {
     plan: WorkerPlan,
     runs: BTreeMap<usize, Run>,
     /// The lines that were written ahead, by slot.
-    ahead: BTreeMap<usize, VecDeque<Start>>,
+    ahead: BTreeMap<usize, VecDeque<Job>>,
     /// The tasks whose commands could not be started, by slot.
     put_off: BTreeMap<usize, Arc<Task>>,
     /// All commands were told to end.
@@ -71,8 +70,6 @@ pub struct WorkerActor {
     pub life: Life,
     host: Host,
     wakes: Wakes,
-    /// What slots begin by themselves, while commands end and nothing else happens.
-    promised: Promised,
 }
 
 /// How a worker stands.
@@ -132,7 +129,6 @@ impl WorkerActor {
             life: Life::Runs,
             host: Host::Free,
             wakes: Wakes::default(),
-            promised: Promised::default(),
         }
     }
 
@@ -201,10 +197,10 @@ impl WorkerActor {
             }
             (Line::Consuming, happening) => {
                 let input = self.consuming.happen(world, happening);
-                if let Some(Input::Delivery(delivery)) = &input {
-                    let serial = self.consuming.serial(&delivery.task);
-                    world.mark(self.port, key(&delivery.task).map(Mark::Came));
-                    ledger.delivered(&delivery.task, serial);
+                if let Some(Input::Delivery(job, _)) = &input {
+                    let serial = self.consuming.serial(&job.task);
+                    world.mark(self.port, key(&job.task).map(Mark::Came));
+                    ledger.delivered(&job.task, serial);
                 }
                 self.tell(world, input.unwrap_or(Input::Time));
             }
@@ -263,14 +259,15 @@ impl WorkerActor {
         if world.sabotage == Some(Sabotage::TakesFailureForSuccess) {
             outcome.ending = Ending::Exit(0);
         }
-        let next = self.promised.next(&self.core);
-        self.core
-            .handle(moment(world), Input::Ended { slot, outcome });
-        let actions: Vec<Action> = std::iter::from_fn(|| self.core.poll()).collect();
-        if next.is_some_and(|next| !begins(&actions, slot, &next)) {
-            // The slot has begun it by itself.
-            ledger.wrong(format!("slot {slot} does not begin the promised task"));
+        // As on the belt: where there is a next task, the slot mostly begins it before the core knows.
+        let next = self.core.next_tasks().next().cloned();
+        if let Some(job) = next.filter(|_| !outcome.ending.leaves_open() && number % 4 != 0) {
+            self.tell(world, Input::WentOn(slot, outcome));
+            self.start(world, ledger, slot, &job);
+            return self.tell(world, Input::Time);
         }
+        self.tell(world, Input::Ended(slot, outcome));
+        let actions: Vec<Action> = std::iter::from_fn(|| self.core.poll()).collect();
         for action in actions {
             if self.life == Life::Runs {
                 self.act(world, ledger, action);
@@ -285,14 +282,12 @@ impl WorkerActor {
             return;
         }
         let next = self.ahead.get_mut(&slot).and_then(VecDeque::pop_front);
-        if let Some(start) = next.filter(|_| self.life == Life::Runs) {
-            self.start(world, ledger, &start);
+        if let Some(job) = next.filter(|_| self.life == Life::Runs) {
+            self.start(world, ledger, slot, &job);
         }
     }
 
-    /// Tells the core of anything but the end of a command.
     fn tell(&mut self, world: &World, input: Input) {
-        self.promised.forget();
         self.core.handle(moment(world), input);
     }
 
@@ -315,7 +310,7 @@ impl WorkerActor {
             _ => {}
         }
         ledger.verdict(self.port.actor, self.port.life, number);
-        self.tell(world, Input::Verdict { number, verdict });
+        self.tell(world, Input::Verdict(number, verdict));
     }
 
     fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {
@@ -323,9 +318,9 @@ impl WorkerActor {
             format!("{:?} reports {event:.200?}", self.port)
         });
         match event {
-            Event::Skipped(of) => ledger.skipped(&of.task),
-            Event::Dropped(of) => ledger.dropped(&of.task),
-            Event::Cancelled(of) => ledger.cancelled(&of.task),
+            Event::Task(of, Step::Skipped) => ledger.skipped(&of.task),
+            Event::Task(of, Step::Dropped) => ledger.dropped(&of.task),
+            Event::Task(of, Step::Cancelled) => ledger.cancelled(&of.task),
             _ => {}
         }
     }
