@@ -42,8 +42,8 @@ pub struct Learnt {
     /// The real type of the work queue.
     pub queue_type: Option<QueueType>,
     listening: Option<Listening>,
-    /// Not all is known yet that users have cancelled.
-    pub awaits_cancelled: bool,
+    /// Its number, until all is known that users have cancelled. One of an earlier connection may still speak.
+    pub awaited_listener: Option<u64>,
 }
 
 /// A consumer, and what it runs on.
@@ -164,7 +164,7 @@ impl Session<'_> {
             if std::mem::take(&mut is_first) {
                 let before = self.learnt.listening.take();
                 self.learnt.listening = Listening::begin(self.setup, link, before)?;
-                self.learnt.awaits_cancelled = self.learnt.listening.is_some();
+                self.learnt.awaited_listener = self.learnt.listening.as_ref().map(|new| new.number);
             }
             interrupt = Some(Interrupt::Consume(ConsumeOn::Same));
             while let Some(Interrupt::Consume(ConsumeOn::Same)) = interrupt {
@@ -216,7 +216,10 @@ impl Session<'_> {
         let behind = std::iter::from_fn(|| on.consuming.try_delivery());
         for event in std::iter::once(first).chain(behind.take(AT_ONCE)) {
             match event {
-                ConsumerEvent::Delivery(delivery) => self.delivered(delivery),
+                ConsumerEvent::Delivery(delivery) => {
+                    self.await_cancelled();
+                    self.delivered(delivery);
+                }
                 ConsumerEvent::Inbox(incoming) => self.handle(incoming),
                 ConsumerEvent::Timeout => self.happened(Input::Time),
                 ConsumerEvent::Ended(fault) => return Err(fault),
@@ -235,14 +238,17 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// A task has come. The first one waits until it is known whether it is cancelled.
-    fn delivered(&mut self, delivery: Delivery) {
-        let is_known = |all: &Self| !all.learnt.awaits_cancelled || all.core.is_stopping();
+    /// The first task waits until it is known whether it is cancelled.
+    fn await_cancelled(&mut self) {
+        let is_known = |all: &Self| all.learnt.awaited_listener.is_none() || all.core.is_stopping();
         if !is_known(self) && !self.wait_until(FIRST_TASK, is_known) {
-            self.learnt.awaits_cancelled = false;
+            self.learnt.awaited_listener = None;
             let text = "the broker does not say which tasks are cancelled; some may run";
             self.reporter.warn(text);
         }
+    }
+
+    fn delivered(&mut self, delivery: Delivery) {
         let (token, redelivered) = (delivery.token, delivery.redelivered);
         let job = Job::new(delivery.into(), redelivered);
         // A quorum queue marks what workers have given back as well, and counts the rest.

@@ -25,6 +25,8 @@ const LATER: Duration = Duration::from_secs(60);
 
 /// While this is there, the thread listens.
 pub struct Listening {
+    /// No other has the same.
+    pub number: u64,
     /// The broker has answered over this connection.
     is_answered: Arc<AtomicBool>,
     _thread: Sender<Infallible>,
@@ -46,7 +48,9 @@ impl Listening {
         let pause = was_in_vain.then_some(LATER);
         let channel = link.channel()?.aside();
         let ((thread, gone), is_answered) = (bounded(0), Arc::default());
+        let number = channel.epoch();
         let listener = Listener {
+            number,
             connector: setup.retrying_for(RetryFor::AtMost(Duration::ZERO)),
             queue: setup.queue.name.clone(),
             gone,
@@ -55,6 +59,7 @@ impl Listening {
         };
         let begun = spawn("cancelled", move || listener.listen(channel, pause));
         Ok(begun.ok().map(|()| Self {
+            number,
             is_answered,
             _thread: thread,
         }))
@@ -63,6 +68,7 @@ impl Listening {
 
 /// What the thread works with.
 struct Listener {
+    number: u64,
     connector: Connector,
     queue: QueueName,
     gone: Receiver<Infallible>,
@@ -74,7 +80,7 @@ impl Listener {
     fn heard(&self, cancellation: Option<Cancellation>) {
         match cancellation {
             Some(tasks) => self.outbox.input(Input::Cancelled(tasks)),
-            None => self.outbox.send(Incoming::CaughtUp),
+            None => self.outbox.send(Incoming::CaughtUp(self.number)),
         }
     }
 

@@ -134,7 +134,8 @@ impl<'a> Reporter<'a> {
                 self.report.output_failed(&error);
             }
         }
-        if to == To::Stdout {
+        // A line that an earlier command has left open stays so.
+        if to == To::Stdout && (is_line_open || self.report.is_terminal()) {
             self.report.others_wrote(is_line_open);
         }
         ran.outcome

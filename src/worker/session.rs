@@ -26,12 +26,12 @@ const AFTER_KILL: Duration = Duration::from_secs(1);
 pub enum Incoming {
     Input(Input),
     Warning(String),
-    /// What came of the first task in a slot; and when, if another one stands behind it.
+    /// What came of the first task in a slot; and when, if the slot may have gone on: with `--lines`.
     Ended(usize, Option<Moment>, Result<Ran, CannotRun>),
     /// A command that reads lines has found the end of them.
     Finished(Result<(), Fault>),
-    /// All is told that users had cancelled before.
-    CaughtUp,
+    /// All is told that users had cancelled before, says the listener of this number.
+    CaughtUp(u64),
 }
 
 /// The way to the inbox.
@@ -188,7 +188,9 @@ impl Session<'_> {
                 self.core.handle(at, Input::Ended(slot, outcome));
             }
             Incoming::Ended(slot, _, Err(why)) => self.happened(Input::NotStarted(slot, why)),
-            Incoming::CaughtUp => self.learnt.awaits_cancelled = false,
+            Incoming::CaughtUp(by) => {
+                self.learnt.awaited_listener.take_if(|number| *number == by);
+            }
             Incoming::Finished(_) => {}
         }
     }
@@ -219,7 +221,7 @@ impl Session<'_> {
     }
 
     fn tell_all(&mut self) {
-        while let Some(event) = self.core.poll_event() {
+        for event in self.core.take_events() {
             self.tell(event);
         }
     }

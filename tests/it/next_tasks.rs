@@ -2,8 +2,10 @@
 
 use crate::env::{self, Admin, Gate, spawn};
 
+const BOTH: &str = "echo out $0; echo err $0 >&2";
+
 /// Runs a worker over 60 tasks, with its stderr where its stdout goes.
-fn said(options: &[&str]) -> Vec<String> {
+fn said(options: &[&str], script: &str) -> Vec<String> {
     let admin = Admin::new(env::shared(), "next");
     admin.declare();
     let bodies: Vec<String> = (1..=60).map(|number| number.to_string()).collect();
@@ -13,7 +15,6 @@ fn said(options: &[&str]) -> Vec<String> {
     let both = format!("exec '{worker}' \"$@\" 2>&1");
     shell.args(["-c", &both, "sh", "-u", &env::shared().url]);
     shell.args(["-q", &admin.queue, "-p", "100", "--max-tasks", "60"]);
-    let script = "echo out $0; echo err $0 >&2";
     shell.args(options).args(["--", "sh", "-c", script, "{}"]);
     let ended = spawn(shell).ended().expect(0);
     ended.stdout.lines().map(str::to_owned).collect()
@@ -34,7 +35,7 @@ fn output_and_lines_come_in_order() {
             expected.push(" [x] Done".to_owned());
         }
         expected.retain(|line| has_lines || !line.starts_with(' '));
-        let mut said = said(options);
+        let mut said = said(options, BOTH);
         let others = [" [*] Waiting for", "stopped: ", "{"];
         said.retain(|line| !others.iter().any(|begin| line.starts_with(begin)));
         assert_eq!(said, expected, "{options:?}");
@@ -43,7 +44,7 @@ fn output_and_lines_come_in_order() {
 
 #[test]
 fn output_of_several_slots_stands_before_the_line_of_its_end() {
-    let said = said(&["-j", "4"]);
+    let said = said(&["-j", "4"], BOTH);
     let ends: Vec<usize> = (0..said.len())
         .filter(|at| said[*at].starts_with(" [x] Done"))
         .collect();
@@ -78,4 +79,13 @@ fn a_task_is_told_and_acknowledged_while_the_next_one_runs() {
         assert_eq!(worker.event("done")["body"], body);
     }
     admin.wait_for_unsettled(broker, 0);
+}
+
+#[test]
+fn an_open_line_is_ended_though_the_next_command_prints_nothing() {
+    for slots in ["1", "4"] {
+        let said = said(&["-j", slots], "[ $(($0 % 2)) = 0 ] || printf open");
+        let whole = said.iter().filter(|line| *line == "open");
+        assert_eq!(whole.count(), 30, "{said:?}");
+    }
 }

@@ -45,6 +45,7 @@ impl Worker {
             since: self.now,
             unstarted: None,
             has_copy: false,
+            is_ended: false,
             settlement: Settlement::default(),
         };
         if self.settings.ack != Ack::After || !may_know {

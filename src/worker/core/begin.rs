@@ -140,12 +140,14 @@ impl Worker {
 
     /// Users have cancelled tasks. Those that run are ended, once.
     pub(super) fn heard_of_cancelled(&mut self, cancellation: Cancellation) {
-        let mut running: Vec<_> = self.tasks.iter(BUSY).map(|held| &held.job).collect();
-        running.retain(|job| !self.cancelled.has(&job.task));
         self.cancelled.add(cancellation);
-        running.retain(|job| self.cancelled.has(&job.task));
-        let end = |job: &Job| Some(Action::EndTask(job.slot?, job.task.clone()));
-        self.actions.extend(running.into_iter().filter_map(end));
+        for held in self.tasks.running() {
+            if !held.is_ended && self.cancelled.has(&held.job.task) {
+                held.is_ended = true;
+                let end = |slot| Action::EndTask(slot, held.job.task.clone());
+                self.actions.extend(held.job.slot.map(end));
+            }
+        }
     }
 
     /// A task is not done, or not again, as it was cancelled.

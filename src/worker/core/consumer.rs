@@ -230,15 +230,9 @@ impl Worker {
         }
     }
 
-    /// The connection is gone: the broker has all that it delivered over it again.
-    pub(super) fn connection_lost(&mut self, fault: Fault) {
-        self.consumer = Consumer::default();
-        self.idle.disconnected();
-        self.known.disconnected(self.now);
-        // With `--ack auto` the broker has forgotten these; they are here alone.
-        if self.settings.ack != Ack::Auto {
-            self.tasks.take_all(WAITING);
-        }
+    /// No task can be settled any more. Those that have not begun are forgotten.
+    fn void_deliveries(&mut self) {
+        self.tasks.take_all(WAITING);
         for mut held in self.tasks.take_all(&[Stage::Done]) {
             held.token = None;
             self.done(held);
@@ -250,6 +244,17 @@ impl Worker {
             if number > 0 && is_copy && !held.job.task.has_own_id() {
                 self.actions.push_back(Action::Withdraw(number));
             }
+        }
+    }
+
+    /// The connection is gone: the broker has all that it delivered over it again.
+    pub(super) fn connection_lost(&mut self, fault: Fault) {
+        self.consumer = Consumer::default();
+        self.idle.disconnected();
+        self.known.disconnected(self.now);
+        // With `--ack auto` the broker has forgotten them; they are here alone.
+        if self.settings.ack != Ack::Auto {
+            self.void_deliveries();
         }
         if self.is_stopping() {
             self.stop.lost.get_or_insert(fault);

@@ -118,19 +118,24 @@ impl Worker {
         self.actions.pop_front()
     }
 
-    /// The next thing to tell, ahead of what is to be done before it.
-    pub fn poll_event(&mut self) -> Option<Event> {
-        let is_event = |action: &Action| matches!(action, Action::Report(_));
-        let first = self.actions.iter().position(is_event)?;
-        match self.actions.remove(first)? {
-            Action::Report(event) => Some(event),
-            _ => None,
+    /// All that is to be told, ahead of what is to be done before it.
+    pub fn take_events(&mut self) -> Vec<Event> {
+        let mut events = Vec::new();
+        for _ in 0..self.actions.len() {
+            match self.actions.pop_front() {
+                Some(Action::Report(event)) => events.push(event),
+                other => self.actions.extend(other),
+            }
         }
+        events
     }
 
     /// Takes in what has happened.
     pub fn handle(&mut self, now: Moment, input: Input) {
         (self.now, self.wall) = (now.instant, now.wall);
+        if matches!(input, Input::NotAcknowledged(_) | Input::OutputLost(_)) {
+            self.retract_end();
+        }
         match input {
             _ if self.tally.is_over => return,
             Input::Connected if !self.is_stopping() => self.consume(ConsumeOn::New),

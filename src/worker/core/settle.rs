@@ -89,7 +89,9 @@ impl Worker {
                 }
                 self.answer(held);
             }
-            (Verdict::Confirmed(_), _) | (Verdict::Undecided(_), Some(Destination::Reply(_))) => {
+            (Verdict::Confirmed(_), _) => self.settled(held),
+            // Once stdout is gone, it was not even sent.
+            (Verdict::Undecided(_), Some(Destination::Reply(_))) if !self.has_lost_output() => {
                 self.settled(held);
             }
             (Verdict::Refused(fault), None) if next.is_outcome() => self.not_moved(held, &fault),

@@ -196,6 +196,7 @@ impl Worker {
 
     /// What follows from the time and from what has ended, while it stops.
     pub(super) fn step_stop(&mut self) {
+        self.clear_slots(&[Stage::Unstarted]);
         self.stop.begins_until.take_if(|at| *at <= self.now);
         if self.stop.forces_at.is_some_and(|at| at <= self.now) {
             if !self.stop.is_forced() && self.running() > 0 {
@@ -203,7 +204,6 @@ impl Worker {
             }
             self.force();
         }
-        self.clear_slots(&[Stage::Unstarted]);
         self.expire();
         self.send_results();
         // What was taken ahead begins, for a while. The rest goes back once no more comes.
@@ -297,6 +297,15 @@ impl Worker {
             && self.is_connected()
             && (self.stop.signals < 2 || self.stop.has_lost_output)
             && self.now < *self.stop.settled_by.get_or_insert(limit)
+    }
+
+    /// One of the last actions has failed. An end that was to be clean is decided anew.
+    pub(super) fn retract_end(&mut self) {
+        let is_clean = matches!(self.actions.back(), Some(Action::End(end)) if end.fault.is_none());
+        if is_clean && !self.stop.is_forced() {
+            self.actions.pop_back();
+            self.tally.is_over = false;
+        }
     }
 
     fn end(&mut self) {

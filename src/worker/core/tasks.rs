@@ -84,6 +84,8 @@ pub(super) struct Held {
     pub unstarted: Option<Instant>,
     /// There may be a copy of it, which counts one more return.
     pub has_copy: bool,
+    /// Its command was told to end, as it was cancelled.
+    pub is_ended: bool,
     pub settlement: Settlement,
 }
 
@@ -155,6 +157,10 @@ impl Tasks {
     pub fn under_way(&mut self) -> impl Iterator<Item = &mut Held> {
         let stages = Returned as usize..Done as usize;
         self.stages[stages].iter_mut().flatten()
+    }
+
+    pub fn running(&mut self) -> impl Iterator<Item = &mut Held> {
+        self.stages[Running as usize].iter_mut()
     }
 
     pub fn count(&self, stages: &[Stage]) -> usize {

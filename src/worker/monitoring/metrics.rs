@@ -21,7 +21,8 @@ const OUTCOMES: [&str; 4] = ["done", "dead_lettered", "dropped", "cancelled"];
 
 /// All numbers of a worker.
 pub(super) struct Metrics {
-    registry: Registry,
+    /// Its own, and those of its process.
+    registries: [Registry; 2],
     /// By name, without `_total`.
     counters: HashMap<&'static str, IntCounterVec>,
     /// By name. Each is there from its first value on.
@@ -33,17 +34,16 @@ pub(super) struct Metrics {
 impl Metrics {
     /// Those of a worker on `queue`.
     pub fn new(queue: &str) -> Result<Self> {
-        let registry = Registry::new();
+        let queue = HashMap::from([("queue".to_owned(), queue.to_owned())]);
+        let registry = Registry::new_custom(Some("task_worker".to_owned()), Some(queue))?;
+        let process = Registry::new();
         #[cfg(target_os = "linux")]
-        registry.register(Box::new(
+        process.register(Box::new(
             prometheus::process_collector::ProcessCollector::for_self(),
         ))?;
-        let options = |name: &str, help| {
-            Opts::new(format!("task_worker_{name}"), help).const_label("queue", queue)
-        };
         let (mut counters, mut gauges) = (HashMap::new(), HashMap::new());
         let mut counter = |name, labels: &[&str], first: &[&str], help| {
-            let counter = IntCounterVec::new(options(&format!("{name}_total"), help), labels)?;
+            let counter = IntCounterVec::new(Opts::new(format!("{name}_total"), help), labels)?;
             // A series that begins with its first count has no rate until the second.
             for values in first.chunks(1).chain(first.is_empty().then_some(first)) {
                 counter.get_metric_with_label_values(values)?;
@@ -66,7 +66,7 @@ impl Metrics {
         counter("reconnects", &[], &[], help)?;
 
         let mut gauge = |name, help| {
-            let gauge = GaugeVec::new(options(name, help), &[])?;
+            let gauge = GaugeVec::new(Opts::new(name, help), &[])?;
             gauges.insert(name, gauge.clone());
             registry.register(Box::new(gauge))
         };
@@ -80,13 +80,13 @@ impl Metrics {
         gauge("paused", help)?;
         let help = "When an attempt ended last, in seconds since 1970";
         gauge("last_outcome_timestamp_seconds", help)?;
-        let info = options("build_info", "Version of the worker");
+        let info = Opts::new("build_info", "Version of the worker");
         let info = IntGauge::with_opts(info.const_label("version", env!("CARGO_PKG_VERSION")))?;
         info.set(1);
         registry.register(Box::new(info))?;
 
         let histogram = |name, help| {
-            let options = HistogramOpts::from(options(name, help)).buckets(BUCKETS.to_vec());
+            let options = HistogramOpts::new(name, help).buckets(BUCKETS.to_vec());
             let histogram = Histogram::with_opts(options)?;
             registry.register(Box::new(histogram.clone()))?;
             Result::Ok(histogram)
@@ -97,7 +97,7 @@ impl Metrics {
         Ok(Self {
             wait: histogram("task_wait_seconds", help)?,
             duration: histogram("task_duration_seconds", "How long attempts took")?,
-            registry,
+            registries: [registry, process],
             counters,
             gauges,
         })
@@ -154,7 +154,8 @@ impl Metrics {
         self.set("connected", state.connected.into());
         self.set("draining", (state.phase == Phase::Draining).into());
         self.set("paused", (state.phase == Phase::Busy).into());
-        TextEncoder::new().encode_to_string(&self.registry.gather())
+        let all = self.registries.iter().flat_map(Registry::gather);
+        TextEncoder::new().encode_to_string(&all.collect::<Vec<_>>())
     }
 }
 

@@ -145,7 +145,7 @@ impl TaskCommand {
         let is_there = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
         let why = match Errno::from_io_error(error) {
             None => return Ok(Ending::Impossible(error.to_string())),
-            Some(Errno::TOOBIG) => {
+            Some(Errno::TOOBIG) if !self.passing.lines => {
                 let why = "the argument list is too long for the system: the body has";
                 let size = job.task.body.len();
                 let text = format!("{why} {size} bytes; read it from stdin instead of {{}}");

@@ -209,7 +209,9 @@ impl Slot {
             // This worker may be told the same in a moment, and is to know it first.
             thread::sleep(HEARS_OF_STOP);
         }
-        let goes_on = ended.is_some_and(Ran::lets_go_on);
+        let goes_on = ended.is_some_and(|ran| !ran.outcome.ending.leaves_open());
+        // Open files must not pile up.
+        let is_urgent = !goes_on || ended.is_some_and(|ran| ran.output.is_in_file());
         let mut belt = lock(&shared.belt);
         let next = if goes_on { belt.next.pop_front() } else { None };
         match ran {
@@ -222,12 +224,12 @@ impl Slot {
                 }
             }
             ran => {
-                let at = (behind > 0).then(Moment::now);
+                let at = shared.command.line_end().map(|_| Moment::now());
                 shared.outbox.send(Incoming::Ended(self.index, at, ran));
             }
         }
         belt.ends += 1;
-        if !belt.is_due && (!goes_on || belt.ends > belt.next.len() + behind) {
+        if !belt.is_due && (is_urgent || belt.ends > belt.next.len() + behind) {
             belt.is_due = true;
             drop(belt);
             shared.due.notify_one();

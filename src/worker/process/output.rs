@@ -74,14 +74,6 @@ impl From<Ending> for Ran {
     }
 }
 
-impl Ran {
-    /// Whether the slot may begin its next task by itself. Open files must not pile up.
-    pub(super) fn lets_go_on(&self) -> bool {
-        let is_in_file = self.output.stdout.file.is_some() || self.output.stderr.file.is_some();
-        !is_in_file && !self.outcome.ending.leaves_open()
-    }
-}
-
 /// What becomes of the output of commands.
 #[derive(Clone, Debug)]
 pub struct OutputPlan {
@@ -136,6 +128,11 @@ impl CommandOutput {
     /// Whether anything is still to be passed on.
     pub fn is_empty(&self) -> bool {
         self.stdout.is_empty() && self.stderr.is_empty() && self.failure.is_none()
+    }
+
+    /// Whether it takes an open file.
+    pub(super) fn is_in_file(&self) -> bool {
+        self.stdout.file.is_some() || self.stderr.file.is_some()
     }
 
     /// Passes on what was kept.

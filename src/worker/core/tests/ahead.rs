@@ -209,3 +209,18 @@ fn where_no_task_can_be_done_a_stop_lets_none_begin() {
         "{follows:?}"
     );
 }
+
+#[test]
+fn a_line_that_was_written_ahead_can_be_cancelled_again_when_it_runs() {
+    let mut script = ahead(Settings {
+        reads_lines: true,
+        ..settings()
+    });
+    let behind = task("b");
+    let cancel = || super::cancelling::cancelled(&[&behind]);
+    script.fresh(&behind);
+    assert_eq!(script.on(cancel()), [""; 0]);
+    script.ends(0, 0);
+    assert_eq!(script.on(cancel()), ["end 0"]);
+    assert_eq!(script.on(cancel()), [""; 0], "once");
+}

@@ -81,3 +81,17 @@ fn an_address_that_is_not_allowed_is_told_once() {
     script.fresh(&asking_for("elsewhere", "y"));
     assert_eq!(ends_with_result(&mut script), ["done y", "ack 2"]);
 }
+
+/// Neither its output nor its result has reached anybody.
+#[test]
+fn a_task_goes_back_whose_result_is_not_sent_as_stdout_is_gone() {
+    let mut script = Script::new(settings());
+    script.fresh(&asking("x"));
+    ends_with_result(&mut script);
+    let gone = Fault::new(Kind::ReaderGone, "gone");
+    script.on(Input::OutputLost(gone.clone()));
+    assert_eq!(
+        script.verdict(1, Verdict::Undecided(gone)),
+        ["warning: gone", "returned x", "return 1"]
+    );
+}

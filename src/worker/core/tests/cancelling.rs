@@ -4,7 +4,7 @@ use super::super::testing::task;
 use super::*;
 use crate::queues::{Cancellation, Cancelled};
 
-fn cancelled(tasks: &[&Task]) -> Input {
+pub(super) fn cancelled(tasks: &[&Task]) -> Input {
     let ids = tasks.iter().map(|task| task.id().to_owned());
     Input::Cancelled(Cancellation {
         at: 1,

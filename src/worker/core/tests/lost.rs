@@ -228,3 +228,31 @@ fn what_no_further_try_can_change_ends_the_worker() {
     let end = "end failed: no; 1 finished task could not be acknowledged and will run again";
     assert_eq!(ended, ["done x", DONE_BUT, end]);
 }
+
+#[test]
+fn a_last_acknowledgement_that_fails_is_no_clean_end() {
+    let mut script = Script::new(settings());
+    script.fresh(&task("x"));
+    script.on(Input::Signal);
+    script.on(Input::ConsumerStopped);
+    script
+        .worker
+        .handle(script.now, Input::Ended(0, Ending::Exit(0).into()));
+    while !matches!(script.worker.poll().unwrap(), Action::Acknowledge(_)) {}
+    let end = "end failed: 1 finished task could not be acknowledged and will run again";
+    assert_eq!(script.on(Input::NotAcknowledged(1))[1..], [end]);
+}
+
+/// Whatever another consumer received would be lost.
+#[test]
+fn without_acknowledgements_no_task_is_expected_back() {
+    let mut settings = settings();
+    (settings.ack, settings.ending.max_tasks) = (Ack::Auto, std::num::NonZeroU64::new(1));
+    let mut script = Script::new(settings);
+    script.fresh(&task("x"));
+    script.loses_the_connection();
+    script.connects();
+    script.on(Input::Pause("busy".to_owned()));
+    script.on(Input::ConsumerStopped);
+    assert_eq!(script.on(Input::Resume), ["resumed"]);
+}
