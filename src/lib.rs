@@ -10,8 +10,8 @@
 //! only those that come after it:
 //!
 //! - [`new_task`] and [`worker`]: what the two commands do, and the options of each.
-//!   `worker::core` decides, and has no I/O; the loop around it connects, consumes and
-//!   acknowledges, `worker::process` runs commands;
+//!   `worker::core` decides, and has no I/O; `worker::session` is the loop around it,
+//!   `worker::connection` connects and consumes, `worker::slots` run commands;
 //! - [`cli`]: the command line, parsed once into final types, and kept from other users' eyes;
 //! - [`publisher`]: the one engine that gets a message confirmed, for both commands.
 //!   `publisher::core` decides, and has no I/O; the driver around it does what it says;

@@ -3,8 +3,8 @@
 use super::admin::AdminArgs;
 use super::core::{self, Ack, EndSettings, FailurePolicy, Input, Prefetching};
 use super::host::{HostLimits, concurrency};
-use super::process::{ScriptMistake, TaskPassing, TimeLimits, script_mistake};
 use super::session::{Incoming, Outbox};
+use super::slots::{ScriptMistake, TaskPassing, TimeLimits, script_mistake};
 use crate::amqp::Prefetch;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{EndsAt, Fault, Kind, duration, on_signal};

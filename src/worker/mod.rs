@@ -2,8 +2,8 @@
 //!
 //! [`core`] decides. Around it:
 //!
-//! - `session` is the main loop, `broker` its connection and consumer;
-//! - `process` runs the commands;
+//! - `session` is the main loop, `connection` its connection and consumer;
+//! - `slots` runs the commands;
 //! - `publishing` hands retries, dead letters and results to the publisher;
 //! - `reporter` prints what happens, `monitoring` tells Prometheus, probes and systemd;
 //! - `cancelled` hears of tasks that users have cancelled;
@@ -13,22 +13,22 @@
 
 mod admin;
 mod args;
-mod broker;
 mod cancelled;
+mod connection;
 pub mod core;
 mod host;
 mod monitoring;
 mod paused_mark;
-mod process;
 mod publishing;
 mod reporter;
 mod session;
+mod slots;
 
 use self::core::{Ack, Input, Moment};
 use crate::base::{ExitCode, Fault, Kind, quoted};
 use crate::output::{Report, not_written};
 pub use args::WorkerArgs;
-use process::{OutputPlan, Slots, TaskCommand};
+use slots::{OutputPlan, Slots, TaskCommand};
 use std::io::{self, Write as _};
 
 /// Takes tasks and does them until it is told or set to stop.
@@ -55,7 +55,7 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     let (core, monitoring) = (&setup.core, monitoring::Monitoring::begin(setup, report)?);
     let slots = command.map(|command| {
         let for_clients = args.metrics.as_ref().map_or(0, |_| crate::http::OPEN_FILES);
-        process::make_room(core.slots, for_clients)?;
+        slots::make_room(core.slots, for_clients)?;
         let output = OutputPlan::new(core.slots, core.reads_lines, core.replies.clone(), report);
         Slots::start(core.slots, command, output, setup.outbox.clone())
     });
@@ -66,7 +66,7 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         pretended: std::collections::BTreeSet::new(),
         reporter: reporter::Reporter::new(setup, report),
         publishing: publishing::Publishing::default(),
-        learnt: broker::Learnt::default(),
+        learnt: connection::Learnt::default(),
         monitoring,
         paused: None,
     };

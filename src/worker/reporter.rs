@@ -3,7 +3,7 @@
 
 use super::args::Setup;
 use super::core::{Ack, Ending, Event, Job, Next, Outcome, Step, Worker, messages};
-use super::process::{Ran, To};
+use super::slots::{Ran, To};
 use crate::base::{Fault, counted, milliseconds, rounded};
 use crate::output::progress::{TICK, TaskBars};
 use crate::output::{Fields, Report, insert_body};

@@ -3,12 +3,12 @@
 //! One thread owns the connection and all state, and it alone acknowledges. Other threads write to its inbox.
 
 use super::args::Setup;
-use super::broker::{Learnt, Subscription};
+use super::connection::{Learnt, Subscription};
 use super::core::{
     Action, CannotRun, ConsumeOn, End, Ending, Event, Input, Job, Moment, Outcome, Outgoing,
     Reason, Urgency, Verdict, Worker,
 };
-use super::process::{Order, Ran, Slots};
+use super::slots::{Order, Ran, Slots};
 use super::{monitoring::Monitoring, paused_mark, publishing::Publishing, reporter::Reporter};
 use crate::base::{ExitCode, Fault, Kind};
 use crate::queues::Destination;

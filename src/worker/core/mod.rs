@@ -29,7 +29,7 @@ mod consumer;
 #[cfg(test)]
 mod fuzz;
 mod idle;
-mod io;
+mod interface;
 pub mod messages;
 mod outcome;
 mod settle;
@@ -44,7 +44,7 @@ use std::time::{Instant, SystemTime};
 use tasks::{BUSY, Held, POSTPONED, Stage, Tasks, WAITING};
 
 pub use idle::Counts;
-pub use io::*;
+pub use interface::*;
 pub use outcome::{Ending, FailurePolicy, Next, OnFailure, Outcome};
 pub use stop::{End, Reason};
 

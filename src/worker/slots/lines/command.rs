@@ -2,8 +2,8 @@
 
 use crate::base::{Fault, Kind};
 use crate::worker::core::{Ending, Job};
-use crate::worker::process::run::{Child, PIECE, read_all};
-use crate::worker::process::{Ran, Slot, group::Deadline, output::Streams};
+use crate::worker::slots::run::{Child, PIECE, read_all};
+use crate::worker::slots::{Ran, Slot, group::Deadline, output::Streams};
 use rustix::event::PollFlags;
 use std::io::{self, BufRead as _, ErrorKind, Read as _, Write as _};
 use std::time::Instant;
