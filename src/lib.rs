@@ -26,6 +26,7 @@
 pub mod amqp;
 pub mod base;
 pub mod cli;
+pub mod control;
 pub mod http;
 pub mod management;
 pub mod new_task;

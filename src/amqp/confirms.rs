@@ -2,7 +2,7 @@
 
 use super::channel::Channel;
 use super::consuming::{Consuming, Delivery};
-use super::{Link, Properties};
+use super::{Connection, Properties};
 use crate::base::{Fault, Kind, WhenCancelled, escape};
 use amiquip::{ConnectionBlockedNotification, ConsumerMessage, Return};
 use crossbeam_channel::{Receiver, never, select};
@@ -83,7 +83,7 @@ pub struct Confirms<'a> {
 
 impl Channel {
     /// Switches publisher confirms on, without waiting for the answer.
-    pub fn confirms(&self, link: &Link) -> Result<Confirms<'_>, Fault> {
+    pub fn confirms(&self, connection: &Connection) -> Result<Confirms<'_>, Fault> {
         let client = self.client()?;
         let verdicts = client.listen_for_publisher_confirms()?;
         let returns = client.listen_for_returns()?;
@@ -95,7 +95,7 @@ impl Channel {
             channel: self,
             verdicts,
             returns,
-            blocked: link.blocked.clone(),
+            blocked: connection.blocked.clone(),
             taken: None,
             answers: never(),
             is_cancelled: false,
@@ -104,7 +104,7 @@ impl Channel {
     }
 }
 
-impl Link {
+impl Connection {
     /// Publishes one message to a queue, and returns when the broker has taken responsibility for it. Whether there
     /// is such a queue.
     ///

@@ -1,7 +1,7 @@
 //! Reaching a broker, and reaching it again.
 
 use super::errors;
-use crate::amqp::{self, Link, OpenOptions};
+use crate::amqp::{self, Connection, OpenOptions};
 use crate::base::{Backoff, Endpoint, Fault, Kind, Password, duration, jittered, spawn};
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use std::fmt;
@@ -62,7 +62,7 @@ pub enum Connecting {
     /// It failed, and is tried again.
     Retrying(Fault),
     /// A connection stands.
-    Done(Link),
+    Done(Connection),
     /// It is over.
     Failed(Fault),
 }
@@ -112,7 +112,7 @@ impl Connector {
     pub fn begin<T>(
         &self,
         avoid: Option<&str>,
-        mut begin: impl FnMut(Link) -> Result<T, Fault>,
+        mut begin: impl FnMut(Connection) -> Result<T, Fault>,
         mut retrying: impl FnMut(&Fault),
     ) -> Result<T, Fault> {
         let started = Instant::now();
@@ -122,7 +122,7 @@ impl Connector {
         let mut told = None;
         loop {
             let (fault, may_pass) = match self.round(avoid) {
-                Ok(link) => match begin(link) {
+                Ok(connection) => match begin(connection) {
                     Ok(done) => return Ok(done),
                     Err(fault) => (fault, false),
                 },
@@ -158,7 +158,7 @@ impl Connector {
     }
 
     /// Tries each node once.
-    fn round(&self, avoid: Option<&str>) -> Result<Link, Fault> {
+    fn round(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
         let mut failures: Vec<Fault> = Vec::new();
         let password = self.password();
         let is_last = |endpoint: &&Endpoint| avoid == Some(endpoint.address().as_str());
@@ -167,9 +167,9 @@ impl Connector {
             let mut endpoint = endpoint.clone();
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
-                Ok(link) => {
+                Ok(connection) => {
                     self.has_connected.store(true, Ordering::Relaxed);
-                    return Ok(link);
+                    return Ok(connection);
                 }
                 Err(fault) if fault.is_transient() => failures.push(fault),
                 Err(fault) => return Err(fault),

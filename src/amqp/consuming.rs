@@ -2,7 +2,7 @@
 
 use super::channel::Channel;
 use super::queue::QueueArguments;
-use super::{Link, Properties, RPC_LIMIT};
+use super::{Connection, Properties, RPC_LIMIT};
 use crate::base::{Fault, Kind};
 use amiquip::Error::EventLoopDropped;
 use amiquip::{ConnectionBlockedNotification, Consumer, ConsumerMessage, ConsumerOptions};
@@ -115,7 +115,7 @@ pub struct Consuming<'a> {
     consumer: Consumer<'a>,
     /// Where its messages come in; never ready once it has ended.
     pub(super) messages: Receiver<ConsumerMessage>,
-    link: Receiver<ConnectionBlockedNotification>,
+    connection: Receiver<ConnectionBlockedNotification>,
     /// How many deliveries may have come to the channel, and be unsettled, at once.
     most: usize,
     /// We have cancelled it. If not, amiquip does when the consumer is dropped, without a watchdog.
@@ -126,7 +126,7 @@ impl Channel {
     /// Starts a consumer on `queue`.
     pub fn consume(
         &self,
-        link: &Link,
+        connection: &Connection,
         queue: &str,
         options: ConsumeOptions,
     ) -> Result<Consuming<'_>, Fault> {
@@ -134,25 +134,25 @@ impl Channel {
         if let Some(timeout) = options.timeout {
             arguments = arguments.with_milliseconds(CONSUMER_TIMEOUT, timeout);
         }
-        self.start_consumer(link, queue, options, arguments)
+        self.start_consumer(connection, queue, options, arguments)
     }
 
     /// Starts a consumer on a stream, which hands out what it holds to everybody, `from` the `first` message or those
     /// that were written `last`, and goes on with what comes. What is acknowledged makes room for more.
     pub fn consume_stream(
         &self,
-        link: &Link,
+        connection: &Connection,
         stream: &str,
         from: &str,
     ) -> Result<Consuming<'_>, Fault> {
         let options = ConsumeOptions::new(STREAM_PREFETCH);
         let arguments = QueueArguments::default().with_text("x-stream-offset", from);
-        self.start_consumer(link, stream, options, arguments)
+        self.start_consumer(connection, stream, options, arguments)
     }
 
     fn start_consumer(
         &self,
-        link: &Link,
+        connection: &Connection,
         queue: &str,
         options: ConsumeOptions,
         arguments: QueueArguments,
@@ -182,7 +182,7 @@ impl Channel {
             channel: self,
             messages: consumer.receiver().clone(),
             consumer,
-            link: link.blocked.clone(),
+            connection: connection.blocked.clone(),
             most,
             is_cancelled: false,
         })
@@ -214,7 +214,7 @@ impl<'a> Consuming<'a> {
             select! {
                 recv(self.messages) -> message => return self.translate(message.ok()),
                 recv(inbox) -> item => return item.map_or(ConsumerEvent::Timeout, ConsumerEvent::Inbox),
-                recv(self.link) -> news => {
+                recv(self.connection) -> news => {
                     // News that publishing is blocked does not concern a consumer; the end does.
                     if news.is_err() && self.messages.is_empty() {
                         return ConsumerEvent::Ended(EventLoopDropped.into());

@@ -7,10 +7,10 @@
 //! 1. Dropping a `Consumer` races with its own cancel: `consuming` cancels and drains first.
 //! 2. `ConfirmSmoother` turns nacks into acks: `publisher::core` tracks tags itself.
 //! 3. `close` and every drop hang while the broker blocks the connection: `watch` guards
-//!    each, and [`Link`] cuts the connection before it is dropped.
+//!    each, and [`Connection`] cuts the connection before it is dropped.
 //! 4. Client and server that close at once panic the I/O thread: [`quiet_client`] keeps that
 //!    panic quiet, `panic = "abort"` is never set, and errors of a close after all was confirmed
-//!    are not failures ([`Link::close`]).
+//!    are not failures ([`Connection::close`]).
 //! 5. Short strings of more than 255 bytes corrupt the stream: tasks and names
 //!    of queues refuse them.
 //! 6. Header values that are not UTF-8 drop the rest of the table: [`Properties`] takes `&str`.
@@ -25,12 +25,12 @@
 
 mod channel;
 mod confirms;
+mod connection;
 pub mod connector;
 mod consuming;
 mod errors;
 #[cfg(test)]
 pub(crate) mod fuzz;
-mod link;
 mod open;
 mod properties;
 mod queue;
@@ -40,11 +40,11 @@ mod wire;
 
 pub use channel::Channel;
 pub use confirms::{Confirm, Confirms, PublishNews, Waited};
+pub use connection::{BrokerVersion, Connection};
 pub use connector::Connecting;
 pub use consuming::{
     AckMode, AckToken, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Prefetch,
 };
-pub use link::{Link, Series};
 pub use open::{OpenOptions, open};
 pub use properties::{DIRECT_REPLY_TO, Properties};
 pub use queue::{Argument, Declared, ExchangeKind, QueueArguments};

@@ -1,14 +1,12 @@
 //! How a connection comes about, with a deadline over all of it.
 
+use super::connection::Connection;
 use super::errors;
-use super::link::Link;
 use super::tls::{Peer, Session, Tls, TlsStream};
 use super::watch::Watchdog;
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
 use crate::base::{Endpoint, Fault, LogIn, Scheme, WhenCancelled, is_cancelled, within};
-use amiquip::{
-    Auth, Connection, ConnectionBlockedNotification, ConnectionOptions, ConnectionTuning,
-};
+use amiquip::{Auth, ConnectionBlockedNotification, ConnectionOptions, ConnectionTuning};
 use crossbeam_channel::Receiver;
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -52,7 +50,7 @@ const AT_ONCE: Duration = Duration::from_millis(20);
 /// # Errors
 /// `Kind::Unreachable` where another try may help, `Kind::Refused` for credentials and vhosts,
 /// `Kind::SetUp` where no try will help, `Kind::Interrupted` when cancelled.
-pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Link, Fault> {
+pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fault> {
     let attempt = Attempt {
         endpoint,
         options,
@@ -116,7 +114,7 @@ impl Attempt<'_> {
     }
 
     /// The handshakes of TLS and AMQP.
-    fn handshake(&self, socket: TcpStream, tls: Option<Session>) -> Result<Link, Fault> {
+    fn handshake(&self, socket: TcpStream, tls: Option<Session>) -> Result<Connection, Fault> {
         // Without it, a publish and its confirm take 43 ms instead of 0.4 ms on loopback.
         let ready = socket.set_nodelay(true).and_then(|()| socket.try_clone());
         let watchdog = Watchdog::begin(
@@ -135,9 +133,9 @@ impl Attempt<'_> {
                 errors::too_late(self, errors::NO_ANSWER)
             });
         }
-        let (connection, blocked) = opened?;
-        Ok(Link {
-            connection: Some(connection),
+        let (client, blocked) = opened?;
+        Ok(Connection {
+            client: Some(client),
             blocked,
             watchdog,
             address: self.endpoint.address(),
@@ -151,7 +149,7 @@ impl Attempt<'_> {
         socket: TcpStream,
         tls: Option<Session>,
         watchdog: &Watchdog,
-    ) -> Result<(Connection, Receiver<ConnectionBlockedNotification>), Fault> {
+    ) -> Result<(amiquip::Connection, Receiver<ConnectionBlockedNotification>), Fault> {
         let (watched, observed) = (socket.as_raw_fd(), &watchdog.observed);
         let transport: Box<dyn Transport> = match tls {
             None => Box::new(socket),
@@ -165,10 +163,10 @@ impl Attempt<'_> {
             .buffered_writes_high_water(HIGH_WATER)
             // 0, the default, stalls publishing for seconds against a slow broker.
             .buffered_writes_low_water(HIGH_WATER / 2);
-        let opened = Connection::insecure_open_stream(stream, self.log_in(), tuning);
-        let opened = opened.and_then(|mut connection| {
-            let blocked = connection.listen_for_connection_blocked()?;
-            Ok((connection, blocked))
+        let opened = amiquip::Connection::insecure_open_stream(stream, self.log_in(), tuning);
+        let opened = opened.and_then(|mut client| {
+            let blocked = client.listen_for_connection_blocked()?;
+            Ok((client, blocked))
         });
         opened.map_err(|error| errors::handshake_failed(self, observed, error))
     }

@@ -24,7 +24,7 @@ const TOTALS: &str = "disable_stats=true&enable_queue_totals=true";
 
 /// What the API tells of a work queue.
 #[derive(Clone, Copy, Debug)]
-pub struct Told {
+pub struct QueueStats {
     /// How many tasks workers hold.
     pub unacknowledged: u64,
     /// How many tasks are delayed, if it lists queues.
@@ -71,11 +71,11 @@ impl Management {
     ///
     /// # Errors
     /// [`Kind::Interrupted`] when the user wants to stop, otherwise why the API tells nothing.
-    pub fn ask(&self, queue: &QueueName) -> Result<Told, Fault> {
+    pub fn ask(&self, queue: &QueueName) -> Result<QueueStats, Fault> {
         let (api, queue) = (self.clone(), queue.clone());
         let told = within(LIMIT, &self.when_cancelled, move || {
             let deadline = Instant::now() + LIMIT;
-            Ok(Told {
+            Ok(QueueStats {
                 unacknowledged: api.unacknowledged(&queue, deadline)?,
                 delayed: api.delayed(&queue, deadline)?,
             })

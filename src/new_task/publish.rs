@@ -11,7 +11,7 @@ use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, WhenCancelled};
 use crate::output::Report;
 use crate::publisher::core::{Action, Config, Core, PATIENCE, Sent, Size, Upkeep};
-use crate::publisher::{Driver, User as _, WINDOW_BYTES};
+use crate::publisher::{Driver, PublisherHooks as _, WINDOW_BYTES};
 use crate::queues::{Care, Declare, Destination, QueueType, ResultsName, ResultsQueue};
 use crate::task::{TaskOptions, Template, trace_headers};
 use std::time::{Duration, Instant};
@@ -84,7 +84,7 @@ pub(super) fn send(
     let left = core.take_unfinished();
     // Of those whose results have come, some were not confirmed yet.
     while let Some(action) = core.next_output() {
-        if let Action::Verdict(verdict) = action {
+        if let Action::PublishOutcome(verdict) = action {
             ended = ended.and(sender.verdict(verdict));
         }
     }

@@ -5,11 +5,11 @@ use super::halt::{Backlog, How, Workers};
 use super::input::{Pending, PendingTask, TaskInput};
 use super::reporter::Reporter;
 use crate::amqp::connector::RetryFor;
-use crate::amqp::{AckToken, Declared, Delivery, Series};
+use crate::amqp::{AckToken, BrokerVersion, Declared, Delivery};
 use crate::base::Fault;
 use crate::output::progress::TICK;
-use crate::publisher::core::{Core, Input, Message, Notice, Scope, Verdict};
-use crate::publisher::{Answered, ResultsFrom, User};
+use crate::publisher::core::{Core, Input, Message, Notice, PublishOutcome, Scope};
+use crate::publisher::{Answered, PublisherHooks, ResultsFrom};
 use crate::queues::{Destination, QueueType, priority_note};
 use crate::task::TaskBody;
 use crossbeam_channel::Receiver;
@@ -56,7 +56,7 @@ impl Sender<'_, '_> {
     }
 }
 
-impl User for Sender<'_, '_> {
+impl PublisherHooks for Sender<'_, '_> {
     type Payload = PendingTask;
     type Arrival = <TaskInput as IntoIterator>::Item;
 
@@ -103,9 +103,9 @@ impl User for Sender<'_, '_> {
         core.handle(Input::Message(message), now);
     }
 
-    fn verdict(&mut self, verdict: Verdict<PendingTask>) -> Result<(), Fault> {
+    fn verdict(&mut self, verdict: PublishOutcome<PendingTask>) -> Result<(), Fault> {
         match verdict {
-            Verdict::Confirmed {
+            PublishOutcome::Confirmed {
                 number, payload, ..
             } => {
                 self.reporter.confirmed(&payload);
@@ -115,7 +115,7 @@ impl User for Sender<'_, '_> {
                 }
                 Ok(())
             }
-            Verdict::Refused {
+            PublishOutcome::Refused {
                 number,
                 payload,
                 fault,
@@ -129,7 +129,7 @@ impl User for Sender<'_, '_> {
                 self.reporter.warn(&format!("task {number}: {fault}"));
                 self.print_due()
             }
-            Verdict::Withdrawn { .. } => Ok(()),
+            PublishOutcome::Withdrawn { .. } => Ok(()),
         }
     }
 
@@ -152,8 +152,8 @@ impl User for Sender<'_, '_> {
         self.away = self.away.take().map(|_| text);
     }
 
-    fn queue_is_of(&mut self, queue_type: QueueType, series: Series) {
-        let note = priority_note(&self.reporter.queue, queue_type, series);
+    fn queue_is_of(&mut self, queue_type: QueueType, version: BrokerVersion) {
+        let note = priority_note(&self.reporter.queue, queue_type, version);
         if let (Some(note), Some(_)) = (note, self.reporter.args.priority) {
             self.reporter.warn(&note);
         }

@@ -1,7 +1,7 @@
 //! Publishing: a message is sent when the broker has confirmed it.
 //!
 //! [`core`] decides: it gets each message confirmed, or finds out why that cannot be. [`Driver`]
-//! does what the core says with a real broker, for its [`User`]: `new_task`, or a worker's
+//! does what the core says with a real broker, for its [`PublisherHooks`]: `new_task`, or a worker's
 //! retries, dead letters and results. What was not confirmed when a
 //! connection broke is sent again, with the same id: twice is better than never.
 
@@ -11,10 +11,10 @@ mod driver;
 pub use core::Content;
 pub use driver::Driver;
 
-use crate::amqp::{AckToken, Declared, Delivery, Series};
+use crate::amqp::{AckToken, BrokerVersion, Declared, Delivery};
 use crate::base::Fault;
 use crate::queues::{QueueType, ResultsQueue};
-use core::{Core, Notice, Verdict};
+use core::{Core, Notice, PublishOutcome};
 use crossbeam_channel::Receiver;
 use std::time::Instant;
 
@@ -34,7 +34,7 @@ pub enum ResultsFrom {
 
 /// Gives messages, and is told what becomes of them. An error that it answers with ends the
 /// publishing.
-pub trait User {
+pub trait PublisherHooks {
     /// What the messages consist of.
     type Payload: Content;
     /// What comes in.
@@ -50,7 +50,7 @@ pub trait User {
     fn feed(&mut self, core: &mut Core<Self::Payload>, now: Instant);
 
     /// Takes note of what became of a message.
-    fn verdict(&mut self, verdict: Verdict<Self::Payload>) -> Result<(), Fault>;
+    fn verdict(&mut self, verdict: PublishOutcome<Self::Payload>) -> Result<(), Fault>;
 
     /// Takes note of something while messages are still tried.
     fn notice(&mut self, notice: Notice);
@@ -79,7 +79,7 @@ pub trait User {
     fn retrying(&mut self, _fault: &Fault) {}
 
     /// The work queue has this type, on a broker of this series.
-    fn queue_is_of(&mut self, _queue_type: QueueType, _series: Series) {}
+    fn queue_is_of(&mut self, _queue_type: QueueType, _series: BrokerVersion) {}
 
     /// Where results are waited for, if they are.
     fn results(&self) -> Option<ResultsFrom> {

@@ -7,9 +7,10 @@
 
 use super::{QueueName, inspect, make_durable, may_forget};
 use crate::amqp::{
-    Channel, ConsumerEvent, Delivery, ExchangeKind, Link, Properties, QueueArguments,
+    Channel, Connection, ConsumerEvent, Delivery, ExchangeKind, Properties, QueueArguments,
 };
 use crate::base::{Fault, Kind};
+use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crossbeam_channel::{Receiver, TryRecvError, never};
 use std::convert::Infallible;
 use std::thread;
@@ -23,9 +24,6 @@ const LIMIT: Duration = Duration::from_secs(10);
 
 /// How long a message of the stream's end may come after the one before it.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// A broker that is killed may forget a stream that is younger than this.
-const YOUNG: Duration = Duration::from_secs(2);
 
 /// The header that names a run of `new_task`.
 const BATCH: &str = "task-batch";
@@ -50,10 +48,10 @@ pub enum Cancelled {
 
 impl Cancelled {
     /// Tells all workers of the queue, present and future ones. It is safe when this returns.
-    pub fn tell(&self, link: &mut Link, work: &QueueName) -> Result<(), Fault> {
+    pub fn tell(&self, connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
         let name = name(work);
-        let is_new = inspect(link, &name)?.is_none();
-        link.channel()?.declare(&name, &arguments())?;
+        let is_new = inspect(connection, &name)?.is_none();
+        connection.channel()?.declare(&name, &arguments())?;
         let at = SystemTime::now().duration_since(UNIX_EPOCH);
         let properties = Properties::persistent().with_timestamp(at.unwrap_or_default().as_secs());
         let messages = match self {
@@ -67,20 +65,20 @@ impl Cancelled {
             }
         };
         for (properties, body) in messages {
-            if !link.publish(&name, properties, body.as_bytes(), LIMIT)? {
+            if !connection.publish(&name, properties, body.as_bytes(), LIMIT)? {
                 let text = "the list of cancelled tasks was deleted";
                 return Err(Fault::new(Kind::Lost, text));
             }
         }
         // A worker may make its own exchange in between.
-        while !declare(&link.channel()?, &name, ExchangeKind::Fanout)? {
-            link.channel()?.delete_exchange(&name)?;
+        while !declare(&connection.channel()?, &name, ExchangeKind::Fanout)? {
+            connection.channel()?.delete_exchange(&name)?;
         }
-        if may_forget(link.series()) {
-            make_durable(link.channel()?, &name)?;
+        if may_forget(connection.version()) {
+            make_durable(connection.channel()?, &name)?;
         }
         if is_new {
-            thread::sleep(YOUNG);
+            thread::sleep(NEW_QUEUE_SYNC_TIME);
         }
         Ok(())
     }
@@ -100,15 +98,15 @@ impl Cancellation {
     /// Reads all there are, and then those that come, until the other end of `gone` is. `heard` gets each, and `None` when
     /// those are read that were there.
     pub fn read(
-        link: &mut Link,
+        connection: &mut Connection,
         work: &QueueName,
         gone: &Receiver<Infallible>,
         mut heard: impl FnMut(Option<Self>),
     ) -> Result<(), Fault> {
         let name = name(work);
-        let last = last_offset(link, &name)?;
-        let channel = link.channel()?;
-        let mut consuming = channel.consume_stream(link, &name, "first")?;
+        let last = last_offset(connection, &name)?;
+        let channel = connection.channel()?;
+        let mut consuming = channel.consume_stream(connection, &name, "first")?;
         let (mut is_behind, mut limit) = (true, LIMIT);
         loop {
             match consuming.wait(gone, limit) {
@@ -152,9 +150,9 @@ fn arguments() -> QueueArguments {
 }
 
 /// The place of a message among the last ones; `None`: there is none.
-fn last_offset(link: &mut Link, stream: &str) -> Result<Option<u64>, Fault> {
-    let channel = link.channel()?;
-    let mut consuming = channel.consume_stream(link, stream, "last")?;
+fn last_offset(connection: &mut Connection, stream: &str) -> Result<Option<u64>, Fault> {
+    let channel = connection.channel()?;
+    let mut consuming = channel.consume_stream(connection, stream, "last")?;
     match consuming.wait(&never::<()>(), LIMIT) {
         ConsumerEvent::Delivery(last) => Ok(offset(&last)),
         ConsumerEvent::Ended(fault) => Err(fault),

@@ -6,7 +6,7 @@
 
 use super::work_queue::mismatch;
 use super::{Declare, Destination, KnownQueue, QueueType, WorkQueue};
-use crate::amqp::{Channel, Declared, Link, QueueArguments, Series};
+use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind};
 use crate::task::SHORT_STRING_MAX;
@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// Mnesia is gone from here on. (Before, a broker may have Khepri already; then it costs one round
 /// trip.)
-const FIRST_WITHOUT_MNESIA: Series = (4, 3);
+const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 
 /// After this time the record is written in any case: two seconds, and some more.
 const WRITTEN: Duration = Duration::from_millis(2500);
@@ -80,7 +80,11 @@ impl Ask {
     }
 
     /// Asks it on `channel`, which comes back unless the broker has closed it.
-    pub fn put(&self, channel: Channel, series: Series) -> (Result<(), Fault>, Option<Channel>) {
+    pub fn put(
+        &self,
+        channel: Channel,
+        version: BrokerVersion,
+    ) -> (Result<(), Fault>, Option<Channel>) {
         let asked = match &self.what {
             What::Look => channel.inspect(&self.queue),
             What::Declare(arguments) | What::Make(arguments) => {
@@ -89,7 +93,7 @@ impl Ask {
         };
         match (asked, &self.what) {
             (Err(fault), _) => (Err(fault), None),
-            (Ok(_), What::Make(_)) if may_forget(series) => {
+            (Ok(_), What::Make(_)) if may_forget(version) => {
                 match make_durable(channel, &self.queue) {
                     Ok(channel) => (Ok(()), channel),
                     Err(fault) => (Err(fault), None),
@@ -123,8 +127,8 @@ fn says_missing(fault: &Fault, queue: &str) -> bool {
 }
 
 /// The counts of a queue, where it exists. A queue that does not closes the channel.
-pub fn inspect(link: &mut Link, queue: &str) -> Result<Option<Declared>, Fault> {
-    match link.channel()?.inspect(queue) {
+pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    match connection.channel()?.inspect(queue) {
         Ok(declared) => Ok(Some(declared)),
         Err(fault) if says_missing(&fault, queue) => Ok(None),
         Err(fault) => Err(fault),
@@ -193,9 +197,9 @@ impl Destination {
     }
 }
 
-/// Whether a queue that was just declared may be forgotten, on a broker of this `series`.
-pub fn may_forget(series: Series) -> bool {
-    series < FIRST_WITHOUT_MNESIA
+/// Whether a queue that was just declared may be forgotten, on a broker of this `version`.
+pub fn may_forget(version: BrokerVersion) -> bool {
+    version < FIRST_WITHOUT_MNESIA
 }
 
 /// Returns when the broker remembers the queue of this name, with the channel; or without it, where

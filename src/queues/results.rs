@@ -2,7 +2,7 @@
 
 use super::destination::without_line_end;
 use super::{Destination, QueueName, QueueType};
-use crate::amqp::{QueueArguments, Series};
+use crate::amqp::{BrokerVersion, QueueArguments};
 use crate::base::escape;
 use crate::task::SHORT_STRING_MAX;
 use std::fmt;
@@ -94,9 +94,9 @@ impl ResultsQueue {
 
 /// How long a message may stay unacknowledged (`x-consumer-timeout`): a year stands for ever. Only quorum queues
 /// of RabbitMQ 4.3 and later take the argument.
-pub fn consumer_timeout(queue_type: QueueType, series: Series) -> Option<Duration> {
+pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
     const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-    (queue_type == QueueType::Quorum && series >= (4, 3)).then_some(LONGEST)
+    (queue_type == QueueType::Quorum && version >= (4, 3)).then_some(LONGEST)
 }
 
 /// Which addresses a worker answers. A task must not make it write into just any queue.

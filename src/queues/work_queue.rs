@@ -2,7 +2,7 @@
 
 use super::ensure::{is_new, refusal};
 use super::{Ask, Asker, Care, QueueName, Stop, What};
-use crate::amqp::{Channel, Link, QueueArguments, Series};
+use crate::amqp::{BrokerVersion, Channel, Connection, QueueArguments};
 use crate::base::refusal::Mismatch;
 use crate::base::{Fault, Kind};
 use clap::ValueEnum;
@@ -178,34 +178,38 @@ impl WorkQueue {
     }
 
     /// Opens a channel, and makes sure of the queue if it is declared by us.
-    pub fn open(&self, link: &mut Link) -> Result<(Channel, KnownQueue), Fault> {
-        let mut channel = Some(link.channel()?);
+    pub fn open(&self, connection: &mut Connection) -> Result<(Channel, KnownQueue), Fault> {
+        let mut channel = Some(connection.channel()?);
         let mut known = KnownQueue::as_it_stands();
         if self.declare == Declare::Yes {
-            let series = link.series();
+            let version = connection.version();
             let ensured = self.ensure(Care::Thorough, &mut |ask| {
                 let open = match channel.take() {
                     Some(open) => open,
-                    None => link.channel().map_err(Stop::Refused)?,
+                    None => connection.channel().map_err(Stop::Refused)?,
                 };
-                let (answer, open) = ask.put(open, series);
+                let (answer, open) = ask.put(open, version);
                 channel = open;
                 answer.map_err(Stop::Refused)
             });
-            known = ensured.map_err(|stop| link.diagnose(stop.into()))?;
+            known = ensured.map_err(|stop| connection.diagnose(stop.into()))?;
         }
         let channel = match channel {
             Some(channel) => channel,
-            None => link.channel()?,
+            None => connection.channel()?,
         };
         Ok((channel, known))
     }
 }
 
-/// Why a task's priority has no effect on this queue, of a broker of this `series`; `None` if it
+/// Why a task's priority has no effect on this queue, of a broker of this `version`; `None` if it
 /// has one.
-pub fn priority_note(queue: &WorkQueue, queue_type: QueueType, series: Series) -> Option<String> {
-    const FIRST_WITH_QUORUM_PRIORITIES: Series = (4, 0);
+pub fn priority_note(
+    queue: &WorkQueue,
+    queue_type: QueueType,
+    version: BrokerVersion,
+) -> Option<String> {
+    const FIRST_WITH_QUORUM_PRIORITIES: BrokerVersion = (4, 0);
     let name = &queue.name;
     match (queue_type, queue.max_priority) {
         // A plain declaration does not hold for a queue that has priorities.
@@ -213,10 +217,10 @@ pub fn priority_note(queue: &WorkQueue, queue_type: QueueType, series: Series) -
             "--priority has no effect: queue `{name}` was created without priorities; use another \
              name with --queue, and --max-priority 5 in every command that uses it"
         )),
-        (QueueType::Quorum, _) if series < FIRST_WITH_QUORUM_PRIORITIES => Some(format!(
+        (QueueType::Quorum, _) if version < FIRST_WITH_QUORUM_PRIORITIES => Some(format!(
             "--priority has no effect: queue `{name}` is a quorum queue; these have priorities \
              only from RabbitMQ 4.0 on (this is {}.{})",
-            series.0, series.1
+            version.0, version.1
         )),
         (QueueType::Classic | QueueType::Quorum, _) => None,
     }

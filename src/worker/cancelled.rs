@@ -2,11 +2,11 @@
 //! any, and reads which over one of its own. Where a node of a cluster is frozen an answer may take minutes; nothing
 //! but the worker's first task waits for it.
 
-use super::args::Setup;
 use super::core::{Ack, Input};
-use super::session::{Incoming, Outbox};
+use super::inbox::{Incoming, Outbox};
+use super::setup::Setup;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{Channel, Link};
+use crate::amqp::{Channel, Connection};
 use crate::base::{Backoff, Fault, Kind, spawn};
 use crate::queues::{Cancellation, Declare, QueueName, is_none_cancelled};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -36,17 +36,17 @@ impl Listening {
     /// Begins with each connection anew, if the worker runs commands, acknowledges their tasks, and may ask.
     pub fn begin(
         setup: &Setup,
-        link: &mut Link,
+        connection: &mut Connection,
         last: Option<Self>,
     ) -> Result<Option<Self>, Fault> {
         let may_ask = setup.queue.declare == Declare::Yes && setup.core.ack == Ack::After;
-        if !may_ask || setup.args.command.is_empty() {
+        if !may_ask || !setup.args.command.is_given() {
             return Ok(None);
         }
         // A cluster without a majority ends the connection over the question, after half a minute.
         let was_in_vain = last.is_some_and(|last| !last.is_answered.load(Ordering::Relaxed));
         let pause = was_in_vain.then_some(LATER);
-        let channel = link.channel()?.aside();
+        let channel = connection.channel()?.aside();
         let ((thread, gone), is_answered) = (bounded(0), Arc::default());
         let number = channel.epoch();
         let listener = Listener {
@@ -117,12 +117,12 @@ impl Listener {
         let (mut last, mut has_warned) = (None, false);
         loop {
             let mut address = None;
-            let read = |mut link: Link| {
-                address = Some(link.address().to_owned());
+            let read = |mut connection: Connection| {
+                address = Some(connection.address().to_owned());
                 let heard = |cancellation| self.heard(cancellation);
-                let read = Cancellation::read(&mut link, &self.queue, &self.gone, heard);
-                read.map_err(|fault| link.diagnose(fault))
-                    .and_then(|()| link.close())
+                let read = Cancellation::read(&mut connection, &self.queue, &self.gone, heard);
+                read.map_err(|fault| connection.diagnose(fault))
+                    .and_then(|()| connection.close())
             };
             // Another node may have what the last one has not.
             let Err(fault) = self.connector.begin(last.as_deref(), read, |_| {}) else {

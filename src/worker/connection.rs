@@ -1,14 +1,15 @@
 //! The connection over which tasks come: made and made again while running tasks go on, its channels and consumers, and what
 //! is asked over it.
 
-use super::args::Setup;
 use super::cancelled::Listening;
 use super::core::{Ack, ConsumeOn, Counts, End, Input, Job, OnFailure, Reason, messages};
+use super::inbox::Incoming;
 use super::publishing::missing;
-use super::session::{Incoming, Interrupt, Session};
+use super::session::{Interrupt, Session};
+use super::setup::Setup;
 use crate::amqp::connector::{Connecting, RetryFor};
 use crate::amqp::{AckMode, AckToken, Channel, ConsumeOptions, ConsumerEvent, Consuming};
-use crate::amqp::{Declared, Delivery, Link, Series};
+use crate::amqp::{BrokerVersion, Connection, Declared, Delivery};
 use crate::base::{Backoff, Fault, Kind, refusal};
 use crate::queues::{Declare, Destination, QueueType, consumer_timeout, inspect};
 use crossbeam_channel::{after, never, select};
@@ -23,7 +24,7 @@ const AT_LEAST: Duration = Duration::from_secs(1);
 
 /// Since this series a quorum queue gives a task that is returned its place again, and does not count it
 /// towards its delivery limit.
-const FIRST_WITH_FREE_RETURNS: Series = (4, 3);
+const FIRST_WITH_FREE_RETURNS: BrokerVersion = (4, 3);
 
 /// How many deliveries that are here already are taken in before anything else is looked at.
 const AT_ONCE: usize = 1000;
@@ -36,7 +37,7 @@ const FIRST_TASK: Duration = Duration::from_secs(10);
 
 /// What has been found out about the broker.
 #[derive(Default)]
-pub struct Learnt {
+pub struct BrokerInfo {
     /// Where the connection leads, or the last one led.
     pub address: String,
     /// The real type of the work queue.
@@ -48,7 +49,7 @@ pub struct Learnt {
 
 /// A consumer, and what it runs on.
 pub struct Subscription<'a> {
-    link: &'a mut Link,
+    connection: &'a mut Connection,
     /// Channels on which earlier deliveries are still to be settled.
     earlier: &'a mut Vec<Channel>,
     pub consuming: Consuming<'a>,
@@ -65,17 +66,17 @@ impl Subscription<'_> {
 impl Session<'_> {
     /// Works over one connection after the other, to the end.
     pub fn work(&mut self) -> End {
-        self.learnt.queue_type = self.setup.queue.queue_type;
+        self.broker_info.queue_type = self.setup.queue.queue_type;
         let (mut backoff, mut pause, mut lost) = (Backoff::default(), Duration::ZERO, None);
         loop {
-            let mut link = match self.connect(pause, lost.as_ref()) {
-                Ok(link) => link,
+            let mut connection = match self.connect(pause, lost.as_ref()) {
+                Ok(connection) => connection,
                 Err(end) => return end,
             };
             let since = Instant::now();
-            let fault = match self.serve(&mut link) {
-                Ok(end) => return self.close(link, end),
-                Err(fault) => link.diagnose(fault),
+            let fault = match self.serve(&mut connection) {
+                Ok(end) => return self.close(connection, end),
+                Err(fault) => connection.diagnose(fault),
             };
             // A broker that takes connections and drops them must not be hammered.
             pause = backoff.step();
@@ -88,7 +89,7 @@ impl Session<'_> {
     }
 
     /// Waits for a connection; or for the end, if that comes first. `lost` is why the last one ended.
-    fn connect(&mut self, pause: Duration, lost: Option<&Fault>) -> Result<Link, End> {
+    fn connect(&mut self, pause: Duration, lost: Option<&Fault>) -> Result<Connection, End> {
         let (mut steps, mut attempt) = (never(), never());
         let connector = &self.setup.connector;
         loop {
@@ -106,7 +107,7 @@ impl Session<'_> {
             self.show();
             select! {
                 recv(attempt) -> _ => {
-                    let avoid = lost.map(|_| self.learnt.address.clone());
+                    let avoid = lost.map(|_| self.broker_info.address.clone());
                     steps = connector.clone().connect_on_thread(avoid, pause).unwrap_or_else(|fault| {
                         self.reporter.warn(&format!("{fault}; retrying"));
                         attempt = after(Backoff::MAX);
@@ -120,7 +121,7 @@ impl Session<'_> {
                         limit @ RetryFor::AtMost(_) => format!("{fault}; retrying (--retry-for {limit})"),
                     }),
                     // Otherwise running tasks are all that is waited for.
-                    Ok(Connecting::Done(link)) if !self.core.is_stopping() => return Ok(link),
+                    Ok(Connecting::Done(connection)) if !self.core.is_stopping() => return Ok(connection),
                     Ok(Connecting::Done(_)) | Err(_) => steps = never(),
                     Ok(Connecting::Failed(fault)) => self.happened(Input::Failed(fault)),
                 },
@@ -140,11 +141,14 @@ impl Session<'_> {
         }
     }
 
-    /// Works over `link` to the end, or as long as it holds.
-    fn serve(&mut self, link: &mut Link) -> Result<End, Fault> {
-        let last = std::mem::replace(&mut self.learnt.address, link.address().to_owned());
+    /// Works over `connection` to the end, or as long as it holds.
+    fn serve(&mut self, connection: &mut Connection) -> Result<End, Fault> {
+        let last = std::mem::replace(
+            &mut self.broker_info.address,
+            connection.address().to_owned(),
+        );
         if last.is_empty() {
-            self.look_for_queues(link)?;
+            self.look_for_queues(connection)?;
         }
         self.happened(Input::Connected);
         let (mut earlier, mut is_first) = (Vec::new(), true);
@@ -155,20 +159,22 @@ impl Session<'_> {
                 Some(Interrupt::Lost(fault)) => return Err(fault),
                 Some(Interrupt::Connect | Interrupt::Consume(_)) | None => {}
             }
-            let (channel, found) = self.setup.queue.open(link)?;
-            self.learnt.queue_type = found.queue_type.or(self.learnt.queue_type);
+            let (channel, found) = self.setup.queue.open(connection)?;
+            self.broker_info.queue_type = found.queue_type.or(self.broker_info.queue_type);
             self.happened(Input::Opened {
                 has_unknown_arguments: found.has_unknown_arguments,
-                returns_are_free: self.is_quorum() && link.series() >= FIRST_WITH_FREE_RETURNS,
+                returns_are_free: self.is_quorum()
+                    && connection.version() >= FIRST_WITH_FREE_RETURNS,
             });
             if std::mem::take(&mut is_first) {
-                let before = self.learnt.listening.take();
-                self.learnt.listening = Listening::begin(self.setup, link, before)?;
-                self.learnt.awaited_listener = self.learnt.listening.as_ref().map(|new| new.number);
+                let before = self.broker_info.listening.take();
+                self.broker_info.listening = Listening::begin(self.setup, connection, before)?;
+                self.broker_info.awaited_listener =
+                    self.broker_info.listening.as_ref().map(|new| new.number);
             }
             interrupt = Some(Interrupt::Consume(ConsumeOn::Same));
             while let Some(Interrupt::Consume(ConsumeOn::Same)) = interrupt {
-                interrupt = self.consume(link, &channel, &mut earlier).err();
+                interrupt = self.consume(connection, &channel, &mut earlier).err();
             }
             earlier.push(channel);
             earlier.retain(Channel::has_unsettled);
@@ -178,27 +184,27 @@ impl Session<'_> {
     /// Starts a consumer, and works until another one is wanted, or the end.
     fn consume(
         &mut self,
-        link: &mut Link,
+        connection: &mut Connection,
         channel: &Channel,
         earlier: &mut Vec<Channel>,
     ) -> Result<Infallible, Interrupt> {
         let mut options = ConsumeOptions::new(self.core.prefetch());
-        let queue_type = self.learnt.queue_type.unwrap_or(QueueType::Quorum);
+        let queue_type = self.broker_info.queue_type.unwrap_or(QueueType::Quorum);
         match self.setup.core.ack {
             Ack::Auto => options.settlement = AckMode::ByTheBroker,
-            _ => options.timeout = consumer_timeout(queue_type, link.series()),
+            _ => options.timeout = consumer_timeout(queue_type, connection.version()),
         }
-        let consuming = match channel.consume(link, self.setup.queue.name.as_str(), options) {
+        let consuming = match channel.consume(connection, self.setup.queue.name.as_str(), options) {
             Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
                 // Only a queue that was not declared can turn out to be classic here.
-                self.learnt.queue_type = Some(QueueType::Classic);
+                self.broker_info.queue_type = Some(QueueType::Classic);
                 return Err(Interrupt::Consume(ConsumeOn::New));
             }
             result => result.map_err(|fault| self.deleted(fault, " just after it was declared"))?,
         };
         self.happened(Input::Consuming);
         let mut on = Subscription {
-            link,
+            connection,
             earlier,
             consuming,
         };
@@ -225,7 +231,10 @@ impl Session<'_> {
                 ConsumerEvent::Ended(fault) => return Err(fault),
                 ConsumerEvent::Cancelled => {
                     let name = &self.setup.queue.name;
-                    let why = match (inspect(on.link, name.as_str())?, self.setup.queue.declare) {
+                    let why = match (
+                        inspect(on.connection, name.as_str())?,
+                        self.setup.queue.declare,
+                    ) {
                         (None, Declare::Yes) => "was deleted; it is declared again",
                         (None, Declare::No) => "was deleted; it is looked for again",
                         (Some(_), _) => "moved to another node; consuming again",
@@ -240,9 +249,10 @@ impl Session<'_> {
 
     /// The first task waits until it is known whether it is cancelled.
     fn await_cancelled(&mut self) {
-        let is_known = |all: &Self| all.learnt.awaited_listener.is_none() || all.core.is_stopping();
+        let is_known =
+            |all: &Self| all.broker_info.awaited_listener.is_none() || all.core.is_stopping();
         if !is_known(self) && !self.wait_until(FIRST_TASK, is_known) {
-            self.learnt.awaited_listener = None;
+            self.broker_info.awaited_listener = None;
             let text = "the broker does not say which tasks are cancelled; some may run";
             self.reporter.warn(text);
         }
@@ -291,7 +301,8 @@ impl Session<'_> {
     pub fn count(&mut self, queues: &[String], on: &mut Subscription) -> Result<(), Fault> {
         let mut delayed = 0_u32;
         for queue in queues {
-            delayed = delayed.saturating_add(inspect(on.link, queue)?.map_or(0, |has| has.ready));
+            delayed =
+                delayed.saturating_add(inspect(on.connection, queue)?.map_or(0, |has| has.ready));
         }
         let found = self.inspect(on)?;
         // What was delivered before the answer counts.
@@ -334,12 +345,12 @@ impl Session<'_> {
     }
 
     fn is_quorum(&self) -> bool {
-        self.learnt.queue_type == Some(QueueType::Quorum)
+        self.broker_info.queue_type == Some(QueueType::Quorum)
     }
 
     /// With `--no-declare`: warns if a queue is missing that failed tasks may have to go to. Whether tasks will fail is not
     /// known, so that is no reason not to begin.
-    fn look_for_queues(&self, link: &mut Link) -> Result<(), Fault> {
+    fn look_for_queues(&self, connection: &mut Connection) -> Result<(), Fault> {
         let Setup { queue, core, .. } = self.setup;
         if queue.declare == Declare::Yes || self.slots.is_none() {
             return Ok(());
@@ -351,7 +362,7 @@ impl Session<'_> {
         let dead = may_die.then(|| Destination::Dead(core.dead_letters.clone()));
         let delays = policy.retry_delays().into_iter().map(Destination::Delay);
         for name in delays.chain(dead).map(|to| to.queue(&queue.name)) {
-            if inspect(link, &name)?.is_none() {
+            if inspect(connection, &name)?.is_none() {
                 self.reporter.warn(&missing(&name).to_string());
                 break;
             }
@@ -360,9 +371,9 @@ impl Session<'_> {
     }
 
     /// The goodbye makes sure that the broker has read the acknowledgements.
-    fn close(&self, mut link: Link, end: End) -> End {
+    fn close(&self, mut connection: Connection, end: End) -> End {
         let matters = end.reason != Reason::Interrupted && self.setup.core.ack == Ack::After;
-        if let (Err(fault), true) = (link.close(), matters) {
+        if let (Err(fault), true) = (connection.close(), matters) {
             let text = "the last acknowledgements may not have arrived, and those tasks would be done again";
             self.reporter.warn(&format!("{fault}; {text}"));
         }

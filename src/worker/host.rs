@@ -4,7 +4,7 @@
 //! machine has. Only the load average is the whole machine's, as Linux keeps none for a cgroup.
 
 use super::core::Input;
-use super::session::Outbox;
+use super::inbox::Outbox;
 use crate::base::{Fault, Kind, spawn};
 use crate::cli::positive;
 use clap::Args;

@@ -5,9 +5,9 @@
 //! the workers that are paused. The queue expires when there are none. A connection and a thread of its
 //! own are for this, so that nothing that goes wrong here concerns the tasks.
 
-use super::args::Setup;
+use super::setup::Setup;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{ConsumeOptions, ConsumerEvent, Link, Prefetch, QueueArguments};
+use crate::amqp::{Connection, ConsumeOptions, ConsumerEvent, Prefetch, QueueArguments};
 use crate::base::{Fault, Kind, spawn};
 use crate::queues::{Declare, QueueName, inspect};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
@@ -36,8 +36,8 @@ pub(super) fn set(setup: &Setup) -> Option<PausedMark> {
 }
 
 /// How many workers on this queue are paused, as far as this user may know.
-pub(super) fn count(link: &mut Link, work: &QueueName) -> Result<u32, Fault> {
-    match inspect(link, &queue(work)) {
+pub(super) fn count(connection: &mut Connection, work: &QueueName) -> Result<u32, Fault> {
+    match inspect(connection, &queue(work)) {
         Ok(found) => Ok(found.map_or(0, |found| found.consumers)),
         Err(fault) if fault.kind == Kind::Refused => Ok(0),
         Err(fault) => Err(fault),
@@ -59,14 +59,14 @@ fn keep(connector: &Connector, queue: &str, gone: &Receiver<Infallible>) {
 }
 
 fn consume(connector: &Connector, queue: &str, gone: &Receiver<Infallible>) -> Result<(), Fault> {
-    let mut link = connector.begin(None, Ok, |_| {})?;
-    let channel = link.channel()?;
+    let mut connection = connector.begin(None, Ok, |_| {})?;
+    let channel = connection.channel()?;
     let arguments = QueueArguments::default()
         .with_text("x-queue-type", "classic")
         .with_milliseconds("x-expires", EXPIRES);
     channel.declare(queue, &arguments)?;
     let options = ConsumeOptions::new(Prefetch::from(1));
-    let mut consuming = channel.consume(&link, queue, options)?;
+    let mut consuming = channel.consume(&connection, queue, options)?;
     loop {
         match consuming.wait(gone, Duration::MAX) {
             ConsumerEvent::Ended(fault) => return Err(fault),
@@ -80,5 +80,5 @@ fn consume(connector: &Connector, queue: &str, gone: &Receiver<Infallible>) -> R
         }
     }
     drop(consuming);
-    link.close()
+    connection.close()
 }

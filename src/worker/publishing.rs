@@ -6,14 +6,13 @@
 //! verdict comes when the broker has confirmed it, however long that takes; what the worker
 //! acknowledges after that is safe elsewhere.
 
-use super::args::Setup;
-use super::core::{Outgoing, Verdict};
-use super::session::Outbox;
-use crate::amqp::connector::RetryFor;
+use super::core::{Outgoing, PublishOutcome};
+use super::inbox::Outbox;
+use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, refusal, spawn};
 use crate::publisher::core::{Config, Core, Input, Notice, Scope, Sent, Size, Upkeep};
-use crate::publisher::{Driver, User, WINDOW_BYTES, core as publishing};
-use crate::queues::{Declare, QueueType};
+use crate::publisher::{Driver, PublisherHooks, WINDOW_BYTES, core as publishing};
+use crate::queues::{Declare, QueueType, WorkQueue};
 use crate::task::Task;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::time::{Duration, Instant};
@@ -33,8 +32,10 @@ const LOSSES_BEFORE_WARNING: u32 = 5;
 type Requests = Vec<Input<Task>>;
 
 /// The way to the publisher. Its verdicts come to the inbox.
-#[derive(Default)]
 pub struct Publishing {
+    queue: WorkQueue,
+    connector: Connector,
+    outbox: Outbox,
     /// It is started when it is first needed.
     requests: Option<Sender<Requests>>,
     /// What is to be passed on, together: messages that come one by one leave one by one, too, which
@@ -43,6 +44,20 @@ pub struct Publishing {
 }
 
 impl Publishing {
+    pub fn new(queue: WorkQueue, connector: &Connector, outbox: Outbox) -> Self {
+        let connector = Connector {
+            retry_for: RetryFor::Forever,
+            ..connector.clone()
+        };
+        Self {
+            queue,
+            connector,
+            outbox,
+            requests: None,
+            waiting: Vec::new(),
+        }
+    }
+
     /// Publishes a message, with the next [`Publishing::pass_on`]. The work queue's real
     /// type as far as it is known counts the first time.
     ///
@@ -51,16 +66,15 @@ impl Publishing {
     pub(super) fn publish(
         &mut self,
         mut outgoing: Outgoing,
-        setup: &Setup,
         queue_type: Option<QueueType>,
     ) -> Result<(), Fault> {
-        if let Some(after) = outgoing.to.expiration(setup.queue.declare) {
+        if let Some(after) = outgoing.to.expiration(self.queue.declare) {
             let task = &mut outgoing.payload;
             let properties = std::mem::take(&mut task.properties);
             task.properties = properties.with_expiration(after.as_millis());
         }
         if self.requests.is_none() {
-            self.requests = Some(Self::start(setup, queue_type)?);
+            self.requests = Some(self.start(queue_type)?);
         }
         self.waiting.push(Input::Message(outgoing));
         Ok(())
@@ -79,18 +93,18 @@ impl Publishing {
         }
     }
 
-    fn start(setup: &Setup, queue_type: Option<QueueType>) -> Result<Sender<Requests>, Fault> {
+    fn start(&self, queue_type: Option<QueueType>) -> Result<Sender<Requests>, Fault> {
         let (sender, requests) = unbounded();
         let mut relay = Relay {
             requests,
             is_over: false,
-            outbox: setup.outbox.clone(),
-            declare: setup.queue.declare,
+            outbox: self.outbox.clone(),
+            declare: self.queue.declare,
             losses: 0,
         };
-        let connector = setup.retrying_for(RetryFor::Forever);
+        let connector = self.connector.clone();
         let config = Config {
-            work: setup.queue.clone(),
+            work: self.queue.clone(),
             upkeep: Upkeep::Others,
             queue_type: queue_type.unwrap_or(QueueType::Classic),
             window: Size {
@@ -105,7 +119,7 @@ impl Publishing {
         spawn("publisher", move || {
             let (mut core, ended) = Driver::new(connector, core, &mut relay).run();
             if let Err(fault) = ended {
-                relay.leave(&mut core, &Verdict::Undecided(fault));
+                relay.leave(&mut core, &PublishOutcome::Undecided(fault));
             }
         })?;
         Ok(sender)
@@ -124,20 +138,20 @@ struct Relay {
 }
 
 impl Relay {
-    fn tell(&self, number: u64, verdict: Verdict) {
+    fn tell(&self, number: u64, verdict: PublishOutcome) {
         self.outbox
-            .input(super::core::Input::Verdict(number, verdict));
+            .input(super::core::Input::PublishOutcome(number, verdict));
     }
 
     /// Gives up all that has no verdict.
-    fn leave(&self, core: &mut Core<Task>, verdict: &Verdict) {
+    fn leave(&self, core: &mut Core<Task>, verdict: &PublishOutcome) {
         for (number, ..) in core.take_unfinished() {
             self.tell(number, verdict.clone());
         }
     }
 }
 
-impl User for Relay {
+impl PublisherHooks for Relay {
     type Payload = Task;
     type Arrival = Requests;
 
@@ -158,12 +172,12 @@ impl User for Relay {
         }
     }
 
-    fn verdict(&mut self, verdict: publishing::Verdict<Task>) -> Result<(), Fault> {
-        use publishing::Verdict::{Confirmed, Refused, Withdrawn};
+    fn verdict(&mut self, verdict: publishing::PublishOutcome<Task>) -> Result<(), Fault> {
+        use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
         match verdict {
             Confirmed { number, queue, .. } => {
                 self.losses = 0;
-                self.tell(number, Verdict::Confirmed(queue.to_string()));
+                self.tell(number, PublishOutcome::Confirmed(queue.to_string()));
             }
             Refused {
                 number,
@@ -174,15 +188,15 @@ impl User for Relay {
                 let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
                 let queue = fault.reply().and_then(refusal::missing_queue);
                 let missing = queue.filter(|_| is_not_declared).map(missing);
-                self.tell(number, Verdict::Refused(missing.unwrap_or(fault)));
+                self.tell(number, PublishOutcome::Refused(missing.unwrap_or(fault)));
             }
             Withdrawn {
                 number,
                 sent: Sent::No,
-            } => self.tell(number, Verdict::Withdrawn),
+            } => self.tell(number, PublishOutcome::Withdrawn),
             Withdrawn { number, .. } => {
                 let fault = Fault::new(Kind::Lost, "the broker has not confirmed it");
-                self.tell(number, Verdict::Undecided(fault));
+                self.tell(number, PublishOutcome::Undecided(fault));
             }
         }
         Ok(())
@@ -210,7 +224,7 @@ impl User for Relay {
         if fault.kind == Kind::Interrupted {
             return Err(fault);
         }
-        self.leave(core, &Verdict::Refused(fault));
+        self.leave(core, &PublishOutcome::Refused(fault));
         Ok(())
     }
 

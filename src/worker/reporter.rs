@@ -1,9 +1,9 @@
 //! What a worker prints: lines for people or JSON events for programs, the output of commands in between, and the progress
 //! on a terminal.
 
-use super::args::Setup;
-use super::core::{Ack, Ending, Event, Job, Next, Outcome, Step, Worker, messages};
-use super::slots::{Ran, To};
+use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome, Step, Worker, messages};
+use super::setup::Setup;
+use super::slots::{RunOutput, To};
 use crate::base::{Fault, counted, milliseconds, rounded};
 use crate::output::progress::{TICK, TaskBars};
 use crate::output::{Fields, Report, insert_body};
@@ -118,9 +118,9 @@ impl<'a> Reporter<'a> {
     }
 
     /// Passes on what the command in this slot wrote, of whose end is told next.
-    pub fn pass_on(&mut self, slot: usize, ran: Ran) -> Outcome {
+    pub fn pass_on(&mut self, slot: usize, ran: RunOutput) -> Outcome {
         self.bars.ended(slot);
-        if ran.outcome.ending != Ending::Exit(0) {
+        if ran.outcome.status != ExitStatus::Exit(0) {
             // One that writes there itself may have failed for that.
             self.report.look_at_stdout();
         }
@@ -241,7 +241,7 @@ impl<'a> Reporter<'a> {
 
 /// Whether a command's own output streams to the terminal.
 fn streams(setup: &Setup) -> bool {
-    !setup.args.command.is_empty() && setup.core.slots == 1
+    setup.args.command.is_given() && setup.core.slots == 1
 }
 
 /// What people read of a step.
@@ -252,16 +252,16 @@ fn line(setup: &Setup, job: &Job, step: &Step, red: Style) -> Option<String> {
         Step::Done(_) if setup.core.slots == 1 => return Some(" [x] Done".to_owned()),
         Step::Done(_) => " [x] Done",
         Step::Cancelled => " [x] Cancelled",
-        Step::Failed(_, ending, next) => {
+        Step::Failed(_, status, next) => {
             let next = match (setup.core.ack, next) {
                 (Ack::Auto, _) => "lost, by --ack auto",
                 (Ack::Never, _) => "returns when this worker ends",
-                (_, Next::Retry(pause)) => &format!("retry in {}", format_duration(*pause)),
-                (_, Next::Requeue) => "back to the queue",
-                (_, Next::DeadLetter) => "dead letter",
+                (_, Disposition::Retry(pause)) => &format!("retry in {}", format_duration(*pause)),
+                (_, Disposition::Requeue) => "back to the queue",
+                (_, Disposition::DeadLetter) => "dead letter",
                 _ => "dropped",
             };
-            let (attempt, why) = (messages::attempt(&job.task), ending.describe());
+            let (attempt, why) = (messages::attempt(&job.task), status.describe());
             &format!("{red} [!] Failed{red:#} (attempt {attempt}: {why}; {next})")
         }
         // Of a task that has failed here that was told.
@@ -283,14 +283,14 @@ fn fields(job: &Job, step: &Step) -> Fields {
     insert_body(&mut fields, &job.task.body);
     match step {
         Step::Done(took) => fields["duration_ms"] = json!(milliseconds(*took)),
-        Step::Failed(took, ending, _) => {
+        Step::Failed(took, status, _) => {
             fields["duration_ms"] = json!(milliseconds(*took));
-            match ending {
-                Ending::Exit(code) => fields["exit_code"] = json!(code),
-                Ending::Signal(signal) => fields["signal"] = json!(signal),
+            match status {
+                ExitStatus::Exit(code) => fields["exit_code"] = json!(code),
+                ExitStatus::Signal(signal) => fields["signal"] = json!(signal),
                 _ => {}
             }
-            fields["error"] = json!(ending.describe());
+            fields["error"] = json!(status.describe());
         }
         Step::Retried(pause) => fields["delay_ms"] = json!(milliseconds(*pause)),
         Step::DeadLettered(reason) => fields["error"] = json!(reason),

@@ -2,17 +2,17 @@
 //!
 //! One thread owns the connection and all state, and it alone acknowledges. Other threads write to its inbox.
 
-use super::args::Setup;
-use super::connection::{Learnt, Subscription};
+use super::connection::{BrokerInfo, Subscription};
 use super::core::{
-    Action, CannotRun, ConsumeOn, End, Ending, Event, Input, Job, Moment, Outcome, Outgoing,
-    Reason, Urgency, Verdict, Worker,
+    Action, CannotRun, ConsumeOn, End, Event, ExitStatus, Input, Job, Moment, Outcome, Outgoing,
+    PublishOutcome, Reason, StopSignal, Worker,
 };
-use super::slots::{Order, Ran, Slots};
+use super::inbox::Incoming;
+use super::setup::Setup;
+use super::slots::{RunOutput, SlotRequest, Slots};
 use super::{monitoring::Monitoring, paused_mark, publishing::Publishing, reporter::Reporter};
 use crate::base::{ExitCode, Fault, Kind};
 use crate::queues::Destination;
-use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -21,42 +21,6 @@ const SIGNAL_COMES: Duration = Duration::from_millis(100);
 
 /// How long it may take to hear that a command has ended that was killed.
 const AFTER_KILL: Duration = Duration::from_secs(1);
-
-/// What reaches the loop besides deliveries.
-pub enum Incoming {
-    Input(Input),
-    Warning(String),
-    /// What came of the first task in a slot; and when, if the slot may have gone on: with `--lines`.
-    Ended(usize, Option<Moment>, Result<Ran, CannotRun>),
-    /// A command that reads lines has found the end of them.
-    Finished(Result<(), Fault>),
-    /// All is told that users had cancelled before, says the listener of this number.
-    CaughtUp(u64),
-}
-
-/// The way to the inbox.
-#[derive(Clone)]
-pub struct Outbox(Sender<Incoming>);
-
-impl Outbox {
-    pub fn new() -> (Self, Receiver<Incoming>) {
-        let (sender, inbox) = unbounded();
-        (Self(sender), inbox)
-    }
-
-    pub fn send(&self, incoming: Incoming) {
-        // Nobody is there only where the worker has ended.
-        let _ = self.0.send(incoming);
-    }
-
-    pub fn input(&self, input: Input) {
-        self.send(Incoming::Input(input));
-    }
-
-    pub fn warn(&self, text: String) {
-        self.send(Incoming::Warning(text));
-    }
-}
 
 /// What ends the loop over one consumer, or without any.
 pub enum Interrupt {
@@ -82,7 +46,7 @@ pub struct Session<'a> {
     pub pretended: BTreeSet<(Instant, usize)>,
     pub reporter: Reporter<'a>,
     pub publishing: Publishing,
-    pub learnt: Learnt,
+    pub broker_info: BrokerInfo,
     pub monitoring: Monitoring,
     /// While the host is busy.
     pub paused: Option<paused_mark::PausedMark>,
@@ -103,19 +67,17 @@ impl Session<'_> {
         match (fault, self.reporter.failure()) {
             (None, _) if reason == Reason::Interrupted => Ok(ExitCode::INTERRUPTED),
             (Some(fault), _) | (_, Some(fault)) => Err(fault),
-            _ if self.setup.args.fail && self.reporter.has_given_up() => Ok(ExitCode::FAILURE),
+            _ if self.setup.args.work.fail && self.reporter.has_given_up() => Ok(ExitCode::FAILURE),
             _ => Ok(ExitCode::DONE),
         }
     }
 
     /// Waits for the end of commands that read lines. Returns what was wrong with them.
     fn finish_lines(&mut self) -> Option<Fault> {
-        let Setup {
-            args, core, inbox, ..
-        } = self.setup;
+        let Setup { core, inbox, .. } = self.setup;
         let slots = self.slots.as_mut().filter(|_| core.reads_lines)?;
         slots.close();
-        let until = Instant::now() + args.limits.kill_after + AFTER_KILL;
+        let until = Instant::now() + core.ending.kill_after? + AFTER_KILL;
         let mut finished = Vec::new();
         while finished.len() < core.slots {
             match inbox.recv_deadline(until) {
@@ -124,7 +86,7 @@ impl Session<'_> {
                     finished.push(Ok(()));
                 }
                 Ok(Incoming::Finished(result)) => finished.push(result),
-                Ok(Incoming::Input(Input::Signal)) => slots.signal(Urgency::Term),
+                Ok(Incoming::Input(Input::Signal)) => slots.signal(StopSignal::Term),
                 Ok(_) => {}
                 Err(_) => break,
             }
@@ -189,7 +151,9 @@ impl Session<'_> {
             }
             Incoming::Ended(slot, _, Err(why)) => self.happened(Input::NotStarted(slot, why)),
             Incoming::CaughtUp(by) => {
-                self.learnt.awaited_listener.take_if(|number| *number == by);
+                self.broker_info
+                    .awaited_listener
+                    .take_if(|number| *number == by);
             }
             Incoming::Finished(_) => {}
         }
@@ -215,7 +179,7 @@ impl Session<'_> {
     }
 
     /// Passes on what a command wrote, behind all that has happened before its end.
-    fn pass_on(&mut self, slot: usize, ran: Ran) -> Outcome {
+    fn pass_on(&mut self, slot: usize, ran: RunOutput) -> Outcome {
         self.tell_all();
         self.reporter.pass_on(slot, ran)
     }
@@ -234,7 +198,7 @@ impl Session<'_> {
             Event::Task(ref job, ref step) => self.monitoring.task(job, step),
             _ => {}
         }
-        self.reporter.tell(event, &self.learnt.address);
+        self.reporter.tell(event, &self.broker_info.address);
     }
 
     /// Carries out what is to be done now, until there is nothing left but to wait.
@@ -250,7 +214,7 @@ impl Session<'_> {
                 (None, Some((at, slot))) if at <= Instant::now() => {
                     self.pretended.pop_first();
                     self.reporter.bars.ended(slot);
-                    self.happened(Input::Ended(slot, Ending::Exit(0).into()));
+                    self.happened(Input::Ended(slot, ExitStatus::Exit(0).into()));
                 }
                 (None, _) if self.loses_output() => {}
                 (None, _) => return Ok(()),
@@ -269,8 +233,10 @@ impl Session<'_> {
             (Action::End(end), ..) => return Err(Interrupt::End(end)),
             (Action::Report(event), ..) => self.tell(event),
             (Action::Start(slot, job), _, Some(_)) => self.start(slot, job),
-            (Action::WriteAhead(slot, job), _, Some(to)) => to.order(slot, Order::WriteAhead(job)),
-            (Action::EndTask(slot, task), _, Some(slots)) => slots.end_task(slot, task),
+            (Action::WriteAhead(slot, job), _, Some(to)) => {
+                to.order(slot, SlotRequest::WriteAhead(job))
+            }
+            (Action::TerminateTask(slot, task), _, Some(slots)) => slots.terminate_task(slot, task),
             (Action::Signal(urgency), _, Some(slots)) => slots.signal(urgency),
             (Action::Start(slot, job), _, None) => {
                 let takes = self.setup.args.pretends(&job.task.body).unwrap_or_default();
@@ -288,7 +254,7 @@ impl Session<'_> {
             (Action::Count(queues), Some(on), _) => self.count(&queues, on)?,
             // Void without a connection, or without a command.
             (Action::Return(_) | Action::CancelConsumer | Action::Count(_), None, _)
-            | (Action::WriteAhead(..) | Action::EndTask(..), _, None) => {}
+            | (Action::WriteAhead(..) | Action::TerminateTask(..), _, None) => {}
         }
         Ok(())
     }
@@ -300,7 +266,7 @@ impl Session<'_> {
             self.reporter.bars.ended(slot);
             self.happened(Input::NotStarted(slot, CannotRun::Ever(fault)));
         } else if let Some(slots) = &self.slots {
-            slots.order(slot, Order::Start(job));
+            slots.order(slot, SlotRequest::Start(job));
         }
     }
 
@@ -309,13 +275,16 @@ impl Session<'_> {
         self.loses_output();
         // A finished task stays finished. One that failed may have failed for want of a reader.
         let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
-        let (number, queue_type) = (outgoing.number, self.learnt.queue_type);
+        let (number, queue_type) = (outgoing.number, self.broker_info.queue_type);
         let published = match self.reporter.failure() {
             Some(fault) if !(is_result && self.core.is_told_to_stop()) => Err(fault),
-            _ => self.publishing.publish(outgoing, self.setup, queue_type),
+            _ => self.publishing.publish(outgoing, queue_type),
         };
         if let Err(fault) = published {
-            self.happened(Input::Verdict(number, Verdict::Undecided(fault)));
+            self.happened(Input::PublishOutcome(
+                number,
+                PublishOutcome::Undecided(fault),
+            ));
         }
     }
 

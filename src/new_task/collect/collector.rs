@@ -4,7 +4,7 @@
 use super::journal;
 use super::state::{ResultKey, State};
 use crate::amqp::{
-    AckMode, Channel, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Link, Prefetch,
+    AckMode, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Prefetch,
 };
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
@@ -39,14 +39,14 @@ impl Collector<'_> {
     /// Collects over this connection.
     pub(super) fn collect(
         &mut self,
-        link: &mut Link,
+        connection: &mut Connection,
         when_cancelled: &WhenCancelled,
     ) -> Result<(), Fault> {
-        let channel = link.channel()?;
+        let channel = connection.channel()?;
         // They come again.
         self.reporter.printer.written.clear();
         let mut prefetch = PREFETCH;
-        let mut consuming = self.consume(link, &channel, prefetch)?;
+        let mut consuming = self.consume(connection, &channel, prefetch)?;
         let mut came = 0;
         let mut looked = Instant::now();
         // All was there at the last look, but for what may have been on its way here.
@@ -73,7 +73,7 @@ impl Collector<'_> {
                 ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {}
             }
             if !self.is_settled() {
-                self.settle(link, &channel)?;
+                self.settle(connection, &channel)?;
                 continue;
             }
             let now = Instant::now();
@@ -90,7 +90,7 @@ impl Collector<'_> {
                 bar.results(counts.done, counts.failed, counts.sent);
             }
             if is_complete || looked + LOOK <= now {
-                let (ready, state) = journal::read(link, &self.queue)?;
+                let (ready, state) = journal::read(connection, &self.queue)?;
                 looked = Instant::now();
                 self.state.merge(&state);
                 self.drop_collected();
@@ -106,7 +106,7 @@ impl Collector<'_> {
                 }
                 drop(consuming);
                 prefetch = prefetch.saturating_add(prefetch.get());
-                consuming = self.consume(link, &channel, prefetch)?;
+                consuming = self.consume(connection, &channel, prefetch)?;
                 came = 0;
             }
         }
@@ -119,7 +119,7 @@ impl Collector<'_> {
 
     fn consume<'c>(
         &self,
-        link: &Link,
+        connection: &Connection,
         channel: &'c Channel,
         prefetch: NonZeroU16,
     ) -> Result<Consuming<'c>, Fault> {
@@ -127,9 +127,9 @@ impl Collector<'_> {
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
             settlement: AckMode::ByUs,
-            timeout: consumer_timeout(queue.queue_type, link.series()),
+            timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
-        let consuming = channel.consume(link, &queue.name, options);
+        let consuming = channel.consume(connection, &queue.name, options);
         consuming.map_err(|fault| match fault.reply() {
             Some(reply) if is_missing(reply, &queue.name) => {
                 let text = format!("the results `{}` were deleted", queue.results);
@@ -145,10 +145,10 @@ impl Collector<'_> {
     }
 
     /// Notes what was printed. Then the broker may forget it.
-    fn settle(&mut self, link: &mut Link, channel: &Channel) -> Result<(), Fault> {
+    fn settle(&mut self, connection: &mut Connection, channel: &Channel) -> Result<(), Fault> {
         let printer = &mut self.reporter.printer;
         if !printer.printed.is_empty() {
-            journal::add(link, &self.queue, &printer.printed)?;
+            journal::add(connection, &self.queue, &printer.printed)?;
             printer.printed = State::default();
         }
         channel.ack_all(std::mem::take(&mut printer.written))

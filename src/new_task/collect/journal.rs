@@ -2,15 +2,15 @@
 
 use super::state::State;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{AckToken, Channel, ConsumeOptions, ConsumerEvent, Link, Prefetch, Properties};
+use crate::amqp::{
+    AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
+};
 use crate::base::{Fault, Kind, escape, is_cancelled};
+use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::queues::{Ask, Declare, QueueType, ResultsQueue, What, WorkQueue, inspect};
 use crossbeam_channel::never;
 use std::thread;
 use std::time::{Duration, Instant};
-
-/// A broker that is killed may forget a quorum queue that is younger than this.
-const YOUNG: Duration = Duration::from_secs(2);
 
 /// How long the end of a command may take that notes which tasks it has sent.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -26,8 +26,11 @@ const MANY: usize = 32;
 ///
 /// # Errors
 /// [`Kind::Queue`] if there are no such results.
-pub(super) fn read(link: &mut Link, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
-    let Some(found) = inspect(link, &queue.name)? else {
+pub(super) fn read(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+) -> Result<(u32, State), Fault> {
+    let Some(found) = inspect(connection, &queue.name)? else {
         let text = format!(
             "there are no results `{}` (queue `{}`): they were never sent, were all collected, or have expired",
             queue.results,
@@ -36,22 +39,28 @@ pub(super) fn read(link: &mut Link, queue: &ResultsQueue) -> Result<(u32, State)
         return Err(Fault::new(Kind::Queue, text));
     };
     let name = queue.state().name;
-    let channel = lock(link, &name)?;
-    let (state, tokens) = messages(&channel, link, &name)?;
-    if tokens.len() > MANY && add(link, queue, &state).is_ok() {
+    let channel = lock(connection, &name)?;
+    let (state, tokens) = messages(&channel, connection, &name)?;
+    if tokens.len() > MANY && add(connection, queue, &state).is_ok() {
         // What is left is read again, and says the same.
         let _ = channel.ack_all(tokens);
     }
     // The messages that were read are in their queue again before others look.
     drop(channel);
-    link.channel()?.delete_nowait(&format!("{name}.lock"))?;
+    connection
+        .channel()?
+        .delete_nowait(&format!("{name}.lock"))?;
     Ok((found.ready, state))
 }
 
-fn messages(channel: &Channel, link: &Link, queue: &str) -> Result<(State, Vec<AckToken>), Fault> {
+fn messages(
+    channel: &Channel,
+    connection: &Connection,
+    queue: &str,
+) -> Result<(State, Vec<AckToken>), Fault> {
     let ready = channel.inspect(queue)?.ready as usize;
     let options = ConsumeOptions::new(Prefetch::Unlimited);
-    let mut consuming = channel.consume(link, queue, options)?;
+    let mut consuming = channel.consume(connection, queue, options)?;
     let (mut state, mut tokens) = (State::default(), Vec::new());
     while tokens.len() < ready {
         let delivery = match consuming.wait(&never::<()>(), LIMIT) {
@@ -76,11 +85,11 @@ fn messages(channel: &Channel, link: &Link, queue: &str) -> Result<(State, Vec<A
 
 /// A channel of a connection that alone may read the state, until it ends: what one reader has in hand,
 /// another one would not see.
-fn lock(link: &mut Link, name: &str) -> Result<Channel, Fault> {
+fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
     const RESOURCE_LOCKED: u16 = 405;
     let deadline = Instant::now() + LIMIT;
     loop {
-        let channel = link.channel()?;
+        let channel = connection.channel()?;
         let Err(fault) = channel.declare_exclusive(&format!("{name}.lock")) else {
             return Ok(channel);
         };
@@ -96,27 +105,36 @@ fn lock(link: &mut Link, name: &str) -> Result<Channel, Fault> {
 }
 
 /// Adds a part to the state, and returns when it is safe. Nobody needs it if the queue is gone.
-pub(super) fn add(link: &mut Link, queue: &ResultsQueue, part: &State) -> Result<(), Fault> {
+pub(super) fn add(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+    part: &State,
+) -> Result<(), Fault> {
     let properties = Properties::persistent().with_content_type("application/json".to_owned());
     let state = queue.state().name;
-    link.publish(&state, properties, &part.to_json(), LIMIT)
+    connection
+        .publish(&state, properties, &part.to_json(), LIMIT)
         .map(drop)
 }
 
 /// Makes the queues of results that are collected later, where they are missing, and the work queue if it
 /// is given and may be made. They are safe when this returns: new ones wait for that together. Whether those of
 /// results were there.
-fn make(link: &mut Link, queue: &ResultsQueue, work: Option<&WorkQueue>) -> Result<bool, Fault> {
+fn make(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+    work: Option<&WorkQueue>,
+) -> Result<bool, Fault> {
     let (mut were_there, mut is_young) = (true, false);
     let is_fixed = work.is_some_and(|work| work.declare == Declare::No);
     if let Some(work) = work.filter(|_| !is_fixed) {
-        if inspect(link, work.name.as_str())?.is_none() {
-            let (_, made) = work.open(link)?;
+        if inspect(connection, work.name.as_str())?.is_none() {
+            let (_, made) = work.open(connection)?;
             is_young = made.queue_type != Some(QueueType::Classic);
         }
     }
     for queue in [queue.clone(), queue.state()] {
-        if inspect(link, &queue.name)?.is_some() {
+        if inspect(connection, &queue.name)?.is_some() {
             continue;
         }
         if is_fixed {
@@ -133,11 +151,11 @@ fn make(link: &mut Link, queue: &ResultsQueue, work: Option<&WorkQueue>) -> Resu
             QueueType::Classic => What::Make(queue.arguments()),
         };
         let queue = queue.name;
-        let (made, _) = Ask { queue, what }.put(link.channel()?, link.series());
+        let (made, _) = Ask { queue, what }.put(connection.channel()?, connection.version());
         made?;
     }
     if is_young {
-        thread::sleep(YOUNG);
+        thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
     Ok(were_there)
 }
@@ -151,10 +169,10 @@ pub(in crate::new_task) fn note(
     work: Option<&WorkQueue>,
     retrying: impl FnMut(&Fault),
 ) -> Result<bool, Fault> {
-    let note = |mut link: Link| {
-        let were_there = make(&mut link, queue, work)?;
-        add(&mut link, queue, part)?;
-        let _ = link.close();
+    let note = |mut connection: Connection| {
+        let were_there = make(&mut connection, queue, work)?;
+        add(&mut connection, queue, part)?;
+        let _ = connection.close();
         Ok(were_there)
     };
     connector.begin(None, note, retrying)

@@ -10,7 +10,7 @@ pub(super) use state::{Numbers, ResultKey, State};
 use super::args::NewTaskArgs;
 use super::publish::{connector, results_queue};
 use super::reporter::Reporter;
-use crate::amqp::Link;
+use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{EndsAt, ExitCode, Fault, Kind, WhenCancelled, on_signal};
 use crate::output::Report;
@@ -54,7 +54,7 @@ pub(super) fn run(
     let when_cancelled = on_signal(EndsAt::FIRST, || {})?;
     let connector = connector(args, when_cancelled, report)?;
     let queue = results_queue(args, name)?;
-    let read = |mut link: Link| journal::read(&mut link, &queue);
+    let read = |mut connection: Connection| journal::read(&mut connection, &queue);
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
     let (ready, state) = connector.begin(None, read, retrying)?;
     if args.status {
@@ -83,9 +83,9 @@ fn collect(
     let (queue, printed) = (&collector.queue, &collector.reporter.printer.printed);
     if !printed.is_empty() {
         // It must not be printed again by the next collector, if there is anything left for one.
-        let note = |mut link: Link| {
-            journal::add(&mut link, queue, printed)?;
-            let _ = link.close();
+        let note = |mut connection: Connection| {
+            journal::add(&mut connection, queue, printed)?;
+            let _ = connection.close();
             Ok(())
         };
         ended = ended.and(undeterred(connector).begin(None, note, |_| {}));
@@ -119,7 +119,10 @@ impl Collector<'_> {
         let when_cancelled = &connector.options.when_cancelled;
         let this = RefCell::new(self);
         let retrying = |fault: &Fault| this.borrow().reporter.retrying(fault);
-        let collect = |link| this.borrow_mut().over_connection(link, when_cancelled);
+        let collect = |connection| {
+            this.borrow_mut()
+                .over_connection(connection, when_cancelled)
+        };
         while let Some(lost) = connector.begin(None, collect, retrying)? {
             retrying(&lost);
         }
@@ -129,16 +132,16 @@ impl Collector<'_> {
     /// Collects over one connection. If that was lost after a while: why.
     fn over_connection(
         &mut self,
-        mut link: Link,
+        mut connection: Connection,
         when_cancelled: &WhenCancelled,
     ) -> Result<Option<Fault>, Fault> {
         let began = Instant::now();
-        self.reporter.connected(link.address());
-        let Err(fault) = self.collect(&mut link, when_cancelled) else {
-            let _ = link.close();
+        self.reporter.connected(connection.address());
+        let Err(fault) = self.collect(&mut connection, when_cancelled) else {
+            let _ = connection.close();
             return Ok(None);
         };
-        let fault = link.diagnose(fault);
+        let fault = connection.diagnose(fault);
         let has_stood = self.last > began || began.elapsed() > BRIEF;
         if fault.is_transient() && has_stood {
             return Ok(Some(fault));

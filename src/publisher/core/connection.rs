@@ -34,7 +34,7 @@ pub(super) enum ConnectionPhase {
 
 /// The connection and its channel.
 #[derive(Debug)]
-pub(super) struct Connection {
+pub(super) struct ConnectionState {
     pub(super) phase: ConnectionPhase,
     pub(super) channel: ConnectionPhase,
     /// The broker takes nothing for now; why.
@@ -58,7 +58,7 @@ pub(super) struct Connection {
     opened: Instant,
 }
 
-impl Connection {
+impl ConnectionState {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             phase: ConnectionPhase::Closed,

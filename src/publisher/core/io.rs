@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 pub enum Input<P> {
     /// A message to be confirmed.
     Message(Message<P>),
-    /// The message of this number is not to be sent any more. Answered by [`Verdict::Withdrawn`],
+    /// The message of this number is not to be sent any more. Answered by [`PublishOutcome::Withdrawn`],
     /// or by the verdict that was faster.
     Withdraw(u64),
     /// The result of the task of this number came: so the broker took it, confirmed or not.
@@ -88,7 +88,7 @@ pub enum Action<'a, P> {
         payload: &'a P,
     },
     /// What became of a message.
-    Verdict(Verdict<P>),
+    PublishOutcome(PublishOutcome<P>),
     /// Something for the user to know.
     Tell(Notice),
     /// The work queue is of this type.
@@ -102,7 +102,7 @@ pub enum Action<'a, P> {
 
 /// What became of a message: one of these, once.
 #[derive(Debug)]
-pub enum Verdict<P> {
+pub enum PublishOutcome<P> {
     /// It is safe.
     Confirmed {
         /// Which message.

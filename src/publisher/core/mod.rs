@@ -6,7 +6,7 @@
 //! a real broker, a simulation with a model of one.
 //!
 //! What it promises:
-//! - Each message gets exactly one [`Verdict`]. Until then it is sent again, for as long as the
+//! - Each message gets exactly one [`PublishOutcome`]. Until then it is sent again, for as long as the
 //!   [`Config`] allows. Messages without one can be taken out with [`Core::take_unfinished`].
 //! - A verdict concerns one message. After the end of a channel or connection that a message may
 //!   have caused, those that were in flight are sent one at a time, until the cause is found.
@@ -34,14 +34,16 @@ mod suspects;
 mod tests;
 
 pub use crate::queues::Destination;
-pub use io::{Action, Config, Content, Input, Message, Notice, Scope, Sent, Upkeep, Verdict};
+pub use io::{
+    Action, Config, Content, Input, Message, Notice, PublishOutcome, Scope, Sent, Upkeep,
+};
 pub use overdue::PATIENCE;
 pub use pace::{Refusal, Size};
 pub use refusals::refusal as describe;
 
 use crate::base::Fault;
 use crate::queues::Care;
-use connection::Connection;
+use connection::ConnectionState;
 use in_flight::{Entry, InFlight};
 use refusals::Limits;
 use route::Routes;
@@ -56,7 +58,7 @@ pub struct Core<P: 'static> {
     routes: Routes<P>,
     in_flight: InFlight<Entry<P>>,
     limits: Limits,
-    connection: Connection,
+    connection: ConnectionState,
     /// The last time that something was confirmed, or that a new message was sent when none was
     /// in flight. The time without a connection does not count.
     progress: Instant,
@@ -83,7 +85,7 @@ impl<P: Content> Core<P> {
             routes: Routes::new(&config),
             in_flight: InFlight::default(),
             limits: Limits::default(),
-            connection: Connection::new(now),
+            connection: ConnectionState::new(now),
             progress: now,
             newest: 0,
             down_since: Some(now),
@@ -178,12 +180,13 @@ impl<P: Content> Core<P> {
     }
 
     fn refused(&mut self, entry: Entry<P>, fault: Fault, scope: Scope) {
-        self.outbox.push_back(Action::Verdict(Verdict::Refused {
-            number: entry.number,
-            payload: entry.payload,
-            fault,
-            scope,
-        }));
+        self.outbox
+            .push_back(Action::PublishOutcome(PublishOutcome::Refused {
+                number: entry.number,
+                payload: entry.payload,
+                fault,
+                scope,
+            }));
     }
 
     fn tell(&mut self, notice: Notice) {
@@ -192,7 +195,7 @@ impl<P: Content> Core<P> {
 }
 
 fn confirmed<P>(entry: Entry<P>, queue: &Arc<str>) -> Action<'static, P> {
-    Action::Verdict(Verdict::Confirmed {
+    Action::PublishOutcome(PublishOutcome::Confirmed {
         number: entry.number,
         queue: Arc::clone(queue),
         payload: entry.payload,
@@ -200,5 +203,5 @@ fn confirmed<P>(entry: Entry<P>, queue: &Arc<str>) -> Action<'static, P> {
 }
 
 fn withdrawn<P>(number: u64, sent: Sent) -> Action<'static, P> {
-    Action::Verdict(Verdict::Withdrawn { number, sent })
+    Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent })
 }

@@ -152,11 +152,15 @@ impl Bench {
                 Action::Declare { queue, .. } => Did::Declare(queue, Form::Blind),
                 Action::Learnt(_) => continue,
                 Action::Publish { queue, number, .. } => Did::Publish(number, queue.to_owned()),
-                Action::Verdict(Verdict::Confirmed { number, queue, .. }) => {
+                Action::PublishOutcome(PublishOutcome::Confirmed { number, queue, .. }) => {
                     Confirmed(number, queue.to_string())
                 }
-                Action::Verdict(Verdict::Refused { number, scope, .. }) => Refused(number, scope),
-                Action::Verdict(Verdict::Withdrawn { number, sent }) => Withdrawn(number, sent),
+                Action::PublishOutcome(PublishOutcome::Refused { number, scope, .. }) => {
+                    Refused(number, scope)
+                }
+                Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent }) => {
+                    Withdrawn(number, sent)
+                }
                 Action::Tell(notice) => Tell(match notice {
                     Notice::Lost { .. } => "lost",
                     Notice::Refused { .. } => "refused",

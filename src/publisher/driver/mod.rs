@@ -6,9 +6,9 @@ mod questions;
 mod results;
 
 use super::core::{Action, Core, Input};
-use super::{Content, User};
+use super::{Content, PublisherHooks};
 use crate::amqp::connector::Connector;
-use crate::amqp::{Channel, Link, Series};
+use crate::amqp::{BrokerVersion, Channel, Connection};
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
 use crossbeam_channel::{Receiver, never, select};
 use questions::Questions;
@@ -48,7 +48,7 @@ enum Left {
 }
 
 /// Gets a user's messages confirmed.
-pub struct Driver<'a, U: User> {
+pub struct Driver<'a, U: PublisherHooks> {
     user: &'a mut U,
     core: Core<U::Payload>,
     connector: Connector,
@@ -56,7 +56,7 @@ pub struct Driver<'a, U: User> {
     patience: Duration,
     /// The node of the last connection.
     last: Option<String>,
-    series: Series,
+    version: BrokerVersion,
     questions: Questions,
     /// The results queue was there.
     has_results: bool,
@@ -64,7 +64,7 @@ pub struct Driver<'a, U: User> {
     newest_result: u64,
 }
 
-impl<'a, U: User> Driver<'a, U> {
+impl<'a, U: PublisherHooks> Driver<'a, U> {
     /// Of a `core` that has not begun.
     pub fn new(connector: Connector, core: Core<U::Payload>, user: &'a mut U) -> Self {
         const PATIENCE: Duration = Duration::from_secs(60);
@@ -74,7 +74,7 @@ impl<'a, U: User> Driver<'a, U> {
             core,
             connector,
             last: None,
-            series: Series::default(),
+            version: BrokerVersion::default(),
             questions: Questions::default(),
             has_results: false,
             newest_result: 0,
@@ -93,7 +93,7 @@ impl<'a, U: User> Driver<'a, U> {
     fn tell_rest(&mut self) -> Result<(), Fault> {
         let mut told = Ok(());
         while let Some(action) = self.core.next_output() {
-            if let Action::Verdict(verdict) = action {
+            if let Action::PublishOutcome(verdict) = action {
                 told = told.and(self.user.verdict(verdict));
             }
         }
@@ -101,18 +101,18 @@ impl<'a, U: User> Driver<'a, U> {
     }
 
     fn over_connections(&mut self) -> Result<(), Fault> {
-        while let Some(mut link) = self.await_link()? {
-            let left = self.over_connection(&mut link)?;
+        while let Some(mut connection) = self.await_link()? {
+            let left = self.over_connection(&mut connection)?;
             match left {
                 Left::Done => return Ok(()),
                 Left::Ended(fault) => {
-                    let fault = link.diagnose(fault);
+                    let fault = connection.diagnose(fault);
                     self.core
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
-                Left::GivenUp | Left::Replaced => link.give_up(),
+                Left::GivenUp | Left::Replaced => connection.give_up(),
             }
-            drop(link);
+            drop(connection);
             self.questions = Questions::default();
             self.user.channel_gone()?;
         }
@@ -123,12 +123,12 @@ impl<'a, U: User> Driver<'a, U> {
     /// published on.
     fn next(
         &mut self,
-        mut link: Option<&mut Link>,
+        mut connection: Option<&mut Connection>,
         open: Option<&Channel>,
         now: Instant,
     ) -> Result<NextStep, Fault> {
-        if let Some(link) = &mut link {
-            self.take_answers(link)?;
+        if let Some(connection) = &mut connection {
+            self.take_answers(connection)?;
         }
         let mut burst = None;
         let mut count = 0;
@@ -158,7 +158,7 @@ impl<'a, U: User> Driver<'a, U> {
                     }
                 }
                 // What the user does with it may take long, which is nobody else's fault.
-                Action::Verdict(verdict) => {
+                Action::PublishOutcome(verdict) => {
                     burst = None;
                     self.user.verdict(verdict)?;
                 }
@@ -175,8 +175,8 @@ impl<'a, U: User> Driver<'a, U> {
                 Action::Ask { number, ask } => {
                     // What was published leaves now.
                     drop(burst);
-                    if let Some(link) = link {
-                        self.ask(link, number, ask)?;
+                    if let Some(connection) = connection {
+                        self.ask(connection, number, ask)?;
                     }
                     return Ok(NextStep::Again);
                 }
@@ -186,7 +186,7 @@ impl<'a, U: User> Driver<'a, U> {
                         return Ok(NextStep::Failed(fault));
                     }
                 }
-                Action::Learnt(queue_type) => self.user.queue_is_of(queue_type, self.series),
+                Action::Learnt(queue_type) => self.user.queue_is_of(queue_type, self.version),
                 Action::Wait(until) => return Ok(NextStep::Wait(until)),
             }
         }

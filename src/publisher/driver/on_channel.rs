@@ -2,9 +2,9 @@
 
 use super::results::{Listening, await_leaving};
 use super::{Driver, Left, NextStep, interrupted};
-use crate::amqp::{Channel, Confirms, Delivery, Link, PublishNews, Waited};
+use crate::amqp::{Channel, Confirms, Connection, Delivery, PublishNews, Waited};
 use crate::base::{Fault, Kind};
-use crate::publisher::User;
+use crate::publisher::PublisherHooks;
 use crate::publisher::core::Input;
 use crossbeam_channel::never;
 use std::time::Instant;
@@ -13,19 +13,19 @@ use std::time::Instant;
 /// without end keep no time-out from being noticed.
 const AT_ONCE: usize = 1024;
 
-impl<U: User> Driver<'_, U> {
+impl<U: PublisherHooks> Driver<'_, U> {
     /// Publishes on `channel` until all is done or it is of no more use.
     pub(super) fn over_channel(
         &mut self,
-        link: &mut Link,
+        connection: &mut Connection,
         channel: &Channel,
     ) -> Result<Left, Fault> {
         self.newest_result = 0;
-        let mut listening = match self.listen(link, channel)? {
+        let mut listening = match self.listen(connection, channel)? {
             Ok(listening) => listening,
             Err(left) => return Ok(left),
         };
-        let mut confirms = match channel.confirms(link) {
+        let mut confirms = match channel.confirms(connection) {
             Ok(confirms) => confirms,
             Err(fault) => return Ok(Left::Ended(fault)),
         };
@@ -33,15 +33,15 @@ impl<U: User> Driver<'_, U> {
             confirms.listen_to(&listening.consuming);
         }
         self.core.handle(Input::ChannelOpened, Instant::now());
-        let mut left = self.pump(link, channel, &mut confirms, &mut listening);
+        let mut left = self.pump(connection, channel, &mut confirms, &mut listening);
         // What came before the end still counts.
         let taken = self.take_notices(&mut confirms);
-        let before = link.written();
+        let before = connection.written();
         let is_usable = !matches!(left, Ok(Left::Ended(_) | Left::GivenUp));
         let has_acked = is_usable && matches!(self.ack_written(channel, None), Ok(true));
         if has_acked && (left.is_err() || taken.is_err()) {
             // The connection is not closed, but ended.
-            await_leaving(link, before);
+            await_leaving(connection, before);
         }
         taken?;
         if listening.is_some() {
@@ -54,7 +54,7 @@ impl<U: User> Driver<'_, U> {
             let is_told = matches!(&left, Ok(Left::Ended(fault)) if fault.reply().is_some());
             if !is_told && !matches!(left, Ok(Left::Done | Left::Replaced)) {
                 // Otherwise the end of the consumer would wait for a broker that says nothing.
-                link.give_up();
+                connection.give_up();
             }
         }
         if matches!(left, Ok(Left::Done)) {
@@ -65,7 +65,7 @@ impl<U: User> Driver<'_, U> {
 
     fn pump<'c>(
         &mut self,
-        link: &mut Link,
+        connection: &mut Connection,
         channel: &'c Channel,
         confirms: &mut Confirms<'_>,
         listening: &mut Option<Listening<'c>>,
@@ -78,7 +78,7 @@ impl<U: User> Driver<'_, U> {
             let now = Instant::now();
             let (newest, held) = (self.newest_result, self.user.held_results());
             if let Some(before) = listening.take_if(|before| before.is_stuck(newest, held)) {
-                match self.listen_for_more(link, before)? {
+                match self.listen_for_more(connection, before)? {
                     Some(more) => confirms.listen_to(&listening.insert(more).consuming),
                     // Another channel finds out why.
                     None => return Ok(Left::Replaced),
@@ -87,8 +87,8 @@ impl<U: User> Driver<'_, U> {
             if self.is_cancelled() {
                 return Err(interrupted("interrupted"));
             }
-            self.core.handle(Input::Written(link.written()), now);
-            let until = match self.next(Some(&mut *link), Some(channel), now)? {
+            self.core.handle(Input::Written(connection.written()), now);
+            let until = match self.next(Some(&mut *connection), Some(channel), now)? {
                 NextStep::Again | NextStep::Connect { .. } => continue,
                 NextStep::Failed(fault) => return Ok(Left::Ended(fault)),
                 NextStep::Disconnect => return Ok(Left::GivenUp),
@@ -105,7 +105,7 @@ impl<U: User> Driver<'_, U> {
             let look = self.user.next_look(&mut self.core);
             let look = look.filter(|_| self.questions.may_look(now));
             if look.is_some_and(|at| at <= now) {
-                self.look_at_work_queue(link)?;
+                self.look_at_work_queue(connection)?;
                 continue;
             }
             let until = until.into_iter().chain(look).min();

@@ -1,9 +1,9 @@
 //! One connection: how it is made, and what is done on it besides publishing.
 
 use super::{Driver, Left, NextStep, interrupted};
-use crate::amqp::{Channel, Connecting, Link};
+use crate::amqp::{Channel, Connecting, Connection};
 use crate::base::{Fault, Kind};
-use crate::publisher::User;
+use crate::publisher::PublisherHooks;
 use crate::publisher::core::Input;
 use crossbeam_channel::never;
 use std::time::{Duration, Instant};
@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 /// How often to look whether the connection has ended: without a channel nothing tells it.
 const LOOK: Duration = Duration::from_millis(500);
 
-impl<U: User> Driver<'_, U> {
+impl<U: PublisherHooks> Driver<'_, U> {
     /// A connection, once one is wanted and stands. `None`: all is done.
-    pub(super) fn await_link(&mut self) -> Result<Option<Link>, Fault> {
+    pub(super) fn await_link(&mut self) -> Result<Option<Connection>, Fault> {
         let nobody = never();
         let mut connecting = None;
         loop {
@@ -33,7 +33,7 @@ impl<U: User> Driver<'_, U> {
                         // Nothing else is to be done meanwhile, and a thread costs each task time.
                         let retrying = |fault: &Fault| self.user.retrying(fault);
                         match connector.begin(self.last.as_deref(), Ok, retrying) {
-                            Ok(link) => return self.connected(link).map(Some),
+                            Ok(connection) => return self.connected(connection).map(Some),
                             Err(fault) => self.connect_failed(fault),
                         }
                         continue;
@@ -56,7 +56,7 @@ impl<U: User> Driver<'_, U> {
             let attempt = connecting.as_ref().unwrap_or(&nobody);
             match self.wait(attempt, until, now)? {
                 Some(Connecting::Retrying(fault)) => self.user.retrying(&fault),
-                Some(Connecting::Done(link)) => return self.connected(link).map(Some),
+                Some(Connecting::Done(connection)) => return self.connected(connection).map(Some),
                 Some(Connecting::Failed(fault)) => {
                     connecting = None;
                     self.connect_failed(fault);
@@ -66,16 +66,16 @@ impl<U: User> Driver<'_, U> {
         }
     }
 
-    fn connected(&mut self, link: Link) -> Result<Link, Fault> {
+    fn connected(&mut self, connection: Connection) -> Result<Connection, Fault> {
         // They came over a channel that is gone.
         drop(self.user.take_written());
-        self.last = Some(link.address().to_owned());
-        self.series = link.series();
-        self.user.connected(link.address())?;
-        self.core.agreed(link.frame_max());
-        let looks = link.looks_for_queue;
+        self.last = Some(connection.address().to_owned());
+        self.version = connection.version();
+        self.user.connected(connection.address())?;
+        self.core.agreed(connection.frame_max());
+        let looks = connection.looks_for_queue;
         self.core.handle(Input::Connected { looks }, Instant::now());
-        Ok(link)
+        Ok(connection)
     }
 
     fn connect_failed(&mut self, fault: Fault) {
@@ -83,32 +83,32 @@ impl<U: User> Driver<'_, U> {
             .handle(Input::ConnectFailed(fault), Instant::now());
     }
 
-    pub(super) fn over_connection(&mut self, link: &mut Link) -> Result<Left, Fault> {
+    pub(super) fn over_connection(&mut self, connection: &mut Connection) -> Result<Left, Fault> {
         let mut is_wanted = false;
         loop {
             if self.is_cancelled() {
                 return Err(interrupted("interrupted"));
             }
             if !is_wanted {
-                if let Some(left) = self.without_channel(link)? {
+                if let Some(left) = self.without_channel(connection)? {
                     return Ok(left);
                 }
             }
             is_wanted = false;
-            let channel = match link.channel() {
+            let channel = match connection.channel() {
                 Ok(channel) => channel,
-                Err(fault) => match self.channel_failed(link, fault) {
+                Err(fault) => match self.channel_failed(connection, fault) {
                     Some(left) => return Ok(left),
                     None => continue,
                 },
             };
-            let left = self.over_channel(link, &channel)?;
+            let left = self.over_channel(connection, &channel)?;
             let fault = match left {
                 Left::Done => {
                     // All is safe; a goodbye that goes wrong changes nothing. It is waited for, as
                     // RabbitMQ would else log a warning for each task. The channel closes with the
                     // connection, which spares a round trip.
-                    let _ = link.close();
+                    let _ = connection.close();
                     drop(channel);
                     return Ok(Left::Done);
                 }
@@ -118,20 +118,20 @@ impl<U: User> Driver<'_, U> {
                     None
                 }
                 Left::GivenUp => {
-                    link.give_up();
+                    connection.give_up();
                     return Ok(Left::GivenUp);
                 }
             };
             self.user.channel_gone()?;
-            if let Some(left) = fault.and_then(|fault| self.channel_failed(link, fault)) {
+            if let Some(left) = fault.and_then(|fault| self.channel_failed(connection, fault)) {
                 return Ok(left);
             }
         }
     }
 
     /// A channel cannot be opened, or has ended. `None`: the connection stands.
-    fn channel_failed(&mut self, link: &Link, fault: Fault) -> Option<Left> {
-        let is_alive = link.is_alive();
+    fn channel_failed(&mut self, connection: &Connection, fault: Fault) -> Option<Left> {
+        let is_alive = connection.is_alive();
         // The broker's words on the channel count also where the connection ended right behind it.
         let is_told = fault.kind != Kind::Lost && fault.reply().is_some();
         if !is_alive && !is_told {
@@ -143,23 +143,23 @@ impl<U: User> Driver<'_, U> {
     }
 
     /// Goes on without a channel until one is wanted; `None`: then.
-    fn without_channel(&mut self, link: &mut Link) -> Result<Option<Left>, Fault> {
+    fn without_channel(&mut self, connection: &mut Connection) -> Result<Option<Left>, Fault> {
         loop {
             let now = Instant::now();
-            let until = match self.next(Some(&mut *link), None, now)? {
+            let until = match self.next(Some(&mut *connection), None, now)? {
                 NextStep::OpenChannel => return Ok(None),
                 NextStep::Disconnect => return Ok(Some(Left::GivenUp)),
                 NextStep::Wait(until) => until,
                 NextStep::Again | NextStep::Connect { .. } | NextStep::Failed(_) => continue,
             };
             if self.user.is_done(&mut self.core) {
-                let _ = link.close();
+                let _ = connection.close();
                 return Ok(Some(Left::Done));
             }
             let look = now + LOOK;
             let until = until.map_or(look, |until| until.min(look));
             self.wait(&never::<()>(), Some(until), now)?;
-            if !link.is_alive() {
+            if !connection.is_alive() {
                 let text = "the connection broke";
                 return Ok(Some(Left::Ended(Fault::new(Kind::Lost, text))));
             }

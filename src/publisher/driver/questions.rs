@@ -2,9 +2,9 @@
 //! node is frozen nothing is answered. What goes elsewhere does not wait for that.
 
 use super::Driver;
-use crate::amqp::{Channel, Declared, Link};
+use crate::amqp::{Channel, Connection, Declared};
 use crate::base::{Fault, Kind, spawn};
-use crate::publisher::User;
+use crate::publisher::PublisherHooks;
 use crate::publisher::core::Input;
 use crate::queues::Ask;
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -16,42 +16,47 @@ const LOOKS_AGAIN: Duration = Duration::from_secs(5);
 /// An answer that comes within this time is waited for: hardly anything can be published before.
 const SOON: Duration = Duration::from_millis(500);
 
-impl<U: User> Driver<'_, U> {
+impl<U: PublisherHooks> Driver<'_, U> {
     /// Asks about a queue.
-    pub(super) fn ask(&mut self, link: &mut Link, number: u64, ask: Ask) -> Result<(), Fault> {
-        let series = link.series();
-        let asked = self.on_thread(link, move |channel| {
-            let (answer, channel) = ask.put(channel, series);
+    pub(super) fn ask(
+        &mut self,
+        connection: &mut Connection,
+        number: u64,
+        ask: Ask,
+    ) -> Result<(), Fault> {
+        let version = connection.version();
+        let asked = self.on_thread(connection, move |channel| {
+            let (answer, channel) = ask.put(channel, version);
             (Answer::Queue(number, answer), channel)
         });
         match asked {
-            Ok(()) => self.await_answer(link),
-            Err(fault) => self.answered(link, (Answer::Queue(number, Err(fault)), None)),
+            Ok(()) => self.await_answer(connection),
+            Err(fault) => self.answered(connection, (Answer::Queue(number, Err(fault)), None)),
         }
     }
 
     /// Looks at the work queue. Whether the connection holds is found out elsewhere.
-    pub(super) fn look_at_work_queue(&mut self, link: &mut Link) -> Result<(), Fault> {
+    pub(super) fn look_at_work_queue(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let queue = self.core.config().work.name.as_str().to_owned();
         self.questions.looks = Some(Instant::now());
-        let asked = self.on_thread(link, move |channel| {
+        let asked = self.on_thread(connection, move |channel| {
             let channel = channel.aside();
             let found = channel.inspect(&queue);
             let is_open = found.is_ok();
             (Answer::Look(found), is_open.then_some(channel))
         });
         match asked {
-            Ok(()) => self.await_answer(link),
-            Err(fault) => self.answered(link, (Answer::Look(Err(fault)), None)),
+            Ok(()) => self.await_answer(connection),
+            Err(fault) => self.answered(connection, (Answer::Look(Err(fault)), None)),
         }
     }
 
     fn on_thread(
         &mut self,
-        link: &mut Link,
+        connection: &mut Connection,
         question: impl FnOnce(Channel) -> Answered + Send + 'static,
     ) -> Result<(), Fault> {
-        let (channel, sender) = (link.channel()?, self.questions.sender.clone());
+        let (channel, sender) = (connection.channel()?, self.questions.sender.clone());
         spawn("question", move || {
             let _ = sender.send(question(channel));
         })?;
@@ -59,25 +64,29 @@ impl<U: User> Driver<'_, U> {
         Ok(())
     }
 
-    fn await_answer(&mut self, link: &mut Link) -> Result<(), Fault> {
+    fn await_answer(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         if let Ok(answered) = self.questions.answers.recv_timeout(SOON) {
             self.questions.open -= 1;
-            self.answered(link, answered)?;
+            self.answered(connection, answered)?;
         }
         Ok(())
     }
 
     /// Takes in the answers that took long.
-    pub(super) fn take_answers(&mut self, link: &mut Link) -> Result<(), Fault> {
+    pub(super) fn take_answers(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         while let Ok(answered) = self.questions.answers.try_recv() {
             self.questions.open -= 1;
-            self.answered(link, answered)?;
+            self.answered(connection, answered)?;
         }
         Ok(())
     }
 
-    fn answered(&mut self, link: &mut Link, (answer, channel): Answered) -> Result<(), Fault> {
-        link.spare = channel.or(link.spare.take());
+    fn answered(
+        &mut self,
+        connection: &mut Connection,
+        (answer, channel): Answered,
+    ) -> Result<(), Fault> {
+        connection.spare = channel.or(connection.spare.take());
         let now = Instant::now();
         match answer {
             Answer::Look(found) => {
@@ -85,7 +94,7 @@ impl<U: User> Driver<'_, U> {
                 self.user.looked(found, now)?;
             }
             // The end of the connection is told by itself.
-            Answer::Queue(_, Err(fault)) if fault.kind == Kind::Lost && !link.is_alive() => {}
+            Answer::Queue(_, Err(fault)) if fault.kind == Kind::Lost && !connection.is_alive() => {}
             Answer::Queue(number, answer) => {
                 self.core.handle(Input::Answer { number, answer }, now);
             }

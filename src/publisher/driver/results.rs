@@ -7,10 +7,10 @@
 
 use super::{Driver, Left};
 use crate::amqp::{
-    AckMode, AckToken, Channel, ConsumeOptions, Consuming, DIRECT_REPLY_TO, Link, Prefetch,
+    AckMode, AckToken, Channel, Connection, ConsumeOptions, Consuming, DIRECT_REPLY_TO, Prefetch,
 };
 use crate::base::{Fault, Kind, refusal};
-use crate::publisher::{ResultsFrom, User};
+use crate::publisher::{PublisherHooks, ResultsFrom};
 use crate::queues::{ResultsQueue, consumer_timeout, may_forget};
 use std::num::NonZeroU16;
 use std::thread;
@@ -49,11 +49,11 @@ impl Listening<'_> {
     }
 }
 
-impl<U: User> Driver<'_, U> {
+impl<U: PublisherHooks> Driver<'_, U> {
     /// Begins to receive results, where they are waited for.
     pub(super) fn listen<'c>(
         &mut self,
-        link: &Link,
+        connection: &Connection,
         channel: &'c Channel,
     ) -> Result<Result<Option<Listening<'c>>, Left>, Fault> {
         let queue = match self.user.results() {
@@ -65,13 +65,13 @@ impl<U: User> Driver<'_, U> {
                     settlement: AckMode::ByTheBroker,
                     timeout: None,
                 };
-                let consuming = channel.consume(link, DIRECT_REPLY_TO, options);
+                let consuming = channel.consume(connection, DIRECT_REPLY_TO, options);
                 let listening = consuming.map(|consuming| self.listening(consuming, None));
                 return Ok(listening.map(Some).map_err(Left::Ended));
             }
         };
-        let begun = self.make_sure_of(&queue, link, channel);
-        let fault = match begun.and_then(|()| self.consume(&queue, link, channel, PREFETCH)) {
+        let begun = self.make_sure_of(&queue, connection, channel);
+        let fault = match begun.and_then(|()| self.consume(&queue, connection, channel, PREFETCH)) {
             Ok(listening) => {
                 self.has_results = true;
                 return Ok(Ok(Some(listening)));
@@ -102,14 +102,14 @@ impl<U: User> Driver<'_, U> {
     fn make_sure_of(
         &self,
         queue: &ResultsQueue,
-        link: &Link,
+        connection: &Connection,
         channel: &Channel,
     ) -> Result<(), Fault> {
         if self.has_results {
             return channel.inspect(&queue.name).map(|_| ());
         }
         channel.declare_nowait(&queue.name, &queue.arguments())?;
-        if may_forget(link.series()) {
+        if may_forget(connection.version()) {
             channel.declare_and_delete_exchange_nowait(&format!("{}.sync", queue.name))?;
         }
         Ok(())
@@ -118,16 +118,16 @@ impl<U: User> Driver<'_, U> {
     fn consume<'c>(
         &self,
         queue: &ResultsQueue,
-        link: &Link,
+        connection: &Connection,
         channel: &'c Channel,
         prefetch: NonZeroU16,
     ) -> Result<Listening<'c>, Fault> {
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
             settlement: AckMode::ByUs,
-            timeout: consumer_timeout(queue.queue_type, link.series()),
+            timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
-        let consuming = channel.consume(link, &queue.name, options)?;
+        let consuming = channel.consume(connection, &queue.name, options)?;
         Ok(self.listening(consuming, Some(prefetch)))
     }
 
@@ -148,7 +148,7 @@ impl<U: User> Driver<'_, U> {
     /// not count for it. `None`: the broker refuses it.
     pub(super) fn listen_for_more<'c>(
         &mut self,
-        link: &Link,
+        connection: &Connection,
         mut before: Listening<'c>,
     ) -> Result<Option<Listening<'c>>, Fault> {
         let Ok(left) = before.consuming.cancel() else {
@@ -165,7 +165,7 @@ impl<U: User> Driver<'_, U> {
         };
         drop(before);
         let more = prefetch.saturating_mul(NonZeroU16::MIN.saturating_add(1));
-        Ok(self.consume(&queue, link, channel, more).ok())
+        Ok(self.consume(&queue, connection, channel, more).ok())
     }
 
     /// All results are written. The broker deletes the queue before it answers the end of the
@@ -180,7 +180,7 @@ impl<U: User> Driver<'_, U> {
     }
 }
 
-impl<U: User> Driver<'_, U> {
+impl<U: PublisherHooks> Driver<'_, U> {
     /// Acknowledges the results that are written, together. Whether there were any. What the broker does not hear of comes
     /// again.
     pub(super) fn ack_written(
@@ -200,10 +200,10 @@ impl<U: User> Driver<'_, U> {
 }
 
 /// Waits a moment until something has left since `before` bytes had.
-pub(super) fn await_leaving(link: &Link, before: u64) {
+pub(super) fn await_leaving(connection: &Connection, before: u64) {
     const MOMENT: Duration = Duration::from_millis(50);
     let deadline = Instant::now() + MOMENT;
-    while link.written() == before && Instant::now() < deadline {
+    while connection.written() == before && Instant::now() < deadline {
         thread::sleep(MOMENT / 50);
     }
 }

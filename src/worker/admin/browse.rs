@@ -1,7 +1,7 @@
 //! Takes the dead letters one by one, and gives back those that stay, in their order.
 
 use super::{Setup, connect};
-use crate::amqp::{AckToken, Channel, ConsumeOptions, ConsumerEvent, Delivery, Link};
+use crate::amqp::{AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Delivery};
 use crate::base::{Fault, Kind, escape};
 use crate::output::Report;
 use crate::queues::{QueueName, inspect};
@@ -27,7 +27,7 @@ pub(super) struct DeadLetters<'a> {
     queue: &'a QueueName,
     /// Only those of the task with this id.
     only: Option<&'a str>,
-    pub(super) link: Link,
+    pub(super) connection: Connection,
     channel: Channel,
     /// How many there were.
     pub(super) count: u32,
@@ -46,20 +46,20 @@ impl<'a> DeadLetters<'a> {
     /// [`Kind::Queue`] if neither their queue nor the work queue exists: the name may be wrong.
     pub(super) fn open(setup: &'a Setup, report: &Report) -> Result<Self, Fault> {
         let (work, queue) = (&setup.queue.name, &setup.core.dead_letters);
-        let (mut link, found) = connect(setup, report, |mut link| {
-            let found = inspect(&mut link, queue.as_str())?;
-            if found.is_none() && inspect(&mut link, work.as_str())?.is_none() {
+        let (mut connection, found) = connect(setup, report, |mut connection| {
+            let found = inspect(&mut connection, queue.as_str())?;
+            if found.is_none() && inspect(&mut connection, work.as_str())?.is_none() {
                 let text = format!("there is neither a queue `{work}` nor a queue `{queue}`");
                 return Err(Fault::new(Kind::Queue, text));
             }
-            Ok((link, found))
+            Ok((connection, found))
         })?;
-        let channel = link.channel()?;
+        let channel = connection.channel()?;
         let count = found.map_or(0, |queue| queue.ready);
         Ok(Self {
             queue,
             only: setup.args.admin.id.as_deref(),
-            link,
+            connection,
             channel,
             count,
             left: count as usize,
@@ -95,7 +95,7 @@ impl<'a> DeadLetters<'a> {
         self.taken.push_back(first);
         if more > 0 {
             let options = ConsumeOptions::new(more.into());
-            let mut consuming = self.channel.consume(&self.link, queue, options)?;
+            let mut consuming = self.channel.consume(&self.connection, queue, options)?;
             for _ in 0..more {
                 match consuming.wait(&never::<()>(), PATIENCE) {
                     ConsumerEvent::Delivery(delivery) => self.taken.push_back(delivery),
@@ -146,7 +146,7 @@ impl<'a> DeadLetters<'a> {
     pub(super) fn close(mut self, found: u32) -> Result<(), Fault> {
         self.give_back()?;
         // All that matters was answered.
-        let _ = self.link.close();
+        let _ = self.connection.close();
         match self.only {
             Some(id) if found == 0 => {
                 let (id, queue) = (escape(id.as_bytes()), self.queue);

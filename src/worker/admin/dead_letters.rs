@@ -5,9 +5,10 @@ use super::{Setup, browse::DeadLetters, consent};
 use crate::base::{Fault, Kind, counted, escape};
 use crate::output::{Fields, Report, insert_body};
 use crate::queues::Destination;
+use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::task::Task;
-use crate::worker::core::{Input, Outgoing, Verdict, messages};
-use crate::worker::{publishing::Publishing, session::Incoming};
+use crate::worker::core::{Input, Outgoing, PublishOutcome, messages};
+use crate::worker::{inbox::Incoming, publishing::Publishing};
 use serde_json::json;
 use std::collections::HashMap;
 use std::hash::BuildHasher as _;
@@ -15,9 +16,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// How long the broker may take to confirm a task that is sent anew.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// A broker that is killed may forget a quorum queue that is younger than this.
-const YOUNG: Duration = Duration::from_secs(2);
 
 /// Counts one more dead letter of a task: its key, and whether there was one before. Users may give one id to several tasks;
 /// without an id equal ones are different tasks.
@@ -111,11 +109,14 @@ pub fn replay(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
         report.note(&format!("queue `{dead}` is empty"));
         return letters.close(0);
     }
-    let (_, known) = queue.open(&mut letters.link)?;
+    let (_, known) = queue.open(&mut letters.connection)?;
     if known.is_young {
-        std::thread::sleep(YOUNG);
+        std::thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
-    let (mut publishing, mut counts) = (Publishing::default(), HashMap::new());
+    let (mut publishing, mut counts) = (
+        Publishing::new(setup.queue.clone(), &setup.connector, setup.outbox.clone()),
+        HashMap::new(),
+    );
     let (mut replayed, mut repeated) = (0, 0);
     while let Some((task, token)) = letters.next()? {
         if let (_, true) = count(&mut counts, &task) {
@@ -129,7 +130,7 @@ pub fn replay(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
             to: Destination::Work,
             payload: messages::begun_anew(&task, SystemTime::now()),
         };
-        publishing.publish(outgoing, setup, known.queue_type)?;
+        publishing.publish(outgoing, known.queue_type)?;
         publishing.pass_on();
         await_confirm(setup, report).inspect_err(|_| {
             publishing.withdraw(replayed.into());
@@ -155,10 +156,12 @@ fn await_confirm(setup: &Setup, report: &Report) -> Result<(), Fault> {
     while let Ok(incoming) = setup.inbox.recv_deadline(deadline) {
         match incoming {
             Incoming::Warning(text) => report.warn(&text),
-            Incoming::Input(Input::Verdict(_, verdict)) => match verdict {
-                Verdict::Confirmed(_) => return Ok(()),
-                Verdict::Refused(fault) | Verdict::Undecided(fault) => return Err(fault),
-                Verdict::Withdrawn => break,
+            Incoming::Input(Input::PublishOutcome(_, verdict)) => match verdict {
+                PublishOutcome::Confirmed(_) => return Ok(()),
+                PublishOutcome::Refused(fault) | PublishOutcome::Undecided(fault) => {
+                    return Err(fault);
+                }
+                PublishOutcome::Withdrawn => break,
             },
             // Nothing else comes but a signal.
             _ => return Err(Fault::new(Kind::Interrupted, "interrupted")),

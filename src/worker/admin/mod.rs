@@ -4,8 +4,8 @@ mod browse;
 mod dead_letters;
 mod status;
 
-use super::args::Setup;
-use crate::amqp::{Declared, Link};
+use super::setup::Setup;
+use crate::amqp::{Connection, Declared};
 use crate::base::{ExitCode, Fault, Kind, counted, interruptible, is_cancelled};
 use crate::management::Address;
 use crate::output::Report;
@@ -121,8 +121,8 @@ pub fn run(setup: &Setup, report: &mut Report) -> Result<ExitCode, Fault> {
 ///
 /// # Errors
 /// [`Kind::Queue`] if it is not: the name may be wrong.
-fn existing(link: &mut Link, queue: &QueueName) -> Result<Declared, Fault> {
-    let found = inspect(link, queue.as_str())?;
+fn existing(connection: &mut Connection, queue: &QueueName) -> Result<Declared, Fault> {
+    let found = inspect(connection, queue.as_str())?;
     found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{queue}`")))
 }
 
@@ -130,7 +130,7 @@ fn existing(link: &mut Link, queue: &QueueName) -> Result<Declared, Fault> {
 fn connect<T>(
     setup: &Setup,
     report: &Report,
-    ask: impl FnMut(Link) -> Result<T, Fault>,
+    ask: impl FnMut(Connection) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
     setup.connector.begin(None, ask, retrying)
@@ -149,10 +149,10 @@ fn consent(setup: &Setup, count: u32, what: &str, queue: &QueueName) -> Result<(
 /// Without consent: how many there are, and how to discard them.
 fn empty(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
     let queue = &setup.queue.name;
-    let count = connect(setup, report, |mut link| {
-        let found = existing(&mut link, queue)?;
+    let count = connect(setup, report, |mut connection| {
+        let found = existing(&mut connection, queue)?;
         let purged = if setup.args.admin.yes {
-            link.channel()?.purge(queue.as_str())
+            connection.channel()?.purge(queue.as_str())
         } else {
             Ok(found.ready)
         };
@@ -164,7 +164,7 @@ fn empty(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
             let text = format!("{fault}. The queue may or may not have been emptied");
             Fault::new(Kind::NotTaken, text)
         })?;
-        let _ = link.close();
+        let _ = connection.close();
         Ok(count)
     })?;
     let tasks = counted(count.into(), "task");
@@ -195,13 +195,13 @@ fn cancel(setup: &Setup, mut tasks: Cancelled, report: &mut Report) -> Result<()
     }
     let queue = &setup.queue.name;
     let is_none = matches!(&tasks, Cancelled::Ids(ids) if ids.is_empty());
-    connect(setup, report, |mut link| {
-        existing(&mut link, queue)?;
+    connect(setup, report, |mut connection| {
+        existing(&mut connection, queue)?;
         if !is_none {
-            tasks.tell(&mut link, queue)?;
+            tasks.tell(&mut connection, queue)?;
         }
         // All is confirmed.
-        let _ = link.close();
+        let _ = connection.close();
         Ok(())
     })?;
     let (what, fields) = match &tasks {

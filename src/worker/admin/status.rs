@@ -1,9 +1,9 @@
 //! `worker --status`: how many tasks are ready, delayed and dead, and how many workers there are.
 
 use super::{Setup, connect};
-use crate::amqp::Link;
+use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
-use crate::management::{Management, Told};
+use crate::management::{Management, QueueStats};
 use crate::output::{Fields, Report};
 use crate::queues::{Destination, inspect};
 use crate::worker::paused_mark;
@@ -33,17 +33,17 @@ pub fn show(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
         status.management = Some(Management::new(&api, node, &connector.options)?);
     }
     loop {
-        let first = |mut link| Ok((status.look(setup, &mut link, report)?, link));
-        let ((mut text, mut fields), mut link) = connect(setup, report, first)?;
+        let first = |mut connection| Ok((status.look(setup, &mut connection, report)?, connection));
+        let ((mut text, mut fields), mut connection) = connect(setup, report, first)?;
         loop {
             report.event("status", || Some(text), || fields);
             report.flush();
             report.result()?;
             let next = status.last.filter(|_| setup.args.admin.watch);
             if next.is_none_or(|(at, _)| setup.inbox.recv_deadline(at + INTERVAL).is_ok()) {
-                return link.close().or(Ok(()));
+                return connection.close().or(Ok(()));
             }
-            (text, fields) = match status.look(setup, &mut link, report) {
+            (text, fields) = match status.look(setup, &mut connection, report) {
                 Err(_) if !setup.inbox.is_empty() => return Ok(()),
                 Err(fault) if fault.is_transient() => {
                     break report.warn(&format!("{fault}; reconnecting"));
@@ -60,23 +60,27 @@ impl Status {
     fn look(
         &mut self,
         setup: &Setup,
-        link: &mut Link,
+        connection: &mut Connection,
         report: &Report,
     ) -> Result<(String, Fields), Fault> {
         let (at, name) = (Instant::now(), &setup.queue.name);
-        let Some(work) = inspect(link, name.as_str())? else {
+        let Some(work) = inspect(connection, name.as_str())? else {
             let text = format!(
                 "queue `{name}` does not exist yet; the first new_task or worker creates it"
             );
             return Err(Fault::new(Kind::Queue, text));
         };
-        let mut count = |queue: &str| inspect(link, queue).map(|is| is.map_or(0, |is| is.ready));
+        let mut count =
+            |queue: &str| inspect(connection, queue).map(|is| is.map_or(0, |is| is.ready));
         let mut retries = 0;
         for delay in setup.core.policy.retry_delays() {
             retries += u64::from(count(&Destination::Delay(delay).queue(name))?);
         }
         let dead = count(setup.core.dead_letters.as_str())?;
-        let (told, paused) = (self.ask(setup, report)?, paused_mark::count(link, name)?);
+        let (told, paused) = (
+            self.ask(setup, report)?,
+            paused_mark::count(connection, name)?,
+        );
         // The API hears of them some seconds later.
         let (label, delayed) = match told.and_then(|told| told.delayed) {
             Some(delayed) => ("delayed", delayed.max(retries)),
@@ -88,7 +92,7 @@ impl Status {
             "delayed": delayed, "dead": dead,
         });
         let (mut text, mut held) = (format!("queue {name}: ready {ready}"), String::new());
-        if let Some(Told { unacknowledged, .. }) = told {
+        if let Some(QueueStats { unacknowledged, .. }) = told {
             fields["unacknowledged"] = json!(unacknowledged);
             held = format!(", unacknowledged {unacknowledged}");
         }
@@ -104,7 +108,7 @@ impl Status {
 
     /// What the management API tells, if it may be asked. That it does not is told once; then it is asked now and then, as
     /// it may take all of its time.
-    fn ask(&mut self, setup: &Setup, report: &Report) -> Result<Option<Told>, Fault> {
+    fn ask(&mut self, setup: &Setup, report: &Report) -> Result<Option<QueueStats>, Fault> {
         let asks = self.silent.is_none_or(|at| at.elapsed() >= ASKS_AGAIN);
         let Some(management) = self.management.as_ref().filter(|_| asks) else {
             return Ok(None);

@@ -11,10 +11,10 @@
 //! - each is recognized once, and then forgotten;
 //! - all are forgotten some time after there is a connection again.
 
-use super::messages::{self, Account};
+use super::messages::{self, AttemptReport};
 use super::settle::Settlement;
 use super::tasks::{Held, IN_SLOT, Stage};
-use super::{Ack, Event, Job, Next, Step, Worker};
+use super::{Ack, Disposition, Event, Job, Step, Worker};
 use crate::amqp::AckToken;
 use crate::task::Task;
 use std::collections::{BTreeMap, VecDeque};
@@ -80,18 +80,18 @@ impl Worker {
         if !self.stop.lets_begin() {
             self.put(Stage::Ready, held);
         } else if self.tasks.iter(IN_SLOT).any(is_twin) {
-            self.put(Stage::Twin, held);
+            self.put(Stage::Duplicate, held);
         } else if self.known.take(self.now, task) {
             self.tell(&held, Step::Skipped);
             let text = "already done; acknowledged without running it again";
             self.report(Event::Note(format!("{text}: {}", task.line())));
             self.done(held);
         } else if let Some(account) = self.came_too_often(&held) {
-            self.settle(held, Next::DeadLetter, account);
+            self.settle(held, Disposition::DeadLetter, account);
         } else if self.may_count() && messages::uncounted(task, held.job.redelivered) > 0 {
             let text = format!("was returned, {returns} times so far: {}", task.line());
             self.report(Event::Detail(text));
-            self.settle(held, Next::CountReturn, Account::default());
+            self.settle(held, Disposition::CountReturn, AttemptReport::default());
         } else if returns > 0 {
             self.put(Stage::Returned, held);
         } else {
@@ -104,19 +104,19 @@ impl Worker {
         if held.came + KEPT <= self.now {
             self.put_back(held);
         } else if let Some(account) = self.came_too_often(&held) {
-            self.settle(held, Next::DeadLetter, account);
+            self.settle(held, Disposition::DeadLetter, account);
         } else {
             self.put(Stage::Returned, held);
         }
     }
 
     /// Why a task is not begun once more, if it came back too often.
-    fn came_too_often(&self, held: &Held) -> Option<Account> {
+    fn came_too_often(&self, held: &Held) -> Option<AttemptReport> {
         let (returns, limit) = (held.job.returns(), self.settings.max_redeliveries.into());
         let by_queue = messages::count(&held.job.task, messages::DELIVERY_COUNT);
         let is_last_chance = by_queue >= LAST_CHANCE && !self.tally.cannot_copy;
         let why = || format!("was returned {returns} times: its workers died or returned it");
-        (limit > 0 && (returns >= limit || is_last_chance)).then(|| Account::not_run(why()))
+        (limit > 0 && (returns >= limit || is_last_chance)).then(|| AttemptReport::not_run(why()))
     }
 
     /// Whether copies can count returns, and are to.
@@ -153,7 +153,7 @@ const IN_THE_QUEUE: Duration = Duration::from_secs(10 * 60);
 
 /// What is known of tasks that may come back.
 #[derive(Debug, Default)]
-pub(super) struct Known {
+pub(super) struct RecentlyFinished {
     /// Those that have their outcome, and since when.
     done: BTreeMap<u64, Instant>,
     /// When the last of them was done, or the connection lost.
@@ -165,7 +165,7 @@ pub(super) struct Known {
     pub(super) connected: Option<Instant>,
 }
 
-impl Known {
+impl RecentlyFinished {
     /// `task` has had its outcome, and its acknowledgement is sent now.
     pub(super) fn acked(&mut self, now: Instant, task: &Task) {
         if task.has_own_id() {

@@ -2,12 +2,10 @@
 //! they run.
 
 use super::consumer::Phase;
-use super::messages::{self, Account};
+use super::messages::AttemptReport;
 use super::tasks::{BUSY, COPIED, Held, STARTABLE, Stage};
-use super::{Ack, Action, CannotRun, Job, Next, Outcome, Step, Worker};
-use crate::queues::{Cancellation, Cancelled};
-use crate::task::Task;
-use std::collections::HashMap;
+use super::{Ack, Action, CannotRun, Disposition, Job, Outcome, Step, Worker};
+use crate::queues::Cancellation;
 use std::time::Duration;
 
 /// How many tasks are written ahead to a command that reads lines. More would save little, and all of them would wait
@@ -144,7 +142,7 @@ impl Worker {
         for held in self.tasks.running() {
             if !held.is_ended && self.cancelled.has(&held.job.task) {
                 held.is_ended = true;
-                let end = |slot| Action::EndTask(slot, held.job.task.clone());
+                let end = |slot| Action::TerminateTask(slot, held.job.task.clone());
                 self.actions.extend(held.job.slot.map(end));
             }
         }
@@ -153,37 +151,7 @@ impl Worker {
     /// A task is not done, or not again, as it was cancelled.
     pub(super) fn cancel(&mut self, held: Held) {
         self.tell(&held, Step::Cancelled);
-        let account = Account::not_run("a user has cancelled it".to_owned());
-        self.settle(held, Next::Cancel, account);
-    }
-}
-
-/// When tasks were cancelled, in seconds since 1970: by id, and by the mark that a batch shares.
-#[derive(Debug, Default)]
-pub(super) struct CancelledTasks {
-    ids: HashMap<String, u64>,
-    batches: HashMap<String, u64>,
-}
-
-impl CancelledTasks {
-    fn add(&mut self, Cancellation { at, tasks }: Cancellation) {
-        let (known, these) = match tasks {
-            Cancelled::Ids(ids) => (&mut self.ids, ids),
-            Cancelled::Batch(mark) => (&mut self.batches, vec![mark]),
-        };
-        for this in these {
-            let last = known.entry(this).or_default();
-            *last = at.max(*last);
-        }
-    }
-
-    /// Whether this task is not to be done. One that was sent, or replayed, after the cancellation is another one.
-    pub fn has(&self, task: &Task) -> bool {
-        if self.ids.is_empty() && self.batches.is_empty() {
-            return false;
-        }
-        let batch = task.batch().and_then(|mark| self.batches.get(mark));
-        let cancelled = self.ids.get(task.id()).max(batch);
-        cancelled.is_some_and(|at| *at >= messages::sent_since(task))
+        let account = AttemptReport::not_run("a user has cancelled it".to_owned());
+        self.settle(held, Disposition::Cancel, account);
     }
 }

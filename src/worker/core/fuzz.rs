@@ -1,10 +1,10 @@
 //! Property tests of what becomes of a message: task, copy, dead letter, and task again.
 
 use super::messages::{
-    self, Account, begun_anew, dead_letter, failed_once_more, returned_so_often,
+    self, AttemptReport, begun_anew, dead_letter, failed_once_more, returned_so_often,
 };
 use super::testing::{moment, settings};
-use super::{Ending, Outcome};
+use super::{ExitStatus, Outcome};
 use crate::amqp::fuzz::properties;
 use crate::base::fuzz;
 use crate::task::Task;
@@ -34,10 +34,10 @@ fn fuzz_tasks_through_failure_and_replay() {
         &(task(), ".{0,200}", any::<bool>()),
         |(task, reason, redelivered)| {
             let returns = messages::redeliveries(&task, redelivered);
-            let account = Account {
+            let account = AttemptReport {
                 reason: reason.clone(),
-                ..Account::of(
-                    Outcome::from(Ending::Exit(1)),
+                ..AttemptReport::of(
+                    Outcome::from(ExitStatus::Exit(1)),
                     Duration::ZERO,
                     moment().wall,
                 )

@@ -3,7 +3,7 @@
 
 use super::idle::Counts;
 use super::stop::End;
-use super::{Ending, FailurePolicy, Next, Outcome};
+use super::{Disposition, ExitStatus, FailurePolicy, Outcome};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::{Fault, duration};
 use crate::cli::positive;
@@ -109,9 +109,9 @@ pub enum Action {
     /// Write a task to the command in this slot, which reads lines, behind those that it has.
     WriteAhead(usize, Job),
     /// Signal all commands that run.
-    Signal(Urgency),
+    Signal(StopSignal),
     /// End the command for this task, in this slot.
-    EndTask(usize, Arc<Task>),
+    TerminateTask(usize, Arc<Task>),
     /// Publish a message, and tell what came of it.
     Publish(Box<Outgoing>),
     /// Do not send this message if it has not been sent. It still gets its verdict.
@@ -164,7 +164,7 @@ impl Job {
 
 /// How commands are to end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Urgency {
+pub enum StopSignal {
     /// They are asked to (TERM).
     Term,
     /// They are killed (KILL).
@@ -206,7 +206,7 @@ pub enum Input {
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
     /// What came of the message of this number.
-    Verdict(u64, Verdict),
+    PublishOutcome(u64, PublishOutcome),
     /// Users have cancelled tasks.
     Cancelled(Cancellation),
     /// What the queues hold. Answers [`super::Action::Count`]. Deliveries that came before the
@@ -235,7 +235,7 @@ pub enum Step {
     /// It is done, after this time.
     Done(Duration),
     /// It has failed after this time; how, and what becomes of it.
-    Failed(Duration, Ending, Next),
+    Failed(Duration, ExitStatus, Disposition),
     /// It waits this long in a delay queue, confirmed.
     Retried(Duration),
     /// It lies with the dead letters, confirmed; why.
@@ -275,7 +275,7 @@ pub type Outgoing = Message<Task>;
 
 /// What came of a message.
 #[derive(Clone, Debug)]
-pub enum Verdict {
+pub enum PublishOutcome {
     /// It is safe there, in this queue.
     Confirmed(String),
     /// It cannot be taken, now or later; why. This concerns the one message.

@@ -14,7 +14,7 @@
 //! from RabbitMQ 4.0 on discards silently, is not reached either.
 
 use super::settle::Settlement;
-use super::{Ending, Job, Next, Outcome, Settings};
+use super::{Disposition, ExitStatus, Job, Outcome, Settings};
 use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::{Task, without_body};
@@ -103,11 +103,13 @@ pub(super) fn next(
     let dead = || Destination::Dead(settings.dead_letters.clone());
     match (&of.reply, of.next) {
         (Some(to), _) => (to.clone(), result(settings, task, of, now)),
-        (_, Next::Retry(pause)) => (Destination::Delay(pause), failed_once_more(task)),
-        (_, Next::DeadLetter) if of.is_short => (dead(), without_story(task)),
-        (_, Next::DeadLetter) => (dead(), dead_letter(settings, task, &of.account, now)),
-        (_, Next::CountReturn) => (Destination::Work, returned_so_often(task, job.returns())),
-        (_, Next::HandOn) => (Destination::Work, handed_on(task)),
+        (_, Disposition::Retry(pause)) => (Destination::Delay(pause), failed_once_more(task)),
+        (_, Disposition::DeadLetter) if of.is_short => (dead(), without_story(task)),
+        (_, Disposition::DeadLetter) => (dead(), dead_letter(settings, task, &of.account, now)),
+        (_, Disposition::CountReturn) => {
+            (Destination::Work, returned_so_often(task, job.returns()))
+        }
+        (_, Disposition::HandOn) => (Destination::Work, handed_on(task)),
         _ => (Destination::Work, failed_once_more(task)),
     }
 }
@@ -124,14 +126,14 @@ fn result(settings: &Settings, task: &Task, of: &Settlement, now: SystemTime) ->
     let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
     let word = of.next.word_in_result();
     headers.extend(word.map(|word| ("task-outcome", word.to_owned())));
-    headers.extend((of.next != Next::Done).then(|| (ERROR, account.reason.clone())));
+    headers.extend((of.next != Disposition::Done).then(|| (ERROR, account.reason.clone())));
     if let Some(outcome) = &account.outcome {
         headers.push(("task-duration-ms", account.took.as_millis().to_string()));
         headers.push((STARTED_AT, account.started.as_millis().to_string()));
         headers.extend(outcome.is_truncated.then(|| (TRUNCATED, "true".to_owned())));
-        match outcome.ending {
-            Ending::Exit(code) => headers.push(("task-exit-code", code.to_string())),
-            Ending::Signal(signal) => headers.push(("task-signal", signal.to_string())),
+        match outcome.status {
+            ExitStatus::Exit(code) => headers.push(("task-exit-code", code.to_string())),
+            ExitStatus::Signal(signal) => headers.push(("task-signal", signal.to_string())),
             _ => {}
         }
     }
@@ -157,7 +159,12 @@ fn result_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> 
 }
 
 /// A dead letter with its story.
-pub(super) fn dead_letter(settings: &Settings, task: &Task, of: &Account, now: SystemTime) -> Task {
+pub(super) fn dead_letter(
+    settings: &Settings,
+    task: &Task,
+    of: &AttemptReport,
+    now: SystemTime,
+) -> Task {
     let story = [
         (ERROR, of.reason.clone()),
         (HOST, settings.host.clone()),
@@ -216,7 +223,7 @@ fn since_1970(time: SystemTime) -> Duration {
 
 /// What is told of a task's end: an outcome, or why it has none.
 #[derive(Debug, Default)]
-pub(super) struct Account {
+pub(super) struct AttemptReport {
     pub outcome: Option<Box<Outcome>>,
     /// Taken from the outcome, so that a result shares it.
     pub stdout: Bytes,
@@ -227,12 +234,12 @@ pub(super) struct Account {
     pub reason: String,
 }
 
-impl Account {
+impl AttemptReport {
     /// Of a task that has ended by now.
     pub fn of(mut outcome: Outcome, took: Duration, now: SystemTime) -> Self {
         Self {
             started: since_1970(now).saturating_sub(took),
-            reason: outcome.ending.describe(),
+            reason: outcome.status.describe(),
             stdout: std::mem::take(&mut outcome.result).into(),
             outcome: Some(Box::new(outcome)),
             took,

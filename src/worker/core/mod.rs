@@ -25,6 +25,7 @@
 mod ahead;
 mod arrivals;
 mod begin;
+mod cancellations;
 mod consumer;
 #[cfg(test)]
 mod fuzz;
@@ -45,7 +46,7 @@ use tasks::{BUSY, Held, POSTPONED, Stage, Tasks, WAITING};
 
 pub use idle::Counts;
 pub use interface::*;
-pub use outcome::{Ending, FailurePolicy, Next, OnFailure, Outcome};
+pub use outcome::{Disposition, ExitStatus, FailurePolicy, OnFailure, Outcome};
 pub use stop::{End, Reason};
 
 /// The decisions of one worker.
@@ -58,8 +59,8 @@ pub struct Worker {
     tasks: Tasks,
     consumer: consumer::Consumer,
     ahead: ahead::Ahead,
-    cancelled: begin::CancelledTasks,
-    known: arrivals::Known,
+    cancelled: cancellations::CancelledTasks,
+    known: arrivals::RecentlyFinished,
     idle: idle::Idle,
     stop: stop::Stop,
     tally: Tally,
@@ -93,7 +94,10 @@ struct Tally {
 impl Worker {
     /// A worker that is about to connect.
     pub fn new(settings: Settings, now: Moment) -> Self {
-        let (mut ahead, mut known) = (ahead::Ahead::default(), arrivals::Known::default());
+        let (mut ahead, mut known) = (
+            ahead::Ahead::default(),
+            arrivals::RecentlyFinished::default(),
+        );
         ahead.is_on = settings.prefetching != Prefetching::Fixed;
         known.unnoticed = settings.unnoticed_loss;
         Self {
@@ -102,7 +106,7 @@ impl Worker {
             tasks: Tasks::new(settings.slots),
             consumer: consumer::Consumer::default(),
             ahead,
-            cancelled: begin::CancelledTasks::default(),
+            cancelled: cancellations::CancelledTasks::default(),
             known,
             idle: idle::Idle::default(),
             stop: stop::Stop::default(),
@@ -158,7 +162,7 @@ impl Worker {
             // Nothing may change which tasks are next: other slots may have begun them.
             Input::WentOn(slot, outcome) => return self.went_on(slot, outcome),
             Input::NotStarted(slot, why) => self.not_started(slot, why),
-            Input::Verdict(number, verdict) => self.verdict(number, verdict),
+            Input::PublishOutcome(number, verdict) => self.verdict(number, verdict),
             Input::Cancelled(cancellation) => self.heard_of_cancelled(cancellation),
             Input::Counts(counts) => self.counted(counts),
             Input::Signal => self.signalled(),
@@ -249,7 +253,7 @@ impl Worker {
                     }
                 }
                 _ => match (stage, self.tasks.take_first(&[stage])) {
-                    (Stage::Twin, Some(held)) => self.admit(held),
+                    (Stage::Duplicate, Some(held)) => self.admit(held),
                     (Stage::Stuck, Some(held)) => self.unstick(held),
                     (Stage::Unstarted, Some(held)) => self.start_again(held),
                     (Stage::Copying, Some(held)) => self.withdraw(held),

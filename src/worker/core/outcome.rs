@@ -1,7 +1,7 @@
 //! A command has ended: the only place where it is decided what becomes of its task, by the
 //! user's [`FailurePolicy`].
 
-use super::messages::{self, Account};
+use super::messages::{self, AttemptReport};
 use super::stop::Reason;
 use super::tasks::Held;
 use super::{Ack, Step, Worker};
@@ -22,12 +22,12 @@ impl Worker {
             return self.interrupt(held);
         }
         let (task, acks_after) = (&held.job.task, self.settings.ack == Ack::After);
-        if acks_after && outcome.ending != Ending::Exit(0) && self.cancelled.has(task) {
+        if acks_after && outcome.status != ExitStatus::Exit(0) && self.cancelled.has(task) {
             self.tally.begun -= 1;
             return self.cancel(held);
         }
         // Who stops this worker may have ended it, too: systemd signals all processes of a service.
-        let is_stopped = self.is_told_to_stop() && outcome.ending.is_stop();
+        let is_stopped = self.is_told_to_stop() && outcome.status.is_stop();
         if acks_after && (is_stopped || self.may_lack_program(task, &outcome)) {
             self.tally.begun -= 1;
             return self.hand_on(held);
@@ -37,13 +37,13 @@ impl Worker {
         let took = self.now.saturating_duration_since(held.since);
         self.ahead.ran(held.since, took, self.settings.slots);
         let attempt = messages::attempt(task);
-        let next = self.settings.policy.decide(&outcome.ending, attempt);
+        let next = self.settings.policy.decide(&outcome.status, attempt);
         match next {
-            Next::Done => self.tell(&held, Step::Done(took)),
-            _ => self.tell(&held, Step::Failed(took, outcome.ending.clone(), next)),
+            Disposition::Done => self.tell(&held, Step::Done(took)),
+            _ => self.tell(&held, Step::Failed(took, outcome.status.clone(), next)),
         }
         if acks_after {
-            self.settle(held, next, Account::of(outcome, took, self.wall));
+            self.settle(held, next, AttemptReport::of(outcome, took, self.wall));
         }
         if self.tally.outcomes >= self.max_tasks() {
             self.stop(Reason::MaxTasks);
@@ -54,9 +54,9 @@ impl Worker {
     /// may be at fault itself. If several end like this and no command ended otherwise, the worker would fail
     /// all tasks, and faster than others do them: it stops.
     fn may_lack_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
-        match outcome.ending {
-            Ending::Exit(code @ (126 | 127)) if !self.settings.policy.is_fatal(code) => {}
-            Ending::Exit(126 | 127) | Ending::NotStarted(_) | Ending::Impossible(_) => {
+        match outcome.status {
+            ExitStatus::Exit(code @ (126 | 127)) if !self.settings.policy.is_fatal(code) => {}
+            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
                 return false;
             }
             _ => self.tally.has_run = true,
@@ -72,7 +72,7 @@ impl Worker {
             let text = format!(
                 "this host lacks what COMMAND runs: {ENOUGH} tasks ended with {} and none otherwise; they \
                  go back to the queue: {}",
-                outcome.ending.describe(),
+                outcome.status.describe(),
                 escape(last)
             );
             self.fail(Fault::new(Kind::SetUp, text));
@@ -83,7 +83,7 @@ impl Worker {
 
 /// How a command ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ending {
+pub enum ExitStatus {
     /// It ended by itself.
     Exit(i32),
     /// A signal ended it.
@@ -98,7 +98,7 @@ pub enum Ending {
     Refused(String),
 }
 
-impl Ending {
+impl ExitStatus {
     /// The words for people, and for the header `task-error`.
     pub fn describe(&self) -> String {
         match self {
@@ -145,7 +145,7 @@ fn signal_name(signal: i32) -> &'static str {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// How it ended.
-    pub ending: Ending,
+    pub status: ExitStatus,
     /// The last 2 KiB of stderr.
     pub stderr: Vec<u8>,
     /// stdout, where a result is wanted.
@@ -154,11 +154,11 @@ pub struct Outcome {
     pub is_truncated: bool,
 }
 
-impl From<Ending> for Outcome {
+impl From<ExitStatus> for Outcome {
     /// An outcome without output.
-    fn from(ending: Ending) -> Self {
+    fn from(status: ExitStatus) -> Self {
         Self {
-            ending,
+            status,
             stderr: Vec::new(),
             result: Vec::new(),
             is_truncated: false,
@@ -168,7 +168,7 @@ impl From<Ending> for Outcome {
 
 /// What becomes of a task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Next {
+pub enum Disposition {
     /// It is done.
     #[default]
     Done,
@@ -188,7 +188,7 @@ pub enum Next {
     HandOn,
 }
 
-impl Next {
+impl Disposition {
     /// What its result says, if the task is over.
     pub(super) fn word_in_result(self) -> Option<&'static str> {
         match self {
@@ -257,15 +257,15 @@ fn pause(text: &str) -> Result<Duration, String> {
 
 impl FailurePolicy {
     /// What becomes of a task whose `attempt`, counted from 1, ended like this.
-    pub fn decide(&self, ending: &Ending, attempt: u64) -> Next {
-        match (ending, self.on_failure) {
-            (Ending::Exit(0), _) => Next::Done,
-            (Ending::Exit(code), _) if self.is_fatal(*code) => Next::DeadLetter,
-            (Ending::Impossible(_), _) | (_, OnFailure::DeadLetter) => Next::DeadLetter,
-            (_, OnFailure::Retry) if attempt > u64::from(self.retries) => Next::DeadLetter,
-            (_, OnFailure::Retry) => Next::Retry(self.pause(attempt)),
-            (_, OnFailure::Requeue) => Next::Requeue,
-            (_, OnFailure::Drop) => Next::Drop,
+    pub fn decide(&self, status: &ExitStatus, attempt: u64) -> Disposition {
+        match (status, self.on_failure) {
+            (ExitStatus::Exit(0), _) => Disposition::Done,
+            (ExitStatus::Exit(code), _) if self.is_fatal(*code) => Disposition::DeadLetter,
+            (ExitStatus::Impossible(_), _) | (_, OnFailure::DeadLetter) => Disposition::DeadLetter,
+            (_, OnFailure::Retry) if attempt > u64::from(self.retries) => Disposition::DeadLetter,
+            (_, OnFailure::Retry) => Disposition::Retry(self.pause(attempt)),
+            (_, OnFailure::Requeue) => Disposition::Requeue,
+            (_, OnFailure::Drop) => Disposition::Drop,
         }
     }
 

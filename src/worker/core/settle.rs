@@ -7,9 +7,9 @@
 //! no worker died, a copy goes to the end of the queue in its place.
 
 use super::consumer::Phase;
-use super::messages::{self, Account};
+use super::messages::{self, AttemptReport};
 use super::tasks::{Held, STARTABLE, Stage};
-use super::{Ack, Action, Event, Next, Outgoing, Step, Verdict, Worker};
+use super::{Ack, Action, Disposition, Event, Outgoing, PublishOutcome, Step, Worker};
 use crate::amqp::AckToken;
 use crate::base::{Fault, Kind, escape};
 use crate::queues::Destination;
@@ -17,8 +17,8 @@ use crate::queues::Destination;
 /// What becomes of a task, and how far that has come.
 #[derive(Debug, Default)]
 pub(super) struct Settlement {
-    pub next: Next,
-    pub account: Account,
+    pub next: Disposition,
+    pub account: AttemptReport,
     /// The message that it waits for; 0: none.
     pub number: u64,
     /// That message is its result, which goes here. Otherwise it is a copy.
@@ -29,14 +29,14 @@ pub(super) struct Settlement {
 
 impl Worker {
     /// Makes safe what must be before the task is acknowledged: a copy, then the result.
-    pub(super) fn settle(&mut self, mut held: Held, next: Next, account: Account) {
+    pub(super) fn settle(&mut self, mut held: Held, next: Disposition, account: AttemptReport) {
         held.settlement = Settlement {
             next,
             account,
             ..Settlement::default()
         };
         match (next, held.token) {
-            (Next::Done | Next::Drop | Next::Cancel, _) => self.answer(held),
+            (Disposition::Done | Disposition::Drop | Disposition::Cancel, _) => self.answer(held),
             // The broker delivers it again in any case. A copy would be one more.
             (_, None) => self.leave_to_broker(&held),
             (_, Some(_)) => self.publish(held),
@@ -71,41 +71,49 @@ impl Worker {
             payload,
         })));
         match held.settlement.next {
-            Next::CountReturn | Next::HandOn => self.put(Stage::Copying, held),
+            Disposition::CountReturn | Disposition::HandOn => self.put(Stage::Copying, held),
             _ => self.put(Stage::Publishing, held),
         }
     }
 
     /// What came of a message.
-    pub(super) fn verdict(&mut self, number: u64, verdict: Verdict) {
+    pub(super) fn verdict(&mut self, number: u64, verdict: PublishOutcome) {
         let Some(mut held) = self.tasks.take_by_message(number) else {
             return;
         };
         let next = held.settlement.next;
         match (verdict, &held.settlement.reply) {
-            (Verdict::Confirmed(queue), None) => {
-                if let Next::Retry(pause) = next {
+            (PublishOutcome::Confirmed(queue), None) => {
+                if let Disposition::Retry(pause) = next {
                     self.idle.delayed.insert(queue, self.now + pause);
                 }
                 self.answer(held);
             }
-            (Verdict::Confirmed(_), _) => self.settled(held),
+            (PublishOutcome::Confirmed(_), _) => self.settled(held),
             // Once stdout is gone, it was not even sent.
-            (Verdict::Undecided(_), Some(Destination::Reply(_))) if !self.has_lost_output() => {
+            (PublishOutcome::Undecided(_), Some(Destination::Reply(_)))
+                if !self.has_lost_output() =>
+            {
                 self.settled(held);
             }
-            (Verdict::Refused(fault), None) if next.is_outcome() => self.not_moved(held, &fault),
-            (Verdict::Refused(fault), None) => self.not_copied(held, &fault),
-            (Verdict::Refused(fault), _) if held.settlement.is_short || is_for_all(&fault) => {
+            (PublishOutcome::Refused(fault), None) if next.is_outcome() => {
+                self.not_moved(held, &fault)
+            }
+            (PublishOutcome::Refused(fault), None) => self.not_copied(held, &fault),
+            (PublishOutcome::Refused(fault), _)
+                if held.settlement.is_short || is_for_all(&fault) =>
+            {
                 let text = "a result could not be delivered; its task counts as done: ";
                 self.warn_once(text, &fault.to_string());
                 self.settled(held);
             }
-            (Verdict::Refused(_), _) => {
+            (PublishOutcome::Refused(_), _) => {
                 held.settlement.is_short = true;
                 self.publish(held);
             }
-            (Verdict::Undecided(_) | Verdict::Withdrawn, _) if next == Next::CountReturn => {
+            (PublishOutcome::Undecided(_) | PublishOutcome::Withdrawn, _)
+                if next == Disposition::CountReturn =>
+            {
                 if held.token.is_some() {
                     let text = "the broker does not accept the copies that count returned tasks";
                     self.warn_once(text, "; they run uncounted");
@@ -113,12 +121,12 @@ impl Worker {
                 self.begin_uncounted(held);
             }
             // Rather twice than never, also if somebody will collect its result.
-            (Verdict::Undecided(fault), _) => {
+            (PublishOutcome::Undecided(fault), _) => {
                 self.warn_of(&held, &format!("{fault}; the task goes back to the queue"));
                 self.put_back(held);
             }
-            (Verdict::Withdrawn, _) if next == Next::HandOn => self.put_back(held),
-            (Verdict::Withdrawn, _) => self.leave_to_broker(&held),
+            (PublishOutcome::Withdrawn, _) if next == Disposition::HandOn => self.put_back(held),
+            (PublishOutcome::Withdrawn, _) => self.leave_to_broker(&held),
         }
     }
 
@@ -129,12 +137,12 @@ impl Worker {
         if is_for_all(fault) {
             self.put_back(held);
             self.fail(Fault::new(fault.kind, format!("{STAYS}: {fault}")));
-        } else if held.settlement.next != Next::DeadLetter {
+        } else if held.settlement.next != Disposition::DeadLetter {
             let text = format!("a failed task could not be retried ({fault}); dead letter");
             self.warn_of(&held, &text);
             let mut account = std::mem::take(&mut held.settlement.account);
             account.reason = format!("{}; could not be retried: {fault}", account.reason);
-            self.settle(held, Next::DeadLetter, account);
+            self.settle(held, Disposition::DeadLetter, account);
         } else if !held.settlement.is_short && !is_for_the_body {
             held.settlement.is_short = true;
             self.publish(held);
@@ -154,7 +162,7 @@ impl Worker {
         self.warn_once(text, &fault.to_string());
         self.tally.cannot_copy |= is_for_all(fault);
         match std::mem::take(&mut held.settlement).next {
-            Next::CountReturn => self.begin_uncounted(held),
+            Disposition::CountReturn => self.begin_uncounted(held),
             _ if self.tally.cannot_copy && self.is_paused && held.token.is_some() => {
                 self.put(Stage::Ready, held);
             }
@@ -176,11 +184,11 @@ impl Worker {
         self.idle.since = Some(self.now);
         let Settlement { next, account, .. } = std::mem::take(&mut held.settlement);
         match next {
-            Next::Done | Next::Cancel | Next::CountReturn => {}
-            Next::Drop => self.tell(&held, Step::Dropped),
-            Next::Retry(pause) => self.tell(&held, Step::Retried(pause)),
-            Next::Requeue | Next::HandOn => self.tell(&held, Step::Returned),
-            Next::DeadLetter => self.tell(&held, Step::DeadLettered(account.reason)),
+            Disposition::Done | Disposition::Cancel | Disposition::CountReturn => {}
+            Disposition::Drop => self.tell(&held, Step::Dropped),
+            Disposition::Retry(pause) => self.tell(&held, Step::Retried(pause)),
+            Disposition::Requeue | Disposition::HandOn => self.tell(&held, Step::Returned),
+            Disposition::DeadLetter => self.tell(&held, Step::DeadLettered(account.reason)),
         }
         if next.is_outcome() {
             return self.done(held);
@@ -236,7 +244,7 @@ impl Worker {
         if is_free || held.token.is_none() || self.tally.cannot_copy {
             return self.put_back(held);
         }
-        self.settle(held, Next::HandOn, Account::default());
+        self.settle(held, Disposition::HandOn, AttemptReport::default());
     }
 
     /// Lets others have what has not begun, once no more comes. Without copies each time would count as a return, in the

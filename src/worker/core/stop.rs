@@ -3,7 +3,7 @@
 
 use super::consumer::Phase;
 use super::tasks::{BUSY, Held, IN_SLOT, POSTPONED, SETTLING, Stage, WAITING};
-use super::{Ack, Action, Event, Urgency, Worker};
+use super::{Ack, Action, Event, StopSignal, Worker};
 use crate::base::{Fault, Kind, counted};
 use std::time::{Duration, Instant};
 
@@ -234,7 +234,7 @@ impl Worker {
         (self.stop.force, self.stop.begins_until) = (force, None);
         self.stop.forces_at = time.map(|time| self.now + time);
         if force == Force::Kill {
-            return self.act(Action::Signal(Urgency::Kill));
+            return self.act(Action::Signal(StopSignal::Kill));
         }
         if self.running() == 0 {
             return;
@@ -246,7 +246,7 @@ impl Worker {
             _ => format!("returning {tasks} to the queue"),
         }));
         match force {
-            Force::Term => self.act(Action::Signal(Urgency::Term)),
+            Force::Term => self.act(Action::Signal(StopSignal::Term)),
             _ => self.clear_slots(BUSY),
         }
     }

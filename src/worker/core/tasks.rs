@@ -7,7 +7,7 @@ use super::Job;
 use super::settle::Settlement;
 use crate::amqp::AckToken;
 use Stage::{
-    Answering, Behind, Copying, Done, Publishing, Ready, Returned, Running, Slow, Stuck, Twin,
+    Answering, Behind, Copying, Done, Duplicate, Publishing, Ready, Returned, Running, Slow, Stuck,
     Unstarted, Withdrawing,
 };
 use std::collections::VecDeque;
@@ -21,7 +21,7 @@ pub(super) enum Stage {
     /// The same, but it came back: it may have killed its worker.
     Returned,
     /// It came back, and cannot be told from one that runs here.
-    Twin,
+    Duplicate,
     /// It has failed and can be moved nowhere. It waits here, or it would come back at once.
     Stuck,
     /// It was written ahead to a command that reads lines.
@@ -44,8 +44,8 @@ pub(super) enum Stage {
 }
 
 pub(super) const STARTABLE: &[Stage] = &[Returned, Ready];
-pub(super) const POSTPONED: &[Stage] = &[Twin, Stuck];
-pub(super) const WAITING: &[Stage] = &[Returned, Ready, Twin, Stuck];
+pub(super) const POSTPONED: &[Stage] = &[Duplicate, Stuck];
+pub(super) const WAITING: &[Stage] = &[Returned, Ready, Duplicate, Stuck];
 /// The first task of each slot that is not free.
 pub(super) const BUSY: &[Stage] = &[Running, Unstarted];
 pub(super) const IN_SLOT: &[Stage] = &[Running, Unstarted, Behind];
@@ -54,7 +54,7 @@ pub(super) const SETTLING: &[Stage] = &[Slow, Publishing, Withdrawing, Copying, 
 
 /// How long a task stays in a stage at most. `Worker::expire` says what follows.
 const LIMITS: [(Stage, Duration); 8] = [
-    (Twin, Duration::from_secs(1)),
+    (Duplicate, Duration::from_secs(1)),
     (Stuck, Duration::from_secs(60)),
     // Other commands give back memory, processes and descriptors when they end.
     (Unstarted, Duration::from_millis(100)),

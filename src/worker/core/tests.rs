@@ -1,5 +1,5 @@
 use super::testing::{moment, settings};
-use super::{Ack, Ending, OnFailure, Outcome, *};
+use super::{Ack, ExitStatus, OnFailure, Outcome, *};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::{Fault, Kind, Reply};
 use crate::queues::Destination;
@@ -97,21 +97,21 @@ impl Script {
     }
 
     fn ends(&mut self, slot: usize, code: i32) -> Vec<String> {
-        let outcome = Outcome::from(Ending::Exit(code));
+        let outcome = Outcome::from(ExitStatus::Exit(code));
         self.on(Input::Ended(slot, outcome))
     }
 
     fn confirmed(&mut self, number: u64) -> Vec<String> {
         let queue = "somewhere".to_owned();
-        self.verdict(number, Verdict::Confirmed(queue))
+        self.verdict(number, PublishOutcome::Confirmed(queue))
     }
 
     fn refused(&mut self, number: u64, fault: Fault) -> Vec<String> {
-        self.verdict(number, Verdict::Refused(fault))
+        self.verdict(number, PublishOutcome::Refused(fault))
     }
 
-    fn verdict(&mut self, number: u64, verdict: Verdict) -> Vec<String> {
-        self.on(Input::Verdict(number, verdict))
+    fn verdict(&mut self, number: u64, verdict: PublishOutcome) -> Vec<String> {
+        self.on(Input::PublishOutcome(number, verdict))
     }
 
     fn loses_the_connection(&mut self) -> Vec<String> {
@@ -179,9 +179,9 @@ fn shown(action: &Action) -> Option<String> {
         Action::Start(slot, job) | Action::WriteAhead(slot, job) => {
             format!("start {} in {slot}", body(&job.task))
         }
-        Action::Signal(Urgency::Term) => "term".to_owned(),
-        Action::Signal(Urgency::Kill) => "kill".to_owned(),
-        Action::EndTask(slot, _) => format!("end {slot}"),
+        Action::Signal(StopSignal::Term) => "term".to_owned(),
+        Action::Signal(StopSignal::Kill) => "kill".to_owned(),
+        Action::TerminateTask(slot, _) => format!("end {slot}"),
         Action::Publish(message) => published(message),
         Action::Withdraw(number) => format!("withdraw {number}"),
         Action::Acknowledge(tokens) => {

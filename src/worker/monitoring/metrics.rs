@@ -2,7 +2,7 @@
 
 use super::{Phase, State};
 use crate::task::Task;
-use crate::worker::core::{Ending, Step, messages};
+use crate::worker::core::{ExitStatus, Step, messages};
 use prometheus::{
     GaugeVec, Histogram, HistogramOpts, IntCounterVec, IntGauge, Opts, Registry, Result,
     TextEncoder,
@@ -125,11 +125,13 @@ impl Metrics {
             Step::Done(took) => self.ended("0", *took),
             Step::Failed(took, ending, _) => {
                 let (code, why) = match ending {
-                    Ending::Exit(code) => (code.to_string(), "exit"),
-                    Ending::Signal(_) => (String::new(), "signal"),
-                    Ending::TimedOut(_) => (String::new(), "timeout"),
-                    Ending::NotStarted(_) | Ending::Impossible(_) => (String::new(), "not_started"),
-                    Ending::Refused(_) => (String::new(), "refused"),
+                    ExitStatus::Exit(code) => (code.to_string(), "exit"),
+                    ExitStatus::Signal(_) => (String::new(), "signal"),
+                    ExitStatus::TimedOut(_) => (String::new(), "timeout"),
+                    ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
+                        (String::new(), "not_started")
+                    }
+                    ExitStatus::Refused(_) => (String::new(), "refused"),
                 };
                 self.count("attempts_failed", &[why]);
                 self.ended(&code, *took);

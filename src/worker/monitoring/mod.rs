@@ -7,9 +7,9 @@
 mod metrics;
 mod systemd;
 
-use super::args::Setup;
 use super::core::{Job, Step, Worker};
 use super::reporter::Reporter;
+use super::setup::Setup;
 use crate::base::{Fault, Kind, counted, spawn};
 use crate::http::{self, ListenAddress, Request, Response, SocketFile};
 use crate::output::Report;
@@ -47,7 +47,7 @@ impl Monitoring {
     pub fn begin(setup: &Setup, report: &Report) -> Result<Self, Fault> {
         let mut all = Self::default();
         (all.notifier, all.state.slots) = (Notifier::from_environment(), setup.core.slots);
-        let Some(address) = &setup.args.metrics else {
+        let Some(address) = &setup.args.work.metrics else {
             return Ok(all);
         };
         let cannot = |what| Fault::new(Kind::SetUp, format!("cannot {what}"));

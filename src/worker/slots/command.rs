@@ -4,8 +4,9 @@ use super::environment::{in_common, of_run};
 use super::group::{Stdio, TimeLimits, spawn};
 use super::placeholder::{Values, has_body};
 use crate::base::{Fault, Kind, escape};
-use crate::worker::WorkerArgs;
-use crate::worker::core::{CannotRun, Ending, Job};
+use crate::cli::Common;
+use crate::worker::args::CommandArgs;
+use crate::worker::core::{CannotRun, ExitStatus, Job};
 use clap::Args;
 use rustix::fs::Access;
 use rustix::io::Errno;
@@ -80,12 +81,12 @@ impl TaskCommand {
     ///
     /// # Errors
     /// [`Kind::SetUp`] if there is none, or it may not be executed.
-    pub fn find(args: &WorkerArgs) -> Result<Option<Self>, Fault> {
+    pub fn find(args: &CommandArgs, common: &Common) -> Result<Option<Self>, Fault> {
         let Some((name, words)) = args.command.split_first() else {
             return Ok(None);
         };
-        let (passing, queue) = (&args.passing, args.common.work_queue().name);
-        let url = passing.pass_url.then(|| args.common.url_with_password());
+        let (passing, queue) = (&args.passing, common.work_queue().name);
+        let url = passing.pass_url.then(|| common.url_with_password());
         let is_body = |word: &OsString| has_body(word.as_bytes(), passing.colsep.as_deref());
         // Words of a command line hold no NUL.
         let c_string = |word: &OsString| CString::new(word.as_bytes()).unwrap_or_default();
@@ -100,6 +101,16 @@ impl TaskCommand {
             has_body: !passing.lines && words.iter().any(is_body),
             empty_stdin: File::open("/dev/null").map_err(no_null)?.into(),
         }))
+    }
+
+    /// Whether the command is started once per slot and reads many tasks.
+    pub fn is_persistent(&self) -> bool {
+        self.passing.lines
+    }
+
+    /// The time between TERM and KILL.
+    pub fn kill_after(&self) -> std::time::Duration {
+        self.limits.kill_after
     }
 
     /// Whether the task's body is on its stdin.
@@ -141,15 +152,19 @@ impl TaskCommand {
     }
 
     /// What it means that it was not started: for this task, or for all.
-    pub(super) fn not_started(&self, job: &Job, error: &io::Error) -> Result<Ending, CannotRun> {
+    pub(super) fn not_started(
+        &self,
+        job: &Job,
+        error: &io::Error,
+    ) -> Result<ExitStatus, CannotRun> {
         let is_there = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
         let why = match Errno::from_io_error(error) {
-            None => return Ok(Ending::Impossible(error.to_string())),
+            None => return Ok(ExitStatus::Impossible(error.to_string())),
             Some(Errno::TOOBIG) if !self.passing.lines => {
                 let why = "the argument list is too long for the system: the body has";
                 let size = job.task.body.len();
                 let text = format!("{why} {size} bytes; read it from stdin instead of {{}}");
-                return Ok(Ending::Impossible(text));
+                return Ok(ExitStatus::Impossible(text));
             }
             // Want of descriptors, processes or memory is not the task's fault, and passes.
             Some(Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM) => {
@@ -159,7 +174,7 @@ impl TaskCommand {
             Some(Errno::NOENT) if is_there => "; the interpreter in its first line is missing",
             Some(Errno::TXTBSY) => "",
             Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
-            Some(_) => return Ok(Ending::NotStarted(error.to_string())),
+            Some(_) => return Ok(ExitStatus::NotStarted(error.to_string())),
         };
         let name = escape(self.name.to_bytes());
         let text = format!("cannot run `{name}`: {error}{why}");

@@ -2,7 +2,7 @@
 
 use crate::base::duration;
 use crate::task::Task;
-use crate::worker::core::Ending;
+use crate::worker::core::ExitStatus;
 use clap::Args;
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
 use nix::sys::signal::SigSet;
@@ -130,17 +130,17 @@ impl Group {
     }
 
     /// Waits for the leader, which has ended: how.
-    pub fn reap(&mut self, leader: Pid) -> Ending {
+    pub fn reap(&mut self, leader: Pid) -> ExitStatus {
         if self.told.take().is_some() {
             let _ = kill_process_group(leader, Signal::KILL);
         }
         self.leader = None;
         match wait_for(leader) {
             Ok(status) => match status.exit_status() {
-                Some(code) => Ending::Exit(code),
-                None => Ending::Signal(status.terminating_signal().unwrap_or_default()),
+                Some(code) => ExitStatus::Exit(code),
+                None => ExitStatus::Signal(status.terminating_signal().unwrap_or_default()),
             },
-            Err(error) => Ending::NotStarted(format!("it could not be waited for: {error}")),
+            Err(error) => ExitStatus::NotStarted(format!("it could not be waited for: {error}")),
         }
     }
 }
@@ -229,8 +229,8 @@ mod tests {
             group.enter(leader);
             group.reap(leader)
         };
-        assert!(matches!(run(c"5"), Ending::Signal(_)));
-        assert_eq!(run(c"0"), Ending::Exit(0));
+        assert!(matches!(run(c"5"), ExitStatus::Signal(_)));
+        assert_eq!(run(c"0"), ExitStatus::Exit(0));
     }
 
     #[test]

@@ -6,12 +6,12 @@
 mod command;
 
 use super::group::Deadline;
-use super::output::{Ran, Streams};
+use super::output::{RunOutput, Streams};
 use super::run::{Child, PIECE, read_all};
-use super::{Order, Slot};
+use super::{Slot, SlotRequest};
 use crate::base::Backoff;
-use crate::worker::core::{CannotRun, Ending, Job};
-use crate::worker::session::Incoming;
+use crate::worker::core::{CannotRun, ExitStatus, Job};
+use crate::worker::inbox::Incoming;
 use command::{Answer, Command, SILENT, more_than_asked};
 use memchr::memchr;
 use rustix::process::Signal;
@@ -81,8 +81,8 @@ impl Lines<'_> {
     fn next(&mut self, put_off: Option<&Job>) -> Option<Job> {
         while put_off.is_some() || self.behind.is_empty() {
             match self.slot.orders.recv().ok()? {
-                Order::WriteAhead(job) => self.behind.push_back(job),
-                Order::Start(job) => {
+                SlotRequest::WriteAhead(job) => self.behind.push_back(job),
+                SlotRequest::Start(job) => {
                     if put_off.is_some_and(|before| !Arc::ptr_eq(&before.task, &job.task)) {
                         // That one was given back, with all behind it.
                         self.behind.clear();
@@ -95,7 +95,7 @@ impl Lines<'_> {
     }
 
     /// Has a task answered.
-    fn answer(&mut self, job: &Job) -> Result<Ran, CannotRun> {
+    fn answer(&mut self, job: &Job) -> Result<RunOutput, CannotRun> {
         if memchr(self.end, &job.task.body).is_some() {
             let why = match self.end {
                 b'\n' => {
@@ -103,7 +103,7 @@ impl Lines<'_> {
                 }
                 _ => "the body contains a NUL byte, which ends a task with -0",
             };
-            return Ok(Ending::Impossible(why.to_owned()).into());
+            return Ok(ExitStatus::Impossible(why.to_owned()).into());
         }
         self.look_at_idle()?;
         self.slot.group().begin(&job.task);
@@ -113,14 +113,16 @@ impl Lines<'_> {
             let mut command = match self.command.take() {
                 Some(command) => command,
                 None if self.slot.group().is_last => {
-                    return Ok(Ending::Signal(Signal::TERM.as_raw()).into());
+                    return Ok(ExitStatus::Signal(Signal::TERM.as_raw()).into());
                 }
                 None => match self.start(job) {
                     Ok(command) => command,
-                    Err(error) => return shared.command.not_started(job, &error).map(Ran::from),
+                    Err(error) => {
+                        return shared.command.not_started(job, &error).map(RunOutput::from);
+                    }
                 },
             };
-            let Some(ending) = self.attend(&mut command, job, &mut answer) else {
+            let Some(status) = self.attend(&mut command, job, &mut answer) else {
                 let mut says_more = command.is_starting();
                 if !std::mem::replace(&mut command.has_answered, true) {
                     // If it says more, that comes at once.
@@ -138,13 +140,13 @@ impl Lines<'_> {
             } else {
                 self.pause = self.pauses.step();
             }
-            if ending != Ending::Exit(0) {
-                return Ok(answer.streams.end(ending));
+            if status != ExitStatus::Exit(0) {
+                return Ok(answer.streams.end(status));
             }
             // Behind another answer it may end in good order.
             if !command.has_answered || answer.has_begun {
                 let why = "COMMAND ended before it had answered".to_owned();
-                return Ok(answer.streams.end(Ending::Refused(why)));
+                return Ok(answer.streams.end(ExitStatus::Refused(why)));
             }
         }
     }
@@ -176,7 +178,12 @@ impl Lines<'_> {
     }
 
     /// Feeds the command until it has answered this task; or until it has ended: how.
-    fn attend(&mut self, command: &mut Command, job: &Job, answer: &mut Answer) -> Option<Ending> {
+    fn attend(
+        &mut self,
+        command: &mut Command,
+        job: &Job,
+        answer: &mut Answer,
+    ) -> Option<ExitStatus> {
         let limits = self.slot.shared.command.limits;
         let mut deadline = Deadline::new(limits);
         loop {
@@ -190,11 +197,11 @@ impl Lines<'_> {
             }
             if command.child.has_ended {
                 let is_told = self.slot.group().told.is_some();
-                let ending = match command.child.reap(self.slot) {
-                    Ending::Exit(0) if is_told => Ending::Signal(Signal::TERM.as_raw()),
-                    ending => ending,
+                let status = match command.child.reap(self.slot) {
+                    ExitStatus::Exit(0) if is_told => ExitStatus::Signal(Signal::TERM.as_raw()),
+                    status => status,
                 };
-                return Some(deadline.timed_out.map_or(ending, Ending::TimedOut));
+                return Some(deadline.timed_out.map_or(status, ExitStatus::TimedOut));
             }
             let Child { stdin, stdout, .. } = &command.child;
             if !deadline.is_ending && (stdin.is_none() || stdout.is_none()) {
@@ -212,7 +219,7 @@ impl Lines<'_> {
     /// Writes this task to the command, and those behind it that are here: at first one alone, to see that it has
     /// one answer.
     fn give(&mut self, command: &mut Command, job: &Job) {
-        for Order::Start(job) | Order::WriteAhead(job) in self.slot.orders.try_iter() {
+        for SlotRequest::Start(job) | SlotRequest::WriteAhead(job) in self.slot.orders.try_iter() {
             self.behind.push_back(job);
         }
         let most = if command.has_answered { usize::MAX } else { 1 };

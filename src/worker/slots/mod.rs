@@ -17,11 +17,11 @@ mod run;
 
 pub use command::{TaskCommand, TaskPassing};
 pub use group::TimeLimits;
-pub use output::{OutputPlan, Ran, To};
+pub use output::{OutputPlan, RunOutput, To};
 pub use placeholder::{ScriptMistake, script_mistake};
 
-use super::core::{CannotRun, Input, Job, Moment, Urgency};
-use super::session::{Incoming, Outbox};
+use super::core::{CannotRun, Input, Job, Moment, StopSignal};
+use super::inbox::{Incoming, Outbox};
 use crate::base::{Fault, Kind, spawn};
 use crate::task::Task;
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -42,7 +42,7 @@ const BELT_MAX: usize = 64;
 const HEARS_OF_STOP: Duration = Duration::from_millis(200);
 
 /// A task for a slot.
-pub enum Order {
+pub enum SlotRequest {
     Start(Job),
     /// Behind those that a command has that reads lines.
     WriteAhead(Job),
@@ -52,7 +52,7 @@ pub enum Order {
 struct Belt {
     next: VecDeque<Job>,
     /// The ends behind which a slot has taken one of them, in this order.
-    went_on: Vec<(usize, Moment, Ran)>,
+    went_on: Vec<(usize, Moment, RunOutput)>,
     /// How many tasks have ended since the loop came round, and whether it is to come now.
     ends: usize,
     is_due: bool,
@@ -65,18 +65,32 @@ struct Shared {
     command: TaskCommand,
     output: OutputPlan,
     outbox: Outbox,
-    groups: Vec<Mutex<Group>>,
     belt: Mutex<Belt>,
     due: Condvar,
 }
 
 /// The slots, as the main loop has them.
 pub struct Slots {
-    orders: Vec<Sender<Order>>,
+    orders: Vec<Sender<SlotRequest>>,
+    groups: Vec<Arc<Mutex<Group>>>,
     shared: Arc<Shared>,
 }
 
 impl Slots {
+    /// Starts `count` slots, leaving room for `other_files` more open files.
+    pub fn open(
+        count: usize,
+        command: TaskCommand,
+        replies: crate::queues::ReplyPolicy,
+        other_files: u64,
+        report: &crate::output::Report,
+        outbox: Outbox,
+    ) -> Result<Self, Fault> {
+        make_room(count, other_files)?;
+        let output = OutputPlan::new(count, command.is_persistent(), replies, report);
+        Self::start(count, command, output, outbox)
+    }
+
     /// Starts a thread for each of `count` slots, unless the system allows too few.
     pub fn start(
         count: usize,
@@ -88,35 +102,49 @@ impl Slots {
             command,
             output,
             outbox,
-            groups: (0..count).map(|_| Mutex::default()).collect(),
             belt: Mutex::default(),
             due: Condvar::new(),
         });
-        let start = |index| {
+        let mut slots = Self {
+            orders: Vec::new(),
+            groups: Vec::new(),
+            shared,
+        };
+        slots.grow(count)?;
+        Ok(slots)
+    }
+
+    /// Adds slots until there are at least `count`.
+    pub fn grow(&mut self, count: usize) -> Result<(), Fault> {
+        for index in self.orders.len()..count {
             let (sender, orders) = unbounded();
-            let (shared, name) = (Arc::clone(&shared), format!("slot {}", index + 1));
+            let group = Arc::default();
             let slot = Slot {
                 index,
                 orders,
-                shared,
+                group: Arc::clone(&group),
+                shared: Arc::clone(&self.shared),
             };
+            let name = format!("slot {}", index + 1);
             let thread = thread::Builder::new().name(name.clone());
             thread.spawn(move || slot.work()).map_err(|error| {
-let text = format!("cannot start a thread for {name}: {error}; take a smaller --concurrency, or raise \
-                     the limit (`ulimit -u`, or TasksMax= of a systemd unit)");
-Fault::new(Kind::SetUp, text)
-})?;
-            Ok(sender)
-        };
-        let orders = (0..count).map(start).collect::<Result<_, Fault>>()?;
-        Ok(Self { orders, shared })
+                let text = format!(
+                    "cannot start a thread for {name}: {error}; take a smaller --concurrency, or \
+                     raise the limit (`ulimit -u`, or TasksMax= of a systemd unit)"
+                );
+                Fault::new(Kind::SetUp, text)
+            })?;
+            self.orders.push(sender);
+            self.groups.push(group);
+        }
+        Ok(())
     }
 
     /// That a task starts must have been written out.
-    pub fn order(&self, slot: usize, order: Order) {
-        if let Order::Start(job) = &order {
+    pub fn order(&self, slot: usize, order: SlotRequest) {
+        if let SlotRequest::Start(job) = &order {
             // It may be cancelled before the thread has taken it.
-            lock(&self.shared.groups[slot]).begin(&job.task);
+            lock(&self.groups[slot]).begin(&job.task);
         }
         // The thread ends only when this sender is dropped.
         let _ = self.orders[slot].send(order);
@@ -125,7 +153,7 @@ Fault::new(Kind::SetUp, text)
     /// Puts these tasks on the belt. Returns whether there are any.
     pub fn offer<'a>(&self, next: impl Iterator<Item = &'a Job>) -> bool {
         let mut belt = lock(&self.shared.belt);
-        if !self.shared.output.is_shared {
+        if !self.shared.output.is_shared && !self.shared.command.is_persistent() {
             belt.next.extend(next.take(BELT_MAX).cloned());
         }
         !belt.next.is_empty()
@@ -138,7 +166,7 @@ Fault::new(Kind::SetUp, text)
     }
 
     /// Empties the belt. Returns the ends behind which slots have taken a task from it.
-    pub fn take_back(&self) -> Vec<(usize, Moment, Ran)> {
+    pub fn take_back(&self) -> Vec<(usize, Moment, RunOutput)> {
         let mut belt = lock(&self.shared.belt);
         belt.next.clear();
         (belt.ends, belt.is_due) = (0, false);
@@ -151,23 +179,24 @@ Fault::new(Kind::SetUp, text)
     }
 
     /// Ends the command for this task in a slot.
-    pub fn end_task(&self, slot: usize, task: Arc<Task>) {
+    pub fn terminate_task(&self, slot: usize, task: Arc<Task>) {
         let shared = Arc::clone(&self.shared);
-        lock(&shared.groups[slot]).signal_for(&task, Signal::TERM);
+        let group = Arc::clone(&self.groups[slot]);
+        lock(&group).signal_for(&task, Signal::TERM);
         // Without a thread it may take as long as it likes.
         let _ = spawn("kill", move || {
             thread::sleep(shared.command.limits.kill_after);
-            lock(&shared.groups[slot]).signal_for(&task, Signal::KILL);
+            lock(&group).signal_for(&task, Signal::KILL);
         });
     }
 
     /// Signals all running commands, which are the last.
-    pub fn signal(&self, urgency: Urgency) {
-        for mut group in self.shared.groups.iter().map(lock) {
+    pub fn signal(&self, urgency: StopSignal) {
+        for mut group in self.groups.iter().map(|group| lock(group)) {
             group.is_last = true;
             group.signal(match urgency {
-                Urgency::Term => Signal::TERM,
-                Urgency::Kill => Signal::KILL,
+                StopSignal::Term => Signal::TERM,
+                StopSignal::Kill => Signal::KILL,
             });
         }
     }
@@ -181,7 +210,8 @@ Fault::new(Kind::SetUp, text)
 /// A slot, as its thread has it.
 struct Slot {
     index: usize,
-    orders: Receiver<Order>,
+    orders: Receiver<SlotRequest>,
+    group: Arc<Mutex<Group>>,
     shared: Arc<Shared>,
 }
 
@@ -194,7 +224,7 @@ impl Slot {
     }
 
     fn group(&self) -> MutexGuard<'_, Group> {
-        lock(&self.shared.groups[self.index])
+        lock(&self.group)
     }
 
     /// Whether output must wait for the line that says that its task has begun.
@@ -203,13 +233,13 @@ impl Slot {
     }
 
     /// Tells what a task came to, and returns the next one from the belt. `behind` more are in this slot already.
-    fn tell(&self, ran: Result<Ran, CannotRun>, behind: usize) -> Option<Job> {
+    fn tell(&self, ran: Result<RunOutput, CannotRun>, behind: usize) -> Option<Job> {
         let (shared, ended) = (&self.shared, ran.as_ref().ok());
-        if ended.is_some_and(|ran| ran.outcome.ending.is_stop()) && !self.group().is_last {
+        if ended.is_some_and(|ran| ran.outcome.status.is_stop()) && !self.group().is_last {
             // This worker may be told the same in a moment, and is to know it first.
             thread::sleep(HEARS_OF_STOP);
         }
-        let goes_on = ended.is_some_and(|ran| !ran.outcome.ending.leaves_open());
+        let goes_on = ended.is_some_and(|ran| !ran.outcome.status.leaves_open());
         // Open files must not pile up.
         let is_urgent = !goes_on || ended.is_some_and(|ran| ran.output.is_in_file());
         let mut belt = lock(&shared.belt);

@@ -2,7 +2,7 @@
 
 use crate::output::Report;
 use crate::queues::ReplyPolicy;
-use crate::worker::core::{Ending, Job, Outcome};
+use crate::worker::core::{ExitStatus, Job, Outcome};
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
 
@@ -56,7 +56,7 @@ impl To {
 
 /// What a run came to.
 #[derive(Debug)]
-pub struct Ran {
+pub struct RunOutput {
     pub outcome: Outcome,
     /// What was kept until the end, to be passed on.
     pub output: CommandOutput,
@@ -64,10 +64,10 @@ pub struct Ran {
     pub has_ignored_task: bool,
 }
 
-impl From<Ending> for Ran {
-    fn from(ending: Ending) -> Self {
+impl From<ExitStatus> for RunOutput {
+    fn from(status: ExitStatus) -> Self {
         Self {
-            outcome: Outcome::from(ending),
+            outcome: Outcome::from(status),
             output: CommandOutput::default(),
             has_ignored_task: false,
         }
@@ -187,7 +187,7 @@ pub(super) struct Streams<'a> {
     plan: &'a OutputPlan,
     wants_result: bool,
     pub is_kept: [bool; 2],
-    ran: Ran,
+    ran: RunOutput,
     /// The beginning of stderr is missing.
     is_cut: bool,
 }
@@ -200,7 +200,7 @@ impl<'a> Streams<'a> {
             plan,
             wants_result: reply.is_some(),
             is_kept: plan.is_kept,
-            ran: Ending::Exit(0).into(),
+            ran: ExitStatus::Exit(0).into(),
             is_cut: false,
         }
     }
@@ -255,9 +255,9 @@ impl<'a> Streams<'a> {
     }
 
     /// The command has ended like this.
-    pub(super) fn end(mut self, ending: Ending) -> Ran {
+    pub(super) fn end(mut self, status: ExitStatus) -> RunOutput {
         let outcome = &mut self.ran.outcome;
-        outcome.ending = ending;
+        outcome.status = status;
         if self.is_cut {
             outcome.stderr.splice(..0, *b"[beginning cut] ");
         }

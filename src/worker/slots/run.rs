@@ -1,9 +1,9 @@
 //! One run of the command: started, fed and read by pipes, waited on without polling.
 
 use super::group::{Deadline, read_on};
-use super::output::{Ran, Streams, To};
-use super::{Order, Slot};
-use crate::worker::core::{CannotRun, Ending, Job};
+use super::output::{RunOutput, Streams, To};
+use super::{Slot, SlotRequest};
+use crate::worker::core::{CannotRun, ExitStatus, Job};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::ioctl_fionread;
@@ -35,7 +35,7 @@ const TRIES_AGAIN: Duration = Duration::from_secs(1);
 /// Does all tasks that the slot is given, or finds on the belt.
 pub(super) fn each(slot: &Slot) {
     let (mut piece, mut waits) = (vec![0; PIECE], WAITS);
-    for Order::Start(job) | Order::WriteAhead(job) in &slot.orders {
+    for SlotRequest::Start(job) | SlotRequest::WriteAhead(job) in &slot.orders {
         let mut next = Some(job);
         while let Some(job) = next {
             let ran = run(slot, &job, &mut piece, waits);
@@ -47,13 +47,13 @@ pub(super) fn each(slot: &Slot) {
 }
 
 /// Runs the command for a task to its end: feeds it, and reads what it writes once `waits` is over.
-fn run(slot: &Slot, job: &Job, piece: &mut [u8], waits: Duration) -> Result<Ran, CannotRun> {
+fn run(slot: &Slot, job: &Job, piece: &mut [u8], waits: Duration) -> Result<RunOutput, CannotRun> {
     slot.group().begin(&job.task);
     let (command, body) = (&slot.shared.command, &job.task.body[..]);
     let mut streams = Streams::new(&slot.shared.output, job);
     let mut child = match Child::start(slot, job, streams.own()) {
         Ok(child) => child,
-        Err(error) => return command.not_started(job, &error).map(Ran::from),
+        Err(error) => return command.not_started(job, &error).map(RunOutput::from),
     };
     let mut deadline = Deadline::new(command.limits);
     let mut reads_at = Some(Instant::now() + waits);
@@ -85,10 +85,10 @@ fn run(slot: &Slot, job: &Job, piece: &mut [u8], waits: Duration) -> Result<Ran,
     // What it wrote before it ended is in the pipes. Its children may hold them open for long.
     child.read(piece, &mut streams);
     let unread = child.unread.as_ref().map(ioctl_fionread);
-    let ending = child.reap(slot);
-    let mut ran = streams.end(deadline.timed_out.map_or(ending, Ending::TimedOut));
+    let status = child.reap(slot);
+    let mut ran = streams.end(deadline.timed_out.map_or(status, ExitStatus::TimedOut));
     let has_read_nothing = unread == Some(Ok(body.len() as u64)) && !command.has_body;
-    ran.has_ignored_task = has_read_nothing && ran.outcome.ending == Ending::Exit(0);
+    ran.has_ignored_task = has_read_nothing && ran.outcome.status == ExitStatus::Exit(0);
     Ok(ran)
 }
 
@@ -189,11 +189,11 @@ impl Child {
     }
 
     /// It has ended: how. What the processes write that it leaves in the background is thrown away.
-    pub(super) fn reap(&mut self, slot: &Slot) -> Ending {
-        let ending = slot.group().reap(self.pid);
+    pub(super) fn reap(&mut self, slot: &Slot) -> ExitStatus {
+        let status = slot.group().reap(self.pid);
         let stdout = self.stdout.as_ref().map(BufReader::get_ref);
         stdout.into_iter().chain(&self.stderr).for_each(read_on);
-        ending
+        status
     }
 }
 

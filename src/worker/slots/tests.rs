@@ -16,7 +16,7 @@ struct Rig {
 impl Rig {
     fn new(count: usize, command: &[&str]) -> Self {
         let args = WorkerArgs::parse_from([&["worker", "--"], command].concat());
-        let command = TaskCommand::find(&args).unwrap().unwrap();
+        let command = args.command.find(&args.common).unwrap().unwrap();
         let replies = ReplyPolicy::new(&"q".parse().unwrap(), Vec::new());
         let report = Report::new(LogFormat::Text, Verbosity::Normal, Color::Never, Vec::new());
         let mut output = OutputPlan::new(1, false, replies, &report);
@@ -29,7 +29,7 @@ impl Rig {
 
     fn start(&self, slot: usize, body: &str) {
         self.slots
-            .order(slot, Order::Start(Job::new(task(body), false)));
+            .order(slot, SlotRequest::Start(Job::new(task(body), false)));
     }
 
     fn offer(&self, bodies: &[&str]) {
@@ -43,7 +43,7 @@ impl Rig {
     }
 
     /// What came of the last task of a slot that waits now.
-    fn hears_of_end(&self) -> Result<Ran, CannotRun> {
+    fn hears_of_end(&self) -> Result<RunOutput, CannotRun> {
         match self.inbox.recv_timeout(DEADLINE) {
             Ok(Incoming::Ended(_, _, ran)) => ran,
             _ => panic!("no end was told"),
@@ -58,7 +58,7 @@ impl Rig {
 
 impl Drop for Rig {
     fn drop(&mut self) {
-        self.slots.signal(Urgency::Kill);
+        self.slots.signal(StopSignal::Kill);
     }
 }
 

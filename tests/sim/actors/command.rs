@@ -2,7 +2,7 @@
 
 use crate::random::Random;
 use std::time::Duration;
-use work_queue::worker::core::{Ending, Outcome};
+use work_queue::worker::core::{ExitStatus, Outcome};
 
 /// What becomes of a task when it is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,18 +47,18 @@ impl Kind {
         };
         let took = random.between(least, most);
         let ending = match self {
-            Self::Takes(took) => return (took, Some(Ending::Exit(0).into())),
-            Self::Fails => Ending::Exit(1),
+            Self::Takes(took) => return (took, Some(ExitStatus::Exit(0).into())),
+            Self::Fails => ExitStatus::Exit(1),
             Self::Flaky(times) if before < times => {
                 if random.chance(30) {
-                    Ending::Signal(11)
+                    ExitStatus::Signal(11)
                 } else {
-                    Ending::Exit(1)
+                    ExitStatus::Exit(1)
                 }
             }
-            Self::Fatal => Ending::Exit(i32::from(FATAL)),
+            Self::Fatal => ExitStatus::Exit(i32::from(FATAL)),
             Self::Crashes(times) if before < times => return (took, None),
-            Self::Sound | Self::Flaky(_) | Self::Crashes(_) | Self::Slow => Ending::Exit(0),
+            Self::Sound | Self::Flaky(_) | Self::Crashes(_) | Self::Slow => ExitStatus::Exit(0),
         };
         let outcome = Outcome {
             stderr: b"said on stderr".to_vec(),

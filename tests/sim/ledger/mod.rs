@@ -7,7 +7,7 @@ use crate::broker::Time;
 use crate::world::ActorId;
 use std::collections::{BTreeMap, BTreeSet};
 use work_queue::task::Task;
-use work_queue::worker::core::{Ending, Outcome, messages};
+use work_queue::worker::core::{ExitStatus, Outcome, messages};
 
 /// What the sender was told of a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,9 +217,9 @@ impl Ledger {
             return;
         };
         let record = &mut self.records[key];
-        match outcome.map(|outcome| &outcome.ending) {
+        match outcome.map(|outcome| &outcome.status) {
             None => {}
-            Some(Ending::Exit(0)) => record.done += 1,
+            Some(ExitStatus::Exit(0)) => record.done += 1,
             Some(_) => drop(record.failed.insert(attempt)),
         }
     }

@@ -5,7 +5,7 @@ const FIRST: Duration = Backoff::FIRST;
 #[test]
 fn a_broker_that_drops_connections_is_not_hammered() {
     let now = Instant::now();
-    let mut connection = Connection::new(now);
+    let mut connection = ConnectionState::new(now);
     assert_eq!(connection.pause(), Duration::ZERO);
     connection.opened(now);
     assert_eq!(connection.lost(now), Duration::ZERO);

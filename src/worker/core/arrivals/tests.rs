@@ -12,11 +12,11 @@ fn a_copy_is_the_same_task_and_a_retry_is_another() {
 
 const UNNOTICED: Duration = Duration::from_secs(60);
 
-fn known() -> (Known, Instant) {
+fn known() -> (RecentlyFinished, Instant) {
     (
-        Known {
+        RecentlyFinished {
             unnoticed: UNNOTICED,
-            ..Known::default()
+            ..RecentlyFinished::default()
         },
         moment().instant,
     )

@@ -44,14 +44,14 @@ fn returns_add_up_over_copies_and_queue_types() {
     assert_eq!(redeliveries(&copy, true), 0);
 }
 
-fn failed() -> Account {
+fn failed() -> AttemptReport {
     let outcome = Outcome {
         stderr: b"oops \xff".to_vec(),
         result: b"out".to_vec(),
-        ..Outcome::from(Ending::Exit(3))
+        ..Outcome::from(ExitStatus::Exit(3))
     };
     let now = UNIX_EPOCH + Duration::from_millis(1_000_070);
-    Account::of(outcome, Duration::from_millis(70), now)
+    AttemptReport::of(outcome, Duration::from_millis(70), now)
 }
 
 fn names(task: &Task) -> Vec<&str> {
@@ -71,7 +71,7 @@ fn a_dead_letter_tells_how_it_failed() {
     assert_eq!(header(ATTEMPTS).as_deref(), Some("1"));
 }
 
-fn result_of(next: Next, account: Account, is_short: bool) -> Task {
+fn result_of(next: Disposition, account: AttemptReport, is_short: bool) -> Task {
     let of = Settlement {
         next,
         account,
@@ -83,7 +83,7 @@ fn result_of(next: Next, account: Account, is_short: bool) -> Task {
 
 #[test]
 fn a_result_tells_how_the_task_ended() {
-    let result = result_of(Next::DeadLetter, failed(), false);
+    let result = result_of(Disposition::DeadLetter, failed(), false);
     assert_eq!(result.body, "out");
     let header = |name| result.properties.header(name);
     assert_eq!(header("task-outcome").as_deref(), Some("dead-lettered"));
@@ -91,7 +91,7 @@ fn a_result_tells_how_the_task_ended() {
     assert_eq!(header("task-duration-ms").as_deref(), Some("70"));
     let started = header(STARTED_AT);
     assert_eq!(started.as_deref(), Some("1000000"));
-    let short = result_of(Next::DeadLetter, failed(), true);
+    let short = result_of(Disposition::DeadLetter, failed(), true);
     assert!(short.body.is_empty());
     let marked = short.properties.header("task-truncated");
     assert_eq!(marked.as_deref(), Some("true"));
@@ -100,9 +100,9 @@ fn a_result_tells_how_the_task_ended() {
 
 #[test]
 fn a_clock_that_begins_in_1970_stops_nobody() {
-    let outcome = Outcome::from(Ending::Exit(0));
-    let account = Account::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
-    let result = result_of(Next::Done, account, false);
+    let outcome = Outcome::from(ExitStatus::Exit(0));
+    let account = AttemptReport::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
+    let result = result_of(Disposition::Done, account, false);
     let started = result.properties.header(STARTED_AT);
     assert_eq!(started.as_deref(), Some("0"));
 }

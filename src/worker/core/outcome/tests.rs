@@ -14,24 +14,27 @@ fn policy(on_failure: OnFailure) -> FailurePolicy {
 fn retries_double_their_pause_and_end_as_dead_letters() {
     let policy = policy(OnFailure::Retry);
     let decisions: Vec<_> = (1..=4)
-        .map(|attempt| policy.decide(&Ending::Exit(1), attempt))
+        .map(|attempt| policy.decide(&ExitStatus::Exit(1), attempt))
         .collect();
-    let retry = |seconds| Next::Retry(Duration::from_secs(seconds));
-    assert_eq!(decisions, [retry(1), retry(2), retry(3), Next::DeadLetter]);
+    let retry = |seconds| Disposition::Retry(Duration::from_secs(seconds));
+    assert_eq!(
+        decisions,
+        [retry(1), retry(2), retry(3), Disposition::DeadLetter]
+    );
     assert_eq!(policy.pause(u64::MAX), policy.backoff_max);
 }
 
 #[test]
 fn only_exit_code_0_is_done() {
     let policy = policy(OnFailure::Drop);
-    assert_eq!(policy.decide(&Ending::Exit(0), 9), Next::Done);
+    assert_eq!(policy.decide(&ExitStatus::Exit(0), 9), Disposition::Done);
     for ending in [
-        Ending::Exit(1),
-        Ending::Signal(9),
-        Ending::TimedOut(Duration::ZERO),
-        Ending::NotStarted(String::new()),
+        ExitStatus::Exit(1),
+        ExitStatus::Signal(9),
+        ExitStatus::TimedOut(Duration::ZERO),
+        ExitStatus::NotStarted(String::new()),
     ] {
-        assert_eq!(policy.decide(&ending, 1), Next::Drop);
+        assert_eq!(policy.decide(&ending, 1), Disposition::Drop);
     }
 }
 
@@ -39,8 +42,11 @@ fn only_exit_code_0_is_done() {
 fn what_cannot_succeed_is_not_tried_again() {
     for on_failure in [OnFailure::Retry, OnFailure::Requeue, OnFailure::Drop] {
         let policy = policy(on_failure);
-        assert_eq!(policy.decide(&Ending::Exit(65), 1), Next::DeadLetter);
-        let impossible = Ending::Impossible("NUL".to_owned());
-        assert_eq!(policy.decide(&impossible, 1), Next::DeadLetter);
+        assert_eq!(
+            policy.decide(&ExitStatus::Exit(65), 1),
+            Disposition::DeadLetter
+        );
+        let impossible = ExitStatus::Impossible("NUL".to_owned());
+        assert_eq!(policy.decide(&impossible, 1), Disposition::DeadLetter);
     }
 }

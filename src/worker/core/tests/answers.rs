@@ -4,7 +4,7 @@ use super::super::testing::asking;
 use super::*;
 
 fn ends_with_result(script: &mut Script) -> Vec<String> {
-    let mut outcome = Outcome::from(Ending::Exit(0));
+    let mut outcome = Outcome::from(ExitStatus::Exit(0));
     outcome.result = b"out".to_vec();
     script.on(Input::Ended(0, outcome))
 }
@@ -35,7 +35,7 @@ fn a_result_that_nobody_can_be_told_does_not_hold_up_the_task() {
     script.fresh(&asking("z"));
     ends_with_result(&mut script);
     let fault = Fault::new(Kind::Lost, "cut");
-    let undecided = script.verdict(4, Verdict::Undecided(fault));
+    let undecided = script.verdict(4, PublishOutcome::Undecided(fault));
     assert_eq!(undecided, ["ack 3"]);
 }
 
@@ -67,7 +67,7 @@ fn a_result_that_a_queue_keeps_is_never_lost() {
     );
     // It may not be there, so the task is done again.
     let fault = Fault::new(Kind::Lost, "cut");
-    let undecided = script.verdict(1, Verdict::Undecided(fault));
+    let undecided = script.verdict(1, PublishOutcome::Undecided(fault));
     assert!(undecided.contains(&"return 1".to_owned()), "{undecided:?}");
 }
 
@@ -91,7 +91,7 @@ fn a_task_goes_back_whose_result_is_not_sent_as_stdout_is_gone() {
     let gone = Fault::new(Kind::ReaderGone, "gone");
     script.on(Input::OutputLost(gone.clone()));
     assert_eq!(
-        script.verdict(1, Verdict::Undecided(gone)),
+        script.verdict(1, PublishOutcome::Undecided(gone)),
         ["warning: gone", "returned x", "return 1"]
     );
 }

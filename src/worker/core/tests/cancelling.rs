@@ -26,7 +26,7 @@ fn what_waits_is_acknowledged_and_what_runs_is_ended() {
     // The others' is the next turn.
     assert!(script.worker.next_tasks().next().is_none());
     assert_eq!(script.on(cancelled(&[&a])), [""; 0]);
-    let ended = Input::Ended(0, Outcome::from(Ending::Signal(9)));
+    let ended = Input::Ended(0, Outcome::from(ExitStatus::Signal(9)));
     let follows = script.on(ended);
     assert_eq!(follows, ["cancelled a", "cancelled c", "start d in 0"]);
     assert_eq!(script.ends(0, 0), ["done d"]);

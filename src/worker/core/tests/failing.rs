@@ -24,7 +24,7 @@ fn a_message_that_may_be_there_or_not_gives_the_original_back() {
     script.fresh(&task("x"));
     script.ends(0, 1);
     let fault = Fault::new(Kind::Lost, "cut");
-    let follows = script.verdict(1, Verdict::Undecided(fault));
+    let follows = script.verdict(1, PublishOutcome::Undecided(fault));
     assert_eq!(follows, ["warning: cut", "returned x", "return 1"]);
 }
 
@@ -169,7 +169,7 @@ fn counting_is_best_effort() {
     assert_eq!(follows, ["withdraw 1", "cancel"]);
     script.on(Input::ConsumerStopped);
     script.on(Input::Consuming);
-    let withdrawn = script.verdict(1, Verdict::Withdrawn);
+    let withdrawn = script.verdict(1, PublishOutcome::Withdrawn);
     assert_eq!(withdrawn, [warning, "start x in 0"]);
     assert_eq!(script.ends(0, 0), ["done x", "ack 1"]);
     assert_eq!(script.again(&task("a")), ["publish 2 a to work"]);
@@ -187,7 +187,7 @@ fn a_copy_that_was_sent_all_the_same_is_not_done_again() {
     let copy = messages::returned_so_often(&task, 1);
     script.again(&task);
     assert_eq!(script.waits_until_due().1, ["withdraw 1"]);
-    let undecided = || Verdict::Undecided(Fault::new(Kind::Lost, "blocked"));
+    let undecided = || PublishOutcome::Undecided(Fault::new(Kind::Lost, "blocked"));
     let follows = script.verdict(1, undecided());
     assert_eq!(follows.last().unwrap(), "start x in 0");
     // The original runs; its copy was on its way.

@@ -133,7 +133,7 @@ fn a_settlement_that_cannot_be_told_from_another_is_withdrawn() {
     script.fresh(&by_another_program("x"));
     script.ends(0, 1);
     assert_eq!(script.loses_the_connection()[0], "withdraw 1");
-    let withdrawn = script.verdict(1, Verdict::Withdrawn);
+    let withdrawn = script.verdict(1, PublishOutcome::Withdrawn);
     assert_eq!(withdrawn, ["warning: failed"]);
     script.connects();
     assert_eq!(
@@ -167,7 +167,7 @@ fn a_task_that_was_begun_uncounted_does_not_keep_its_redelivery_waiting() {
     script.fresh(&first);
     script.again(&second);
     let fault = Fault::new(Kind::Lost, "blocked");
-    script.verdict(1, Verdict::Undecided(fault));
+    script.verdict(1, PublishOutcome::Undecided(fault));
     script.loses_the_connection();
     script.connects();
     script.ends(0, 0);
@@ -237,7 +237,7 @@ fn a_last_acknowledgement_that_fails_is_no_clean_end() {
     script.on(Input::ConsumerStopped);
     script
         .worker
-        .handle(script.now, Input::Ended(0, Ending::Exit(0).into()));
+        .handle(script.now, Input::Ended(0, ExitStatus::Exit(0).into()));
     while !matches!(script.worker.poll().unwrap(), Action::Acknowledge(_)) {}
     let end = "end failed: 1 finished task could not be acknowledged and will run again";
     assert_eq!(script.on(Input::NotAcknowledged(1))[1..], [end]);

@@ -56,7 +56,7 @@ fn behind_one_that_came_back_none_is_known() {
 fn a_slot_that_went_on_is_not_told_to_start() {
     let mut script = busy(many());
     script.fresh(&task("c"));
-    let went_on = || Input::WentOn(0, Ending::Exit(0).into());
+    let went_on = || Input::WentOn(0, ExitStatus::Exit(0).into());
     assert_eq!(script.on(went_on()), ["done a"]);
     assert_eq!(script.on(went_on()), ["done b"]);
     assert_eq!(script.waits(0.02), ["ack 1 2"]);

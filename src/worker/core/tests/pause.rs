@@ -91,7 +91,7 @@ fn where_no_copy_can_be_the_delivery_goes_back() {
     // An alarm: nothing is taken for now.
     assert_eq!(script.waits(2.0), ["withdraw 2"]);
     assert_eq!(
-        script.verdict(2, Verdict::Withdrawn),
+        script.verdict(2, PublishOutcome::Withdrawn),
         ["returned z", "return 3"]
     );
 }

@@ -309,7 +309,7 @@ fn where_returns_are_free_the_task_itself_goes_back() {
         }
         script.fresh(&task("film"));
         assert_eq!(script.on(Input::Signal), ["draining 1", "cancel"]);
-        let outcome = Outcome::from(Ending::Signal(15));
+        let outcome = Outcome::from(ExitStatus::Signal(15));
         let follows = script.on(Input::Ended(0, outcome));
         let goes_back = follows.iter().any(|action| action == "return 1");
         assert_eq!(goes_back, are_free, "{follows:?}");

@@ -1,9 +1,9 @@
 //! A running command that reads tasks as lines, and what it says to one of them.
 
 use crate::base::{Fault, Kind};
-use crate::worker::core::{Ending, Job};
+use crate::worker::core::{ExitStatus, Job};
 use crate::worker::slots::run::{Child, PIECE, read_all};
-use crate::worker::slots::{Ran, Slot, group::Deadline, output::Streams};
+use crate::worker::slots::{RunOutput, Slot, group::Deadline, output::Streams};
 use rustix::event::PollFlags;
 use std::io::{self, BufRead as _, ErrorKind, Read as _, Write as _};
 use std::time::Instant;
@@ -119,13 +119,13 @@ impl Command {
             child.wait(PollFlags::IN, deadline.at);
             deadline.check(&mut slot.group());
         }
-        let ending = child.reap(slot);
-        let is_stopped = slot.group().is_last || ending.is_stop();
-        let text = "COMMAND ended badly behind its last task: ".to_owned() + &ending.describe();
-        match ending {
+        let status = child.reap(slot);
+        let is_stopped = slot.group().is_last || status.is_stop();
+        let text = "COMMAND ended badly behind its last task: ".to_owned() + &status.describe();
+        match status {
             _ if is_stopped => Ok(()),
             _ if says_more => Err(more_than_asked()),
-            Ending::Exit(0) => Ok(()),
+            ExitStatus::Exit(0) => Ok(()),
             _ => Err(Fault::new(Kind::Other, text)),
         }
     }
@@ -170,11 +170,11 @@ impl<'a> Answer<'a> {
     }
 
     /// The command has answered.
-    pub(super) fn end(self) -> Ran {
+    pub(super) fn end(self) -> RunOutput {
         let refused = self.refusal.map(|why| {
             let why = String::from_utf8_lossy(why.trim_ascii());
-            Ending::Refused(format!("COMMAND refused it: {why}"))
+            ExitStatus::Refused(format!("COMMAND refused it: {why}"))
         });
-        self.streams.end(refused.unwrap_or(Ending::Exit(0)))
+        self.streams.end(refused.unwrap_or(ExitStatus::Exit(0)))
     }
 }

@@ -53,11 +53,13 @@ impl Publishing {
                     let task = Rc::clone(&payload.0);
                     line.publish(world, queue, task);
                 }
-                Action::Verdict(core::Verdict::Confirmed { number, queue, .. }) => {
+                Action::PublishOutcome(core::PublishOutcome::Confirmed {
+                    number, queue, ..
+                }) => {
                     let queue = queue.to_string();
                     self.outputs.push(Output::Confirmed { number, queue });
                 }
-                Action::Verdict(core::Verdict::Refused {
+                Action::PublishOutcome(core::PublishOutcome::Refused {
                     number,
                     fault,
                     scope,
@@ -67,7 +69,7 @@ impl Publishing {
                     fault,
                     scope,
                 }),
-                Action::Verdict(core::Verdict::Withdrawn { number, sent }) => {
+                Action::PublishOutcome(core::PublishOutcome::Withdrawn { number, sent }) => {
                     self.outputs.push(Output::Withdrawn { number, sent });
                 }
                 Action::Tell(notice) => tell(world, self.port, &notice),

@@ -11,7 +11,7 @@ use std::time::Duration;
 use work_queue::amqp::AckToken;
 use work_queue::queues::Destination;
 use work_queue::worker::core::{
-    Action, CannotRun, Ending, Input, Job, Outcome, Outgoing, Verdict, messages,
+    Action, CannotRun, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome, messages,
 };
 
 impl WorkerActor {
@@ -51,7 +51,7 @@ impl WorkerActor {
                     self.end(world, slot);
                 }
             }
-            Action::EndTask(slot, _) => self.end(world, slot),
+            Action::TerminateTask(slot, _) => self.end(world, slot),
             Action::Publish(outgoing) => self.publish(world, *outgoing),
             Action::Withdraw(number) => self.publishing.withdraw(world, number),
             Action::Acknowledge(tokens) => self.acknowledge(world, tokens),
@@ -82,7 +82,7 @@ impl WorkerActor {
         if let Some(run) = self.runs.get_mut(&slot) {
             self.run += 1;
             run.number = self.run;
-            run.outcome = Some(Outcome::from(Ending::Signal(15)));
+            run.outcome = Some(Outcome::from(ExitStatus::Signal(15)));
             let run = run.number;
             world.happen(world.now, self.port, Happening::Ended { slot, run });
         }
@@ -107,7 +107,7 @@ impl WorkerActor {
     pub(super) fn start(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize, job: &Job) {
         let task = &job.task;
         if world.sabotage == Some(Sabotage::TakesLineForAnswer) && self.plan.reads_lines {
-            let outcome = Outcome::from(Ending::Exit(0));
+            let outcome = Outcome::from(ExitStatus::Exit(0));
             self.tell(world, Input::Ended(slot, outcome));
             return self.read_line(world, ledger, slot);
         }
@@ -134,7 +134,7 @@ impl WorkerActor {
             took /= 100;
         }
         if self.is_signalled {
-            (took, outcome) = (Duration::ZERO, Some(Outcome::from(Ending::Signal(15))));
+            (took, outcome) = (Duration::ZERO, Some(Outcome::from(ExitStatus::Signal(15))));
         }
         world.trace.note(world.now, || {
             format!(
@@ -190,8 +190,8 @@ impl WorkerActor {
             self.publishing.send(world, number, to, Rc::new(task));
         }
         if is_lost || sabotage == Some(Sabotage::AcksBeforeConfirm) {
-            let verdict = Verdict::Confirmed(queue);
-            self.tell(world, Input::Verdict(number, verdict));
+            let verdict = PublishOutcome::Confirmed(queue);
+            self.tell(world, Input::PublishOutcome(number, verdict));
         }
     }
 }

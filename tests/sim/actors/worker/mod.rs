@@ -17,8 +17,8 @@ use work_queue::publisher::core::Sent;
 use work_queue::queues::{Cancellation, QueueType};
 use work_queue::task::Task;
 use work_queue::worker::core::{
-    Action, Ending, Event, Input, Job, Moment, OnFailure, Outcome, Prefetching, Step, Verdict,
-    Worker,
+    Action, Event, ExitStatus, Input, Job, Moment, OnFailure, Outcome, Prefetching, PublishOutcome,
+    Step, Worker,
 };
 
 /// What a worker is started with.
@@ -253,15 +253,15 @@ impl WorkerActor {
         world.trace.note(world.now, || {
             format!(
                 "{:?} slot {slot}: task {:?} ended: {:?}",
-                self.port, run.key, outcome.ending
+                self.port, run.key, outcome.status
             )
         });
         if world.sabotage == Some(Sabotage::TakesFailureForSuccess) {
-            outcome.ending = Ending::Exit(0);
+            outcome.status = ExitStatus::Exit(0);
         }
         // As on the belt: where there is a next task, the slot mostly begins it before the core knows.
         let next = self.core.next_tasks().next().cloned();
-        if let Some(job) = next.filter(|_| !outcome.ending.leaves_open() && number % 4 != 0) {
+        if let Some(job) = next.filter(|_| !outcome.status.leaves_open() && number % 4 != 0) {
             self.tell(world, Input::WentOn(slot, outcome));
             self.start(world, ledger, slot, &job);
             return self.tell(world, Input::Time);
@@ -293,11 +293,11 @@ impl WorkerActor {
 
     fn take(&mut self, world: &mut World, ledger: &mut Ledger, output: Output) {
         let (number, verdict) = match output {
-            Output::Confirmed { number, queue } => (number, Verdict::Confirmed(queue)),
-            Output::Refused { number, fault, .. } => (number, Verdict::Refused(fault)),
+            Output::Confirmed { number, queue } => (number, PublishOutcome::Confirmed(queue)),
+            Output::Refused { number, fault, .. } => (number, PublishOutcome::Refused(fault)),
             Output::Withdrawn { number, sent } => match sent {
-                Sent::No => (number, Verdict::Withdrawn),
-                Sent::Perhaps => (number, Verdict::Undecided(unknown())),
+                Sent::No => (number, PublishOutcome::Withdrawn),
+                Sent::Perhaps => (number, PublishOutcome::Undecided(unknown())),
             },
             Output::Result(_) => return,
             Output::GaveUp(fault) => {
@@ -310,7 +310,7 @@ impl WorkerActor {
             _ => {}
         }
         ledger.verdict(self.port.actor, self.port.life, number);
-        self.tell(world, Input::Verdict(number, verdict));
+        self.tell(world, Input::PublishOutcome(number, verdict));
     }
 
     fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {

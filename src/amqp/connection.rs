@@ -10,15 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// A series of RabbitMQ, as (4, 3). Unknown brokers count as the oldest.
-pub type Series = (u16, u16);
+pub type BrokerVersion = (u16, u16);
 
 /// It was we who ended the connection.
 const NO_ANSWER: &str = "the broker did not answer in time; the connection was closed";
 
 /// An open connection.
-pub struct Link {
+pub struct Connection {
     /// `None` only after `close`.
-    pub(super) connection: Option<amiquip::Connection>,
+    pub(super) client: Option<amiquip::Connection>,
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) watchdog: Arc<Watchdog>,
     pub(super) address: String,
@@ -28,19 +28,19 @@ pub struct Link {
     pub looks_for_queue: bool,
 }
 
-impl Link {
+impl Connection {
     /// `host:port` of the broker.
     pub fn address(&self) -> &str {
         &self.address
     }
 
     /// The broker's series, from the version that it tells in the handshake.
-    pub fn series(&self) -> Series {
-        let connection = self.connection.as_ref();
-        let version = connection.and_then(|open| open.server_properties().get("version"));
+    pub fn version(&self) -> BrokerVersion {
+        let client = self.client.as_ref();
+        let version = client.and_then(|open| open.server_properties().get("version"));
         match version {
             Some(AmqpValue::LongString(text)) => parse_series(text).unwrap_or_default(),
-            _ => Series::default(),
+            _ => BrokerVersion::default(),
         }
     }
 
@@ -57,9 +57,9 @@ impl Link {
         }
         self.looks_for_queue = false;
         let guard = self.watchdog.guard(RPC_LIMIT);
-        let connection = self.connection.as_mut();
-        let opened = connection.ok_or(amiquip::Error::ClientClosedConnection);
-        let opened = opened.and_then(|connection| connection.open_channel(None));
+        let client = self.client.as_mut();
+        let opened = client.ok_or(amiquip::Error::ClientClosedConnection);
+        let opened = opened.and_then(|client| client.open_channel(None));
         drop(guard);
         match opened {
             Ok(channel) => Ok(Channel::new(channel, Arc::clone(&self.watchdog))),
@@ -111,22 +111,22 @@ impl Link {
 
     /// Closes the connection, if that is not done yet. Returns what went wrong with it.
     fn end(&mut self) -> Option<amiquip::Error> {
-        let connection = self.connection.take()?;
+        let client = self.client.take()?;
         let _guard = self.watchdog.guard(CLOSE_LIMIT);
-        connection.close().err()
+        client.close().err()
     }
 }
 
 /// The series of a version such as `4.3.6` or `3.13.0-rc.1`.
-fn parse_series(version: &str) -> Option<Series> {
+fn parse_series(version: &str) -> Option<BrokerVersion> {
     let mut parts = version.split('.').map(str::parse);
     Some((parts.next()?.ok()?, parts.next()?.ok()?))
 }
 
-impl Drop for Link {
+impl Drop for Connection {
     fn drop(&mut self) {
         // amiquip's own drop says goodbye and waits for the answer, for ever if it has to.
-        if self.connection.is_some() {
+        if self.client.is_some() {
             self.watchdog.cut();
         }
     }

@@ -1,0 +1,78 @@
+//! The status that a worker reports about itself.
+
+use serde::{Deserialize, Serialize};
+
+/// A snapshot of one worker.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkerStatus {
+    /// Unique per process. Containers may share both host name and pid.
+    pub id: String,
+    pub host: String,
+    pub pid: u32,
+    pub version: String,
+    pub uptime_ms: u64,
+    pub state: WorkerState,
+    /// Why the worker is in this state; empty if there is nothing to explain.
+    pub reason: String,
+    /// The worker has no command and only simulates work.
+    pub simulated: bool,
+    pub slots: u64,
+    /// How many of the consumers that the broker counts on the work queue are this worker's.
+    pub consumers: u64,
+    /// Deliveries since the worker started.
+    pub deliveries: u64,
+    pub done: u64,
+    /// Failed attempts.
+    pub failed: u64,
+    pub dead: u64,
+    /// Tasks done in the last `recent_ms` milliseconds, for the throughput.
+    pub recent_done: u64,
+    pub recent_ms: u64,
+    /// Different tasks that have failed since the last success.
+    pub failures_in_a_row: u64,
+    /// The time since the last success.
+    pub last_success_ms: Option<u64>,
+    /// Tasks that were delivered and have not started.
+    pub prefetched: u64,
+    pub running: u64,
+    /// Finished or requeued tasks that are not acknowledged yet.
+    pub settling: u64,
+    /// The running tasks, oldest first. A reply may list fewer than `running`.
+    pub tasks: Vec<RunningTask>,
+}
+
+/// Whether a worker takes tasks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WorkerState {
+    #[default]
+    Starting,
+    Active,
+    /// A task is waiting for its turn under `--rate`.
+    RateLimited,
+    /// The queue is paused by `worker pause`.
+    Paused,
+    /// `--max-load` or `--min-memory` is exceeded.
+    HostBusy,
+    /// The circuit breaker is open.
+    BackingOff,
+    Disconnected,
+    Draining,
+    /// A state of a later version.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A task whose command is running.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunningTask {
+    pub id: String,
+    /// The start of the body, not escaped.
+    pub body: String,
+    pub attempt: u64,
+    pub age_ms: u64,
+    /// The task was cancelled, and its command is being terminated.
+    pub cancelled: bool,
+}
