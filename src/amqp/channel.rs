@@ -1,6 +1,7 @@
 //! A channel: publishing and acknowledging.
 
 use super::consuming::{AckMode, AckToken, Delivery, acknowledge};
+use super::name::check_name;
 use super::watch::{Guard, Watchdog};
 use super::{ASIDE_LIMIT, CLOSE_LIMIT, Properties, RPC_LIMIT};
 use crate::base::Fault;
@@ -65,6 +66,7 @@ impl Channel {
         let received = Delivery {
             body: std::mem::take(&mut delivery.body),
             properties: Properties::new(std::mem::take(&mut delivery.properties)),
+            exchange: std::mem::take(&mut delivery.exchange),
             redelivered: delivery.redelivered,
             token: AckToken {
                 channel: self.epoch,
@@ -105,6 +107,7 @@ impl Channel {
 
     /// Takes one message from `queue`, if there is one.
     pub fn get(&self, queue: &str) -> Result<Option<Delivery>, Fault> {
+        check_name(queue)?;
         let got = self.request(|channel| channel.basic_get(queue, false))?;
         Ok(got.map(|got| self.received(got.delivery)))
     }
@@ -192,6 +195,19 @@ impl Burst<'_> {
     /// back. Returns as soon as the message is handed over for sending, which takes time only where
     /// tens of megabytes are unsent.
     pub fn publish(&mut self, to: &str, properties: Properties, body: &[u8]) -> Result<(), Fault> {
+        self.publish_through("", to, properties, body)
+    }
+
+    /// Like [`Burst::publish`], but through `exchange` with the routing key `to`.
+    pub fn publish_through(
+        &mut self,
+        exchange: &str,
+        to: &str,
+        properties: Properties,
+        body: &[u8],
+    ) -> Result<(), Fault> {
+        check_name(exchange)?;
+        check_name(to)?;
         let publish = Publish {
             mandatory: true,
             ..Publish::with_properties(body, to, properties.into_inner())
@@ -205,7 +221,7 @@ impl Burst<'_> {
             gate.close();
         }
         self.count += 1;
-        Ok(self.channel.client()?.basic_publish("", publish)?)
+        Ok(self.channel.client()?.basic_publish(exchange, publish)?)
     }
 }
 

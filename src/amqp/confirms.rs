@@ -117,11 +117,26 @@ impl Connection {
         body: &[u8],
         limit: Duration,
     ) -> Result<bool, Fault> {
+        self.publish_through("", queue, properties, body, limit)
+    }
+
+    /// Like [`Connection::publish`], but through `exchange` with the routing key `queue`.
+    pub fn publish_through(
+        &mut self,
+        exchange: &str,
+        queue: &str,
+        properties: Properties,
+        body: &[u8],
+        limit: Duration,
+    ) -> Result<bool, Fault> {
         let channel = self.channel()?;
         let mut confirms = channel.confirms(self)?;
-        channel.burst(limit).publish(queue, properties, body)?;
+        channel
+            .burst(limit)
+            .publish_through(exchange, queue, properties, body)?;
         let deadline = Instant::now() + limit;
         let mut is_there = true;
+        let mut alarm = None;
         let is_lost = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
                 Waited::News(PublishNews::Settled { verdict, .. }) => {
@@ -131,12 +146,19 @@ impl Connection {
                     break false;
                 }
                 Waited::News(PublishNews::Returned { .. }) => is_there = false,
-                Waited::News(_) => {}
+                Waited::News(PublishNews::Blocked(reason)) => alarm = Some(reason),
+                Waited::News(PublishNews::Unblocked) => alarm = None,
                 Waited::Closed => break true,
                 _ => break false,
             }
         };
         drop(confirms);
+        if let Some(reason) = alarm {
+            // A blocked connection cannot close its channel.
+            self.give_up();
+            let text = format!("the broker accepts no messages for now ({reason})");
+            return Err(Fault::new(Kind::NotTaken, text));
+        }
         let told = channel.why_closed().filter(|_| is_lost);
         let kind = if is_lost { Kind::Lost } else { Kind::NotTaken };
         let text = format!(

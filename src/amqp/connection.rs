@@ -6,8 +6,8 @@ use super::{CLOSE_LIMIT, RPC_LIMIT, errors};
 use crate::base::{Fault, Kind};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::Receiver;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A series of RabbitMQ, as (4, 3). Unknown brokers count as the oldest.
 pub type BrokerVersion = (u16, u16);
@@ -18,7 +18,9 @@ const NO_ANSWER: &str = "the broker did not answer in time; the connection was c
 /// An open connection.
 pub struct Connection {
     /// `None` only after `close`.
-    pub(super) client: Option<amiquip::Connection>,
+    pub(super) client: Arc<Mutex<Option<amiquip::Connection>>>,
+    /// False for a handle from [`Connection::share`].
+    pub(super) is_owner: bool,
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) watchdog: Arc<Watchdog>,
     pub(super) address: String,
@@ -29,6 +31,24 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// Returns a handle through which another thread opens [aside](Channel::aside) channels.
+    /// Closing or dropping the handle leaves the connection open.
+    pub fn share(&self) -> Self {
+        Self {
+            client: Arc::clone(&self.client),
+            is_owner: false,
+            blocked: self.blocked.clone(),
+            watchdog: Arc::clone(&self.watchdog),
+            address: self.address.clone(),
+            spare: None,
+            looks_for_queue: false,
+        }
+    }
+
+    fn client(&self) -> MutexGuard<'_, Option<amiquip::Connection>> {
+        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// `host:port` of the broker.
     pub fn address(&self) -> &str {
         &self.address
@@ -36,8 +56,10 @@ impl Connection {
 
     /// The broker's series, from the version that it tells in the handshake.
     pub fn version(&self) -> BrokerVersion {
-        let client = self.client.as_ref();
-        let version = client.and_then(|open| open.server_properties().get("version"));
+        let client = self.client();
+        let version = client
+            .as_ref()
+            .and_then(|open| open.server_properties().get("version"));
         match version {
             Some(AmqpValue::LongString(text)) => parse_series(text).unwrap_or_default(),
             _ => BrokerVersion::default(),
@@ -57,12 +79,14 @@ impl Connection {
         }
         self.looks_for_queue = false;
         let guard = self.watchdog.guard(RPC_LIMIT);
-        let client = self.client.as_mut();
-        let opened = client.ok_or(amiquip::Error::ClientClosedConnection);
-        let opened = opened.and_then(|client| client.open_channel(None));
+        let opened = match self.client().as_mut() {
+            Some(client) => client.open_channel(None),
+            None => Err(amiquip::Error::ClientClosedConnection),
+        };
         drop(guard);
-        match opened {
-            Ok(channel) => Ok(Channel::new(channel, Arc::clone(&self.watchdog))),
+        match opened.map(|channel| Channel::new(channel, Arc::clone(&self.watchdog))) {
+            Ok(channel) if self.is_owner => Ok(channel),
+            Ok(channel) => Ok(channel.aside()),
             Err(error) => Err(self.diagnose(error.into())),
         }
     }
@@ -111,8 +135,12 @@ impl Connection {
 
     /// Closes the connection, if that is not done yet. Returns what went wrong with it.
     fn end(&mut self) -> Option<amiquip::Error> {
-        let client = self.client.take()?;
+        if !self.is_owner {
+            return None;
+        }
+        // The guard also covers the wait for a shared handle that is opening a channel.
         let _guard = self.watchdog.guard(CLOSE_LIMIT);
+        let client = self.client().take()?;
         client.close().err()
     }
 }
@@ -126,7 +154,8 @@ fn parse_series(version: &str) -> Option<BrokerVersion> {
 impl Drop for Connection {
     fn drop(&mut self) {
         // amiquip's own drop says goodbye and waits for the answer, for ever if it has to.
-        if self.client.is_some() {
+        let is_closed = self.client.try_lock().is_ok_and(|client| client.is_none());
+        if self.is_owner && !is_closed {
             self.watchdog.cut();
         }
     }

@@ -1,6 +1,7 @@
 //! A running consumer: deliveries come in, and its end is told. What they are settled with.
 
 use super::channel::Channel;
+use super::name::check_name;
 use super::queue::QueueArguments;
 use super::{Connection, Properties, RPC_LIMIT};
 use crate::base::{Fault, Kind};
@@ -34,6 +35,8 @@ pub struct Delivery {
     pub body: Vec<u8>,
     /// The properties and headers.
     pub properties: Properties,
+    /// The exchange that the message was published to; empty for the default exchange.
+    pub exchange: String,
     /// Whether the broker may have handed it out before.
     pub redelivered: bool,
     /// What it is settled with.
@@ -157,6 +160,7 @@ impl Channel {
         options: ConsumeOptions,
         arguments: QueueArguments,
     ) -> Result<Consuming<'_>, Fault> {
+        check_name(queue)?;
         let count = match options.prefetch {
             Prefetch::Unlimited => 0,
             Prefetch::AtMost(count) => count.get(),

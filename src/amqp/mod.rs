@@ -31,6 +31,7 @@ mod consuming;
 mod errors;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod name;
 mod open;
 mod properties;
 mod queue;
@@ -45,6 +46,7 @@ pub use connector::Connecting;
 pub use consuming::{
     AckMode, AckToken, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Prefetch,
 };
+pub use name::check_name;
 pub use open::{OpenOptions, open};
 pub use properties::{DIRECT_REPLY_TO, Properties};
 pub use queue::{Argument, Declared, ExchangeKind, QueueArguments};

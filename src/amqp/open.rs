@@ -11,7 +11,7 @@ use crossbeam_channel::Receiver;
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::fd::AsRawFd as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// Unsent bytes at which publishing waits: amiquip's default.
@@ -135,7 +135,8 @@ impl Attempt<'_> {
         }
         let (client, blocked) = opened?;
         Ok(Connection {
-            client: Some(client),
+            client: Arc::new(Mutex::new(Some(client))),
+            is_owner: true,
             blocked,
             watchdog,
             address: self.endpoint.address(),

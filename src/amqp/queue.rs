@@ -1,6 +1,7 @@
 //! Queues and exchanges: what they are declared with, and what the broker says of them.
 
 use super::Channel;
+use super::name::check_name;
 use crate::base::{Fault, milliseconds};
 use amiquip::{
     AmqpValue, Exchange, ExchangeDeclareOptions, ExchangeType, FieldTable, QueueDeclareOptions,
@@ -20,6 +21,8 @@ pub enum Argument {
     Text(String),
     /// A whole number.
     Number(i64),
+    /// A boolean.
+    Flag(bool),
 }
 
 /// What the broker says of a queue.
@@ -37,6 +40,7 @@ impl QueueArguments {
         let fields = self.0.into_iter().map(|(name, value)| match value {
             Argument::Text(text) => (name.to_owned(), AmqpValue::LongString(text)),
             Argument::Number(number) => (name.to_owned(), AmqpValue::LongLongInt(number)),
+            Argument::Flag(flag) => (name.to_owned(), AmqpValue::Boolean(flag)),
         });
         fields.collect()
     }
@@ -50,6 +54,12 @@ impl QueueArguments {
     /// Adds a whole number.
     pub fn with_number(mut self, name: &'static str, value: i64) -> Self {
         self.0.insert(name, Argument::Number(value));
+        self
+    }
+
+    /// Adds a boolean argument with the value `true`.
+    pub fn with_flag(mut self, name: &'static str) -> Self {
+        self.0.insert(name, Argument::Flag(true));
         self
     }
 
@@ -71,12 +81,14 @@ pub enum ExchangeKind {
 impl Channel {
     /// Declares a durable queue and waits for the answer.
     pub fn declare(&self, queue: &str, arguments: &QueueArguments) -> Result<Declared, Fault> {
+        check_name(queue)?;
         self.request(|channel| Ok(declared(&channel.queue_declare(queue, durable(arguments))?)))
     }
 
     /// Declares a durable queue without waiting. A refusal closes the channel: the next thing
     /// that waits on it fails, and [`Channel::why_closed`] tells why.
     pub fn declare_nowait(&self, queue: &str, arguments: &QueueArguments) -> Result<(), Fault> {
+        check_name(queue)?;
         let client = self.client()?;
         Ok(client
             .queue_declare_nowait(queue, durable(arguments))
@@ -87,19 +99,32 @@ impl Channel {
     /// exchange of that name that somebody publishes to is not internal, so that the broker refuses
     /// the declaration and keeps the exchange.
     pub fn declare_and_delete_exchange(&self, name: &str) -> Result<(), Fault> {
+        check_name(name)?;
         self.request(|channel| exchange(channel, name)?.delete(true))
     }
 
     /// Declares a durable exchange and deletes it again, without waiting. A refusal closes the channel.
     pub fn declare_and_delete_exchange_nowait(&self, name: &str) -> Result<(), Fault> {
+        check_name(name)?;
         Ok(exchange(self.client()?, name)?.delete_nowait(true)?)
     }
 
     /// Declares a queue that this connection alone may use, and that goes with it. RabbitMQ refuses one
     /// that another connection has (405).
     pub fn declare_exclusive(&self, queue: &str) -> Result<(), Fault> {
+        self.declare_exclusive_with(queue, &QueueArguments::default())
+    }
+
+    /// Declares an exclusive queue with `arguments`.
+    pub fn declare_exclusive_with(
+        &self,
+        queue: &str,
+        arguments: &QueueArguments,
+    ) -> Result<(), Fault> {
+        check_name(queue)?;
         let options = QueueDeclareOptions {
             exclusive: true,
+            arguments: arguments.clone().into_table(),
             ..QueueDeclareOptions::default()
         };
         self.request(|channel| channel.queue_declare(queue, options).map(drop))
@@ -107,6 +132,7 @@ impl Channel {
 
     /// Declares a durable exchange of this type.
     pub fn declare_exchange(&self, name: &str, kind: ExchangeKind) -> Result<(), Fault> {
+        check_name(name)?;
         let options = ExchangeDeclareOptions {
             durable: true,
             ..ExchangeDeclareOptions::default()
@@ -118,24 +144,69 @@ impl Channel {
         self.request(|channel| channel.exchange_declare(kind, name, options).map(drop))
     }
 
+    /// Declares a durable queue that the broker deletes when its last consumer leaves.
+    pub fn declare_auto_delete(
+        &self,
+        queue: &str,
+        arguments: &QueueArguments,
+    ) -> Result<(), Fault> {
+        check_name(queue)?;
+        let options = QueueDeclareOptions {
+            auto_delete: true,
+            ..durable(arguments)
+        };
+        self.request(|channel| channel.queue_declare(queue, options).map(drop))
+    }
+
+    /// Declares a transient fanout exchange that the broker deletes with its last binding.
+    pub fn declare_auto_delete_fanout(&self, name: &str) -> Result<(), Fault> {
+        check_name(name)?;
+        let options = ExchangeDeclareOptions {
+            auto_delete: true,
+            ..ExchangeDeclareOptions::default()
+        };
+        self.request(|channel| {
+            channel
+                .exchange_declare(ExchangeType::Fanout, name, options)
+                .map(drop)
+        })
+    }
+
+    /// Binds a queue to a fanout exchange.
+    pub fn bind(&self, queue: &str, exchange: &str) -> Result<(), Fault> {
+        check_name(queue)?;
+        check_name(exchange)?;
+        self.request(|channel| channel.queue_bind(queue, exchange, "", FieldTable::new()))
+    }
+
+    /// Deletes a queue, if it exists, and returns how many messages it held.
+    pub fn delete(&self, queue: &str) -> Result<u32, Fault> {
+        check_name(queue)?;
+        self.request(|channel| channel.queue_delete(queue, QueueDeleteOptions::default()))
+    }
+
     /// Deletes an exchange, if there is one.
     pub fn delete_exchange(&self, name: &str) -> Result<(), Fault> {
+        check_name(name)?;
         self.request(|channel| channel.exchange_delete(name, false))
     }
 
     /// Discards what is ready in a queue. Returns how many messages that were.
     pub fn purge(&self, queue: &str) -> Result<u32, Fault> {
+        check_name(queue)?;
         self.request(|channel| channel.queue_purge(queue))
     }
 
     /// Deletes a queue without waiting.
     pub fn delete_nowait(&self, queue: &str) -> Result<(), Fault> {
+        check_name(queue)?;
         let options = QueueDeleteOptions::default();
         Ok(self.client()?.queue_delete_nowait(queue, options)?)
     }
 
     /// Deletes a queue, unless somebody consumes from it.
     pub fn delete_unused(&self, queue: &str) -> Result<(), Fault> {
+        check_name(queue)?;
         let options = QueueDeleteOptions {
             if_unused: true,
             ..QueueDeleteOptions::default()
@@ -145,6 +216,7 @@ impl Channel {
 
     /// Asks for the state of a queue that exists.
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
+        check_name(queue)?;
         self.request(|channel| Ok(declared(&channel.queue_declare_passive(queue)?)))
     }
 }

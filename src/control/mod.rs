@@ -1,5 +1,15 @@
-//! Requests to the workers of a queue, and their replies.
+//! Observing and steering the workers of a queue, over AMQP alone.
+//!
+//! - [`Client`] broadcasts a [`Request`] to the running workers and collects each [`Reply`].
+//! - [`stream`] stores what must also reach workers that start later: cancellations and pauses.
+//! - [`names`] lists the exchanges and queues involved.
 
+mod client;
+mod message;
+pub mod names;
 mod status;
+pub mod stream;
 
+pub use client::{Client, Survey};
+pub use message::{Reply, Request, Resource, Target, TerminatedTask};
 pub use status::{RunningTask, WorkerState, WorkerStatus};

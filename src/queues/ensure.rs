@@ -128,6 +128,9 @@ fn says_missing(fault: &Fault, queue: &str) -> bool {
 
 /// The counts of a queue, where it exists. A queue that does not closes the channel.
 pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    if queue.len() > SHORT_STRING_MAX {
+        return Ok(None);
+    }
     match connection.channel()?.inspect(queue) {
         Ok(declared) => Ok(Some(declared)),
         Err(fault) if says_missing(&fault, queue) => Ok(None),

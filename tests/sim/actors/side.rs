@@ -77,6 +77,7 @@ pub fn wish(arguments: &QueueArguments) -> Wish {
         let value = match value {
             Argument::Text(text) => Value::Text(text.clone()),
             Argument::Number(number) => Value::Number(*number),
+            Argument::Flag(flag) => Value::Text(flag.to_string()),
         };
         ((*name).to_owned(), value)
     });

@@ -1,0 +1,16 @@
+//! The length limit of queue and exchange names.
+
+use crate::base::{Fault, Kind, escape};
+
+/// Refuses a name that does not fit an AMQP short string, with which amiquip would corrupt the stream.
+pub fn check_name(name: &str) -> Result<(), Fault> {
+    if u8::try_from(name.len()).is_ok() {
+        return Ok(());
+    }
+    let text = format!(
+        "the name `{}` is too long: it has {} bytes, and AMQP allows 255; use a shorter --queue",
+        escape(name.as_bytes()),
+        name.len()
+    );
+    Err(Fault::new(Kind::SetUp, text))
+}

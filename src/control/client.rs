@@ -1,0 +1,308 @@
+//! Broadcasts a request to the workers of a queue and collects their replies by direct reply-to.
+
+use super::message::{Reply, Request};
+use super::names;
+use super::status::WorkerStatus;
+use crate::amqp::connector::Connector;
+use crate::amqp::{
+    AckMode, Channel, Confirms, Connection, ConsumeOptions, DIRECT_REPLY_TO, Prefetch, Properties,
+    PublishNews, Waited, check_name,
+};
+use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
+use crate::queues::{QueueName, inspect};
+use crossbeam_channel::never;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// After this long without a reply the request is repeated, for workers that have only just started.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
+/// the broker until its heartbeat fails.
+const ALARM_RECHECK: Duration = Duration::from_secs(5);
+
+/// Workers beyond this number count as silent.
+const MAX_REPLIES: usize = 10_000;
+
+/// The outcome of one broadcast.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// One reply per worker, ordered by host and pid.
+    pub replies: Vec<Reply>,
+    /// Consumers and workers that did not reply: frozen, older, foreign or without permission.
+    pub silent: u64,
+    /// The broker's memory or disk alarm, escaped. No request gets through during an alarm.
+    pub alarm: Option<String>,
+}
+
+impl Survey {
+    /// The status of each worker that replied.
+    pub fn workers(&self) -> impl Iterator<Item = &WorkerStatus> {
+        self.replies.iter().map(|reply| &reply.status)
+    }
+}
+
+/// Sends requests over a connection of its own, since an alarm blocks a connection that publishes.
+pub struct Client {
+    connector: Connector,
+    queue: QueueName,
+    connection: Option<Connection>,
+    /// The last alarm, and when it was seen.
+    alarm: Option<(String, Instant)>,
+}
+
+impl Client {
+    /// Creates a client that connects on first use, and again after a failure.
+    pub fn new(connector: Connector, queue: QueueName) -> Self {
+        Self {
+            connector,
+            queue,
+            connection: None,
+            alarm: None,
+        }
+    }
+
+    /// Starts with a connection that is already open.
+    pub fn with_connection(mut self, connection: Connection) -> Self {
+        self.connection = Some(connection);
+        self
+    }
+
+    /// The client's connection, for other requests between broadcasts.
+    pub fn connection(&mut self) -> Result<&mut Connection, Fault> {
+        let connection = match self.connection.take().filter(Connection::is_alive) {
+            Some(connection) => connection,
+            None => self.connector.begin(None, Ok, |_| {})?,
+        };
+        Ok(self.connection.insert(connection))
+    }
+
+    /// Sends `request`. Returns when all workers have replied, or none has for `timeout`.
+    pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
+        self.broadcast_with(request, timeout, |_| ControlFlow::Continue(()))
+    }
+
+    /// Like [`Client::broadcast`], but passes each reply to `on_reply`, which may end the wait.
+    pub fn broadcast_with(
+        &mut self,
+        request: &Request,
+        timeout: Duration,
+        mut on_reply: impl FnMut(&Reply) -> ControlFlow<()>,
+    ) -> Result<Survey, Fault> {
+        let queue = self.queue.clone();
+        let interrupt = self.connector.options.when_cancelled.clone();
+        let expected = Expected::count(self.connection()?, &queue)?;
+        let mut broadcast = Broadcast {
+            queue: &queue,
+            id: uuid::Uuid::now_v7().to_string(),
+            body: request.encode(),
+            timeout,
+            last_reply: Instant::now(),
+            interrupt: &interrupt,
+            expected,
+            replies: BTreeMap::new(),
+            on_reply: &mut on_reply,
+        };
+        self.alarm
+            .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
+        // No worker listens on a queue whose name leaves no room for the exchange's.
+        if self.alarm.is_none() && check_name(&names::exchange(&queue)).is_ok() {
+            let connection = self.connection()?;
+            match broadcast.run(connection) {
+                Ok(Ending::Finished) => {}
+                Ok(Ending::Alarm(reason)) => {
+                    self.connection = None;
+                    self.alarm = Some((reason, Instant::now()));
+                }
+                Err(_) if is_cancelled(&interrupt) => return Err(interrupted()),
+                Err(fault) => return Err(connection.diagnose(fault)),
+            }
+        }
+        let silent = broadcast.silent();
+        let mut replies: Vec<Reply> = broadcast.replies.into_values().collect();
+        replies.sort_by_cached_key(|reply| (reply.status.host.clone(), reply.status.pid));
+        let alarm = self.alarm.as_ref().map(|(reason, _)| reason.clone());
+        Ok(Survey {
+            replies,
+            silent,
+            alarm,
+        })
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        if let Some(connection) = &mut self.connection {
+            // A clean close only keeps a warning out of the broker's log.
+            let _ = connection.close();
+        }
+    }
+}
+
+/// The broker's counts of those who should reply.
+#[derive(Clone, Copy)]
+struct Expected {
+    /// Consumers of the work queue.
+    consumers: u64,
+    /// Workers on the roster; `None` if the roster cannot be inspected.
+    listeners: Option<u64>,
+}
+
+impl Expected {
+    fn count(connection: &mut Connection, queue: &QueueName) -> Result<Self, Fault> {
+        let mut consumers_of = |name: &str| {
+            let found = inspect(connection, name);
+            found.map(|found| found.map_or(0, |found| u64::from(found.consumers)))
+        };
+        Ok(Self {
+            consumers: consumers_of(queue.as_str())?,
+            listeners: consumers_of(&names::roster(queue)).ok(),
+        })
+    }
+}
+
+enum Ending {
+    Finished,
+    Alarm(String),
+}
+
+/// One request and the replies to it so far.
+struct Broadcast<'a> {
+    queue: &'a QueueName,
+    /// The correlation ID, by which workers recognize a repeated request.
+    id: String,
+    body: Vec<u8>,
+    timeout: Duration,
+    /// When the last reply arrived or, before that, when the broadcast began.
+    last_reply: Instant,
+    interrupt: &'a WhenCancelled,
+    expected: Expected,
+    /// Replies by worker ID.
+    replies: BTreeMap<String, Reply>,
+    on_reply: &'a mut dyn FnMut(&Reply) -> ControlFlow<()>,
+}
+
+impl Broadcast<'_> {
+    fn run(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
+        loop {
+            match self.run_on_new_channel(connection) {
+                // The exchange exists only while a worker listens.
+                Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
+                result => return result,
+            }
+            if self.silent() == 0 || self.has_timed_out() {
+                return Ok(Ending::Finished);
+            }
+            let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
+            self.expected = Expected::count(connection, self.queue)?;
+        }
+    }
+
+    fn run_on_new_channel(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
+        let channel = connection.channel()?;
+        let mut options = ConsumeOptions::new(Prefetch::Unlimited);
+        options.settlement = AckMode::ByTheBroker;
+        let consumer = channel.consume(connection, DIRECT_REPLY_TO, options)?;
+        let mut confirms = channel.confirms(connection)?;
+        confirms.listen_to(&consumer);
+        loop {
+            self.publish(&channel)?;
+            if let Some(ending) = self.collect(&mut confirms)? {
+                if matches!(ending, Ending::Alarm(_)) {
+                    // A blocked connection can neither cancel its consumer nor close its channel.
+                    connection.give_up();
+                }
+                return Ok(ending);
+            }
+            // Workers may have exited or stopped consuming since the last count.
+            self.expected = Expected::count(connection, self.queue)?;
+            if self.is_complete() || self.has_timed_out() {
+                return Ok(Ending::Finished);
+            }
+        }
+    }
+
+    fn publish(&self, channel: &Channel) -> Result<(), Fault> {
+        let properties = Properties::default()
+            .with_correlation_id(self.id.clone())
+            .with_reply_to(DIRECT_REPLY_TO.to_owned());
+        let exchange = names::exchange(self.queue);
+        channel
+            .burst(PUBLISH_TIMEOUT)
+            .publish_through(&exchange, "", properties, &self.body)
+    }
+
+    /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
+    fn collect(&mut self, confirms: &mut Confirms<'_>) -> Result<Option<Ending>, Fault> {
+        let mut is_confirmed = false;
+        let mut deadline = Instant::now() + PUBLISH_TIMEOUT;
+        while !(is_confirmed && self.is_complete()) {
+            match confirms.wait(&never::<()>(), self.interrupt, deadline) {
+                Waited::Answer(delivery) => {
+                    let Some(reply) = Reply::decode(&delivery.body) else {
+                        continue;
+                    };
+                    if self.accept(reply).is_break() {
+                        break;
+                    }
+                    deadline = self.last_reply + REPEAT_INTERVAL;
+                }
+                Waited::News(PublishNews::Settled { .. }) => {
+                    is_confirmed = true;
+                    deadline = Instant::now() + REPEAT_INTERVAL;
+                }
+                Waited::News(PublishNews::Blocked(reason)) => {
+                    return Ok(Some(Ending::Alarm(reason)));
+                }
+                Waited::News(_) | Waited::Inbox(_) => {}
+                Waited::Timeout => return Ok(None),
+                Waited::Cancelled => return Err(interrupted()),
+                Waited::Closed | Waited::ConsumerCancelled => {
+                    let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
+                    return Err(confirms.take_cause().unwrap_or_else(lost));
+                }
+            }
+        }
+        Ok(Some(Ending::Finished))
+    }
+
+    fn accept(&mut self, reply: Reply) -> ControlFlow<()> {
+        if self.replies.len() >= MAX_REPLIES {
+            return ControlFlow::Break(());
+        }
+        if self.replies.contains_key(&reply.status.id) {
+            return ControlFlow::Continue(());
+        }
+        self.last_reply = Instant::now();
+        let flow = (self.on_reply)(&reply);
+        self.replies.insert(reply.status.id.clone(), reply);
+        flow
+    }
+
+    /// A lower bound: a silent worker may be on the roster, consume from the work queue, or both.
+    fn silent(&self) -> u64 {
+        let known_consumers = self
+            .replies
+            .values()
+            .map(|reply| reply.status.consumers)
+            .sum();
+        let consumers = self.expected.consumers.saturating_sub(known_consumers);
+        let listeners = self.expected.listeners.unwrap_or(0);
+        consumers.max(listeners.saturating_sub(self.replies.len() as u64))
+    }
+
+    fn is_complete(&self) -> bool {
+        self.expected.listeners.is_some() && self.silent() == 0
+    }
+
+    fn has_timed_out(&self) -> bool {
+        self.last_reply.elapsed() >= self.timeout
+    }
+}
+
+fn interrupted() -> Fault {
+    Fault::new(Kind::Interrupted, "interrupted")
+}

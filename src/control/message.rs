@@ -1,0 +1,273 @@
+//! Requests and replies on the wire: JSON objects with a protocol version and a size limit.
+//!
+//! Both are untrusted input. Unknown fields are ignored, so fields can be added within a version.
+
+use super::status::WorkerStatus;
+use crate::base::escape;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::num::NonZeroU16;
+use std::str::FromStr;
+
+const PROTOCOL: u32 = 1;
+const MAX_REQUEST_BYTES: usize = 4096;
+
+/// Fits the largest bounded reply, even if JSON escapes every byte of its texts.
+const MAX_REPLY_BYTES: usize = 1 << 20;
+
+/// Texts in a reply are truncated to this size. A task ID always fits.
+const MAX_TEXT_BYTES: usize = 256;
+
+/// How many running tasks, and how many terminated ones, a reply lists.
+const MAX_LISTED_TASKS: usize = 128;
+
+/// Numbers in a reply are capped, so that sums over all workers cannot overflow.
+const MAX_NUMBER: u64 = 1 << 44;
+
+/// A request to all workers of a queue. No request carries a command to run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "request", rename_all = "kebab-case")]
+pub enum Request {
+    /// Only reply.
+    Status,
+    /// Read the stream up to the record with this ID, then reply.
+    Refresh { record: String },
+    /// Change the number of slots.
+    Concurrency {
+        slots: NonZeroU16,
+        target: Option<Target>,
+    },
+    /// Finish the running tasks and exit.
+    Stop { target: Option<Target> },
+    /// A worker has hit a broker limit: release the optional resources of that kind.
+    Release { resource: Resource },
+}
+
+/// A broker resource that a vhost or user limit can exhaust.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Resource {
+    Connections,
+    Channels,
+    Queues,
+}
+
+impl Request {
+    pub fn encode(&self) -> Vec<u8> {
+        encode(self)
+    }
+
+    /// Returns `None` for a message that is malformed, too large or of another protocol version.
+    pub fn decode(body: &[u8]) -> Option<Self> {
+        decode(body, MAX_REQUEST_BYTES)
+    }
+}
+
+/// The workers on one host, or one of them: `HOST[:PID]`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Target {
+    host: String,
+    pid: Option<u32>,
+}
+
+impl Target {
+    pub fn matches(&self, worker: &WorkerStatus) -> bool {
+        self.host.eq_ignore_ascii_case(&worker.host) && self.pid.is_none_or(|pid| pid == worker.pid)
+    }
+}
+
+impl FromStr for Target {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const EXPECTED: &str = "expected HOST or HOST:PID, as `worker status` shows them";
+        let (host, pid) = match text.rsplit_once(':') {
+            Some((host, pid)) => (host, Some(pid.parse().map_err(|_| EXPECTED)?)),
+            None => (text, None),
+        };
+        if host.is_empty() || host.len() > MAX_TEXT_BYTES {
+            return Err(EXPECTED);
+        }
+        let host = host.to_owned();
+        Ok(Self { host, pid })
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&escape(self.host.as_bytes()))?;
+        self.pid.map_or(Ok(()), |pid| write!(f, ":{pid}"))
+    }
+}
+
+/// One worker's reply to any request. Its texts must be escaped for display.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Reply {
+    pub status: WorkerStatus,
+    /// The worker has carried out the request. False if it was not the target, or could not.
+    pub applied: bool,
+    /// For [`Request::Refresh`]: the running tasks that the record has cancelled.
+    pub terminated: Vec<TerminatedTask>,
+}
+
+/// A task whose command was running when it was cancelled.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TerminatedTask {
+    pub id: String,
+    /// The start of the body.
+    pub body: String,
+}
+
+impl Reply {
+    pub fn encode(self) -> Vec<u8> {
+        encode(self.bounded())
+    }
+
+    /// Returns `None` for a message that is malformed, too large or of another protocol version.
+    pub fn decode(body: &[u8]) -> Option<Self> {
+        decode(body, MAX_REPLY_BYTES).map(Self::bounded)
+    }
+
+    fn bounded(mut self) -> Self {
+        let status = &mut self.status;
+        for text in [
+            &mut status.id,
+            &mut status.host,
+            &mut status.version,
+            &mut status.reason,
+        ] {
+            truncate(text);
+        }
+        for number in [
+            &mut status.uptime_ms,
+            &mut status.slots,
+            &mut status.consumers,
+            &mut status.deliveries,
+            &mut status.done,
+            &mut status.failed,
+            &mut status.dead,
+            &mut status.recent_done,
+            &mut status.recent_ms,
+            &mut status.prefetched,
+            &mut status.running,
+            &mut status.settling,
+        ] {
+            *number = MAX_NUMBER.min(*number);
+        }
+        status.tasks.truncate(MAX_LISTED_TASKS);
+        status.tasks.shrink_to_fit();
+        for task in &mut status.tasks {
+            truncate(&mut task.id);
+            truncate(&mut task.body);
+            task.age_ms = task.age_ms.min(MAX_NUMBER);
+        }
+        self.terminated.truncate(MAX_LISTED_TASKS);
+        self.terminated.shrink_to_fit();
+        for task in &mut self.terminated {
+            truncate(&mut task.id);
+            truncate(&mut task.body);
+        }
+        self
+    }
+}
+
+/// Shortens an overlong text and marks the cut with an ellipsis.
+pub(super) fn truncate(text: &mut String) {
+    if text.len() > MAX_TEXT_BYTES {
+        let room = MAX_TEXT_BYTES - '…'.len_utf8();
+        let end = (0..=room).rfind(|end| text.is_char_boundary(*end));
+        *text = format!("{}…", &text[..end.unwrap_or(0)]);
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Envelope<T> {
+    protocol: u32,
+    #[serde(flatten)]
+    message: T,
+}
+
+pub(super) fn encode(message: impl Serialize) -> Vec<u8> {
+    let envelope = Envelope {
+        protocol: PROTOCOL,
+        message,
+    };
+    // Serializing plain structs to memory cannot fail.
+    serde_json::to_vec(&envelope).unwrap_or_default()
+}
+
+pub(super) fn decode<T: DeserializeOwned>(body: &[u8], max_bytes: usize) -> Option<T> {
+    if body.len() > max_bytes {
+        return None;
+    }
+    let envelope: Envelope<T> = serde_json::from_slice(body).ok()?;
+    (envelope.protocol == PROTOCOL).then_some(envelope.message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::status::RunningTask;
+    use super::*;
+
+    #[test]
+    fn only_well_formed_requests_of_this_version_are_accepted() {
+        let decoded = |text: &str| Request::decode(text.as_bytes());
+        let stop = r#"{"protocol":1,"request":"stop","new_field":1}"#;
+        assert_eq!(decoded(stop), Some(Request::Stop { target: None }));
+        for text in [
+            r#"{"protocol":2,"request":"stop"}"#,
+            r#"{"request":"stop"}"#,
+            r#"{"protocol":1,"request":"run"}"#,
+            r#"{"protocol":1,"request":"concurrency","slots":0}"#,
+            &"[".repeat(4000),
+            &(stop.to_owned() + &" ".repeat(MAX_REQUEST_BYTES)),
+        ] {
+            assert_eq!(decoded(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_largest_reply_is_truncated_and_still_accepted() {
+        let text = "\x01".repeat(1000);
+        let mut reply = Reply::default();
+        reply.status.reason = "ä".repeat(1000);
+        reply.status.done = u64::MAX;
+        let running = RunningTask {
+            id: text.clone(),
+            body: text.clone(),
+            ..RunningTask::default()
+        };
+        reply.status.tasks = vec![running; 1000];
+        reply.terminated = vec![
+            TerminatedTask {
+                id: text.clone(),
+                body: text
+            };
+            1000
+        ];
+        let status = Reply::decode(&reply.encode()).unwrap().status;
+        assert_eq!(status.reason, "ä".repeat(126) + "…");
+        assert_eq!(status.tasks.len(), MAX_LISTED_TASKS);
+        assert_eq!(status.done, MAX_NUMBER);
+    }
+
+    #[test]
+    fn a_target_is_a_whole_host_name_with_an_optional_pid() {
+        let worker = WorkerStatus {
+            host: "gpu10".to_owned(),
+            pid: 7,
+            ..WorkerStatus::default()
+        };
+        let matches = |text: &str| {
+            text.parse::<Target>()
+                .map(|target| target.matches(&worker))
+                .ok()
+        };
+        assert_eq!(["GPU10", "gpu10:7"].map(matches), [Some(true); 2]);
+        assert_eq!(["gpu1", "gpu10:70"].map(matches), [Some(false); 2]);
+        assert_eq!(["", ":7", "gpu10:", "gpu10:x"].map(matches), [None; 4]);
+    }
+}

@@ -1,0 +1,33 @@
+//! Lets workers find out cheaply whether the stream exists.
+//!
+//! The type of the exchange with the stream's name serves as a flag. Workers declare it `direct`,
+//! which takes under a millisecond and, unlike a failed passive declare, leaves nothing in the
+//! broker's log. The first writer replaces it with a `fanout`, so the workers' declaration fails.
+
+use crate::amqp::{Channel, Connection, ExchangeKind};
+use crate::base::Fault;
+use crate::control::names;
+use crate::queues::QueueName;
+
+/// Whether the stream was ever created. If it was, the broker closes `channel`.
+pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
+    has_other_kind(channel, &names::stream(work), ExchangeKind::Direct)
+}
+
+/// Makes [`exists`] return true.
+pub(super) fn announce(connection: &mut Connection, name: &str) -> Result<(), Fault> {
+    // A worker may recreate the direct exchange between the deletion and the declaration.
+    while has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
+        connection.channel()?.delete_exchange(name)?;
+    }
+    Ok(())
+}
+
+/// Declares the exchange. If it exists with another kind, the broker closes `channel`.
+fn has_other_kind(channel: &Channel, name: &str, kind: ExchangeKind) -> Result<bool, Fault> {
+    match channel.declare_exchange(name, kind) {
+        Ok(()) => Ok(false),
+        Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(true),
+        Err(fault) => Err(fault),
+    }
+}

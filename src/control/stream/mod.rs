@@ -1,0 +1,12 @@
+//! The stream `QUEUE.cancelled`, which stores cancellations and pauses. Every worker reads it from
+//! the beginning before its first task.
+
+mod flag;
+mod reader;
+mod record;
+mod writer;
+
+pub use flag::exists;
+pub use reader::{Reader, pause_state};
+pub use record::{Change, Pause, Record};
+pub use writer::{Appended, append};

@@ -1,0 +1,121 @@
+//! Reads the stream from its beginning.
+
+use super::record::{Pause, Record};
+use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, Delivery};
+use crate::base::{Fault, Kind};
+use crate::control::names;
+use crate::queues::{QueueName, inspect};
+use crossbeam_channel::{Receiver, never};
+use std::time::{Duration, Instant};
+
+/// How long the broker may take to deliver a record that is known to exist.
+const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// AMQP has no end-of-stream marker, and a stream's message count can lag by seconds. A stream counts
+/// as empty if the broker reports no messages this many times and delivers none in between.
+const EMPTY_CHECKS: u32 = 5;
+const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A consumer of the stream.
+pub struct Reader<'a> {
+    name: String,
+    consumer: Consuming<'a>,
+}
+
+impl<'a> Reader<'a> {
+    /// Passes all stored records to `on_record`, and returns a reader for those that follow.
+    pub fn replay(
+        connection: &Connection,
+        channel: &'a Channel,
+        work: &QueueName,
+        mut on_record: impl FnMut(Record),
+    ) -> Result<Self, Fault> {
+        let name = names::stream(work);
+        let end = end_offset(connection, channel, &name)?;
+        let mut consumer = channel.consume_stream(connection, &name, "first")?;
+        let mut position = None;
+        while position < end {
+            let delivery =
+                receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
+            position = offset(&delivery);
+            if let Some(record) = Record::decode(&delivery, &name) {
+                on_record(record);
+            }
+        }
+        Ok(Self { name, consumer })
+    }
+
+    /// Waits for the next record. Returns `None` if `wake` receives a message or disconnects.
+    pub fn next<T>(&mut self, wake: &Receiver<T>) -> Result<Option<Record>, Fault> {
+        while let Some(delivery) = receive(&mut self.consumer, wake, Duration::MAX)? {
+            if let Some(record) = Record::decode(&delivery, &self.name) {
+                return Ok(Some(record));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Reads the pause that is in force, if any. Declares and publishes nothing.
+pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Option<Pause>, Fault> {
+    let mut pause = None;
+    if inspect(connection, &names::stream(work))?.is_some() {
+        let channel = connection.channel()?;
+        Reader::replay(connection, &channel, work, |record| {
+            record.update(&mut pause)
+        })?;
+    }
+    Ok(pause)
+}
+
+/// The offset of the last message, or `None` if the stream is empty.
+fn end_offset(
+    connection: &Connection,
+    channel: &Channel,
+    name: &str,
+) -> Result<Option<u64>, Fault> {
+    let mut consumer = channel.consume_stream(connection, name, "last")?;
+    let started = Instant::now();
+    let mut empty_checks = 0;
+    let mut end = None;
+    while end.is_none() && empty_checks < EMPTY_CHECKS {
+        if started.elapsed() > STREAM_TIMEOUT {
+            return Err(timed_out());
+        }
+        match receive(&mut consumer, &never::<()>(), EMPTY_CHECK_INTERVAL)? {
+            Some(delivery) => end = offset(&delivery),
+            None => empty_checks += u32::from(channel.inspect(name)?.ready == 0),
+        }
+    }
+    // `last` means the last chunk, which the broker delivers whole before it confirms the cancel.
+    let rest = consumer.cancel()?;
+    Ok(rest.last().and_then(offset).or(end))
+}
+
+/// Receives one message and acknowledges it, which grants the broker credit for another.
+fn receive<T>(
+    consumer: &mut Consuming<'_>,
+    wake: &Receiver<T>,
+    timeout: Duration,
+) -> Result<Option<Delivery>, Fault> {
+    match consumer.wait(wake, timeout) {
+        ConsumerEvent::Delivery(delivery) => {
+            consumer.channel().ack_all([delivery.token])?;
+            Ok(Some(delivery))
+        }
+        ConsumerEvent::Timeout | ConsumerEvent::Inbox(_) => Ok(None),
+        ConsumerEvent::Ended(fault) => Err(fault),
+        ConsumerEvent::Cancelled => Err(Fault::new(Kind::Lost, "the stream moved or was deleted")),
+    }
+}
+
+fn offset(delivery: &Delivery) -> Option<u64> {
+    delivery.properties.header("x-stream-offset")?.parse().ok()
+}
+
+fn timed_out() -> Fault {
+    Fault::new(
+        Kind::Lost,
+        "the broker did not deliver the stream's records in time",
+    )
+}

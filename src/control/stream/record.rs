@@ -1,0 +1,121 @@
+//! The records of the stream, and their encoding.
+//!
+//! Cancelled IDs are a NUL-separated body, and a cancelled batch is a header. All other records are
+//! JSON with the batch ID `-`, which older workers take for a batch without tasks.
+//!
+//! Anyone who may send tasks can write to the stream through the default exchange. A JSON record
+//! therefore counts only if it came through the stream's own exchange.
+
+use crate::amqp::{Delivery, Properties};
+use crate::control::message;
+use crate::queues::Cancelled;
+use serde::{Deserialize, Serialize};
+
+const BATCH_HEADER: &str = "task-batch";
+const JSON_MARKER: &str = "-";
+const IDS_PER_MESSAGE: usize = 1000;
+const MAX_JSON_BYTES: usize = 1 << 20;
+
+/// One change to the state that all workers of a queue share.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// Unique per record; empty if an older version wrote it.
+    pub id: String,
+    /// When the record was written, in seconds since 1970.
+    pub at: u64,
+    pub change: Change,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Change {
+    Cancel(Cancelled),
+    /// `worker pause` was run on this host.
+    Pause {
+        host: String,
+    },
+    Resume,
+}
+
+/// The pause that is in force on a queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pause {
+    /// When the queue was paused, in seconds since 1970. Untrusted: any value is possible.
+    pub at: u64,
+    /// The host on which `worker pause` ran, not escaped.
+    pub host: String,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "record", rename_all = "kebab-case")]
+enum Json {
+    Pause { host: String },
+    Resume,
+}
+
+impl Change {
+    /// Whether readers accept the change only through the stream's own exchange.
+    pub(super) fn is_privileged(&self) -> bool {
+        !matches!(self, Self::Cancel(Cancelled::Ids(_) | Cancelled::Batch(_)))
+    }
+}
+
+impl Record {
+    /// The messages that store the record. Only the last one carries the record's ID.
+    pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
+        let properties = Properties::persistent().with_timestamp(self.at);
+        let batch = |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
+        let json = |json: Json| vec![(batch(JSON_MARKER), message::encode(json))];
+        let mut messages = match &self.change {
+            Change::Cancel(Cancelled::Ids(ids)) => ids
+                .chunks(IDS_PER_MESSAGE)
+                .map(|ids| (properties.clone(), ids.join("\0").into_bytes()))
+                .collect(),
+            Change::Cancel(Cancelled::Batch(id)) => vec![(batch(id), Vec::new())],
+            Change::Pause { host } => json(Json::Pause { host: host.clone() }),
+            Change::Resume => json(Json::Resume),
+        };
+        if let Some((last, _)) = messages.last_mut() {
+            *last = last.clone().with_id(self.id.clone());
+        }
+        messages
+    }
+
+    /// Returns `None` for a record that is malformed, of a later version or not authorized.
+    pub(super) fn decode(delivery: &Delivery, stream: &str) -> Option<Self> {
+        let change = match delivery.properties.header(BATCH_HEADER).as_deref() {
+            None => {
+                let text = String::from_utf8_lossy(&delivery.body);
+                let ids = text.split('\0').filter(|id| !id.is_empty());
+                Change::Cancel(Cancelled::Ids(ids.map(str::to_owned).collect()))
+            }
+            Some(JSON_MARKER) if delivery.exchange != stream => return None,
+            Some(JSON_MARKER) => match message::decode(&delivery.body, MAX_JSON_BYTES)? {
+                Json::Pause { mut host } => {
+                    message::truncate(&mut host);
+                    Change::Pause { host }
+                }
+                Json::Resume => Change::Resume,
+            },
+            Some(batch) => Change::Cancel(Cancelled::Batch(batch.to_owned())),
+        };
+        Some(Self {
+            id: delivery.properties.id().unwrap_or_default().to_owned(),
+            at: delivery.properties.timestamp().unwrap_or_default(),
+            change,
+        })
+    }
+
+    /// Sets or clears `pause` if the record is a pause or a resume.
+    pub fn update(&self, pause: &mut Option<Pause>) {
+        match &self.change {
+            Change::Pause { host } => {
+                *pause = Some(Pause {
+                    at: self.at,
+                    host: host.clone(),
+                })
+            }
+            Change::Resume => *pause = None,
+            Change::Cancel(_) => {}
+        }
+    }
+}

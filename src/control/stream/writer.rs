@@ -1,0 +1,69 @@
+//! Appends records to the stream.
+
+use super::flag;
+use super::record::{Change, Record};
+use crate::amqp::Connection;
+use crate::base::{Fault, Kind};
+use crate::control::names;
+use crate::queues::{QueueName, inspect, make_durable, may_forget};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A broker that is killed may lose a stream that was declared less than this long ago.
+const NEW_STREAM_RISK: Duration = Duration::from_secs(2);
+
+/// A record that the broker has confirmed.
+pub struct Appended {
+    /// The record's ID.
+    pub id: String,
+    /// The command must not report success earlier. By then the record survives a broker kill, and
+    /// a new task is newer than the record, although timestamps count whole seconds.
+    pub final_at: Instant,
+}
+
+/// Appends a record, creating the stream if necessary.
+pub fn append(
+    connection: &mut Connection,
+    work: &QueueName,
+    change: Change,
+) -> Result<Appended, Fault> {
+    let name = names::stream(work);
+    let is_new = inspect(connection, &name)?.is_none();
+    connection
+        .channel()?
+        .declare(&name, &names::stream_arguments())?;
+    flag::announce(connection, &name)?;
+    let mut exchange = "";
+    if change.is_privileged() {
+        connection.channel()?.bind(&name, &name)?;
+        exchange = &name;
+    }
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default();
+    let record = Record {
+        id: uuid::Uuid::now_v7().to_string(),
+        at: now.as_secs(),
+        change,
+    };
+    for (properties, body) in record.encode() {
+        if !connection.publish_through(exchange, &name, properties, &body, CONFIRM_TIMEOUT)? {
+            let text = format!("the stream `{work}.cancelled` was deleted");
+            return Err(Fault::new(Kind::Lost, text));
+        }
+    }
+    let wait = match record.change {
+        _ if is_new => NEW_STREAM_RISK,
+        Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),
+        Change::Pause { .. } | Change::Resume => Duration::ZERO,
+    };
+    let final_at = Instant::now() + wait;
+    if may_forget(connection.version()) {
+        make_durable(connection.channel()?, &name)?;
+    }
+    Ok(Appended {
+        id: record.id,
+        final_at,
+    })
+}
