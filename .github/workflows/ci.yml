@@ -87,5 +87,5 @@ jobs:
           persist-credentials: false
       - run: cargo build --locked --all-targets
       - run: cargo test --locked --lib
-      # The system's bash is old; the scripts should not mind.
-      - run: for f in scripts/* .ci/run; do /bin/bash -n "$f"; done
+      # macOS has bash 3.2, which must be able to parse every script.
+      - run: grep -rlx '#!/usr/bin/env bash' scripts .ci | xargs -n 1 /bin/bash -n
