@@ -1,4 +1,4 @@
-//! Users who may do only what a command needs, as the table in docs/operations.md tells. Each permission is needed:
+//! Users who may do only what a command needs, as the table in docs/permissions.md tells. Each permission is needed:
 //! without it the command ends with 77, and says so. A result that a worker may not deliver is an
 //! exception: its task is done all the same.
 
@@ -17,9 +17,9 @@ struct Permissions {
 }
 
 impl Permissions {
-    /// What the table in docs/operations.md says that this command needs on this queue.
+    /// What the table in docs/permissions.md says that this command needs on this queue.
     fn of(command: &str, queue: &str) -> Self {
-        let page = std::fs::read_to_string(env::root().join("docs/operations.md")).unwrap();
+        let page = std::fs::read_to_string(env::root().join("docs/permissions.md")).unwrap();
         let begin = format!("| `{command}`");
         let row = page.lines().find(|line| line.starts_with(&begin)).unwrap();
         // A bar in a table is escaped, and the test's queues have no dot in their names.
