@@ -90,6 +90,9 @@ mod bulk;
 /// What earlier versions have stored.
 mod stored;
 
+/// Output and environment that scripts written for earlier releases rely on.
+mod compatibility;
+
 /// What could not be sent, kept to be sent later.
 mod unsent;
 

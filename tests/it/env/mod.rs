@@ -12,8 +12,10 @@ mod lines;
 mod long_way;
 mod proxy;
 mod running;
+mod shell;
 mod terminal;
 mod tls;
+mod transcript;
 mod version;
 pub mod watch;
 
@@ -27,8 +29,10 @@ pub use http::Http;
 pub use long_way::LongWay;
 pub use proxy::Proxy;
 pub use running::{Running, spawn};
+pub use shell::Shell;
 pub use terminal::{Terminal, in_terminal};
 pub use tls::{Certificates, Tls};
+pub use transcript::replay;
 pub use version::{Version, has_program, left_out, may_unshare};
 
 use std::fmt::Display;

@@ -1,12 +1,15 @@
-//! What earlier versions have left in queues and files: the commands go on with it. It was read from their
-//! queues; only the delays are shorter.
+//! Data that the releases 38230b5, dd2f41a and f87a397 stored in queues and files must stay readable.
+//!
+//! The fixtures were read from those releases' queues; only the delays are shorter.
+
+mod cancellations;
 
 use crate::env::{self, Admin, Ended, Scratch, asking, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
 use serde_json::{Value, json};
 
-/// Tasks, some of them delayed, failed or given up. The two versions differ in `dead_type`, the arguments of
-/// the dead-letter queue, and in the `expiration` of what is delayed. `Q` stands for the work queue.
+/// Tasks, some of them delayed, retried or dead. Releases differ in `dead_type`, the arguments of the
+/// dead-letter queue, and in the `expiration` of delayed tasks. `Q` stands for the work queue.
 fn tasks(dead_type: &Value, expiration: &Value) -> Value {
     let delay = json!({
         "x-dead-letter-exchange": "",
@@ -16,7 +19,7 @@ fn tasks(dead_type: &Value, expiration: &Value) -> Value {
         "x-overflow": "reject-publish",
         "x-queue-type": "quorum",
     });
-    let story = json!({
+    let failure = json!({
         "task-attempts": "1",
         "task-error": "exit code 3",
         "task-failed-at": "2026-11-23T18:45:55.451Z",
@@ -30,8 +33,8 @@ fn tasks(dead_type: &Value, expiration: &Value) -> Value {
             ["plain", "01a28fa0-4060-7481-977b-d43983cfdb92", { "kind": "x" }],
         ]],
         "Q.dead": [dead_type, [
-            ["fails", "01a28f9f-f6ae-77dc-8542-18cd5f34ead3", story],
-            ["hopeless", "01a28f9f-f6ae-77dc-8542-18cd5f34ead4", story],
+            ["fails", "01a28f9f-f6ae-77dc-8542-18cd5f34ead3", failure],
+            ["hopeless", "01a28f9f-f6ae-77dc-8542-18cd5f34ead4", failure],
         ]],
         "Q.delay.1000": [delay, [
             ["again", "01a28f9f-fc63-75eb-ab39-e41910400f2d", { "task-attempts": "1" }, expiration],
@@ -40,8 +43,8 @@ fn tasks(dead_type: &Value, expiration: &Value) -> Value {
     })
 }
 
-/// Of four tasks three have a result, and one is still to be done.
-fn results() -> Value {
+/// Four tasks: three have a result, and one is waiting. `journal` has the sender's first and last record.
+fn results(journal: [&str; 2]) -> Value {
     const RUN: &str = "01a28fa0-4775-742d-b936-f9e16013b5db";
     let kept = json!({ "x-expires": 604_800_000, "x-queue-type": "classic" });
     let result = |number: u32, body: &str, outcome: &str, code: &str| {
@@ -78,14 +81,11 @@ fn results() -> Value {
             result(2, "two", "done", "0"),
             result(3, "bad", "dropped", "1"),
         ]],
-        "Q.results.night.state": [kept, [
-            state(r#"{"begun":true}"#),
-            state(r#"{"sent":"1-4","begun":true,"closed":true}"#),
-        ]],
+        "Q.results.night.state": [kept, journal.map(state)],
     })
 }
 
-/// Puts all that into the broker.
+/// Declares and fills `queues`, which maps each name to its arguments and its messages.
 fn stored(queues: &Value) -> Admin {
     let admin = Admin::new(env::shared(), "stored");
     let named = |text: &str| match text.strip_prefix('Q') {
@@ -129,7 +129,7 @@ fn stored(queues: &Value) -> Admin {
     admin
 }
 
-fn dead_letters(admin: &Admin, arguments: &[&str]) -> Ended {
+fn administer(admin: &Admin, arguments: &[&str]) -> Ended {
     let mut worker = env::on("worker", &env::shared().url, &admin.queue);
     worker.args(["--log-format", "json"]).args(arguments);
     spawn(worker).ended().expect(0)
@@ -142,16 +142,16 @@ fn tasks_are_done_and_dead_letters_listed_dropped_and_replayed() {
         (json!({ "x-queue-type": "classic" }), json!("1000")),
     ] {
         let admin = stored(&tasks(&dead_type, &expiration));
-        let listed = dead_letters(&admin, &["--list-dead"]);
+        let listed = administer(&admin, &["--list-dead"]);
         assert_eq!(listed.bodies("dead_letter"), ["fails", "hopeless"]);
         for letter in listed.events("dead_letter") {
             assert_eq!(letter["task_error"], "exit code 3", "{letter}");
             assert_eq!(letter["task_stderr"], "bad\n", "{letter}");
         }
         let id = "01a28f9f-f6ae-77dc-8542-18cd5f34ead4";
-        let dropped = dead_letters(&admin, &["--drop-dead", "--yes", "--id", id]);
+        let dropped = administer(&admin, &["--drop-dead", "--yes", "--id", id]);
         assert_eq!(dropped.bodies("discarded"), ["hopeless"]);
-        let replayed = dead_letters(&admin, &["--replay-dead"]);
+        let replayed = administer(&admin, &["--replay-dead"]);
         assert_eq!(replayed.bodies("replayed"), ["fails"]);
 
         let command = words(&["true"]);
@@ -172,8 +172,23 @@ fn tasks_are_done_and_dead_letters_listed_dropped_and_replayed() {
 }
 
 #[test]
-fn results_are_collected() {
-    let admin = stored(&results());
+fn results_of_dd2f41a_are_collected() {
+    check_results([
+        r#"{"begun":true}"#,
+        r#"{"sent":"1-4","begun":true,"closed":true}"#,
+    ]);
+}
+
+#[test]
+fn results_of_f87a397_are_collected() {
+    check_results([
+        r#"{"sent":"","done":"","failed":"","begun":true,"closed":false}"#,
+        r#"{"sent":"1-4","done":"","failed":"","begun":true,"closed":true}"#,
+    ]);
+}
+
+fn check_results(journal: [&str; 2]) {
+    let admin = stored(&results(journal));
     let collect =
         |option| env::new_task(env::shared(), &admin.queue, &["--collect", "night", option]);
     let counts = "results night: sent 4, done 0, failed 0, ready 3, waiting 1\n";
@@ -185,7 +200,7 @@ fn results_are_collected() {
 }
 
 #[test]
-fn a_run_goes_on_with_its_log() {
+fn a_job_log_is_resumed() {
     let admin = Admin::new(env::shared(), "stored-log");
     let list = Scratch::file("list", "one\na\\b\tc\nbad\nlast\n");
     let log = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n\
@@ -209,7 +224,7 @@ fn a_run_goes_on_with_its_log() {
 }
 
 #[test]
-fn what_was_not_sent_is_sent() {
+fn an_unsent_file_is_sent() {
     let admin = Admin::new(env::shared(), "stored-unsent");
     for (unsent, options, tasks) in [
         ("a\r\nb c\nlast\n", &[][..], ["a", "b c", "last"]),

@@ -1,0 +1,41 @@
+//! What scripts written for a released version rely on: stdout, exit codes, JSON events, metrics, and the
+//! arguments, stdin and environment of commands.
+//!
+//! The transcripts were recorded with release f87a397. Add to them, but never change a recorded line.
+//! `SHELL_BIN_DIR=DIR cargo test --test it compatibility::` replays them with the binaries in DIR.
+
+use crate::env::{Shell, replay};
+
+/// `await COMMAND…` polls until COMMAND succeeds.
+const AWAIT: &str = r#"await() { until "$@" >/dev/null 2>&1; do sleep 0.05; done; }"#;
+
+fn check(transcript: &str) {
+    let mut shell = Shell::new();
+    shell.run(AWAIT);
+    replay(&mut shell, transcript);
+}
+
+#[test]
+fn stdout_lines() {
+    check(include_str!("stdout.txt"));
+}
+
+#[test]
+fn json_events() {
+    check(include_str!("events.txt"));
+}
+
+#[test]
+fn results() {
+    check(include_str!("results.txt"));
+}
+
+#[test]
+fn metric_series() {
+    check(include_str!("metrics.txt"));
+}
+
+#[test]
+fn command_environment() {
+    check(include_str!("commands.txt"));
+}

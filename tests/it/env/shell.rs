@@ -1,0 +1,99 @@
+//! A bash session with both commands on `PATH`, for testing transcripts and the manual's examples.
+
+use super::{Admin, Running, shared, spawn};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::io::Write as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{ChildStdin, Command, Stdio};
+use tempfile::TempDir;
+
+/// Separates a command's stdout from its exit code.
+const SEPARATOR: char = '\x1e';
+
+/// A shell with its own directory and queue. Dropping it kills its background jobs.
+pub struct Shell {
+    bash: Running,
+    stdin: ChildStdin,
+    directory: TempDir,
+    admin: Admin,
+}
+
+/// What one command line printed and returned.
+#[derive(Debug)]
+pub struct ShellOutput {
+    pub stdout: String,
+    pub stderr: String,
+    pub code: i32,
+}
+
+/// The directory with the binaries under test. `SHELL_BIN_DIR` selects others, such as an earlier release.
+pub fn bin_dir() -> PathBuf {
+    let built = Path::new(env!("CARGO_BIN_EXE_worker")).parent().unwrap();
+    std::env::var_os("SHELL_BIN_DIR").map_or_else(|| built.to_owned(), PathBuf::from)
+}
+
+impl Shell {
+    /// Starts a shell whose `AMQP_URL` is the shared broker and whose `TASK_QUEUE` is new.
+    pub fn new() -> Self {
+        let admin = Admin::new(shared(), "shell");
+        let directory = TempDir::new().unwrap();
+        let path = std::env::var("PATH").unwrap();
+        let mut command = Command::new("bash");
+        command
+            .env("PATH", format!("{}:{path}", bin_dir().display()))
+            .env("AMQP_URL", &shared().url)
+            .env("TASK_QUEUE", &admin.queue)
+            .env("LC_ALL", "C")
+            .env_remove("AMQP_MANAGEMENT_URL")
+            .current_dir(directory.path())
+            .process_group(0)
+            .stdin(Stdio::piped());
+        let mut bash = spawn(command);
+        let stdin = bash.stdin();
+        Self {
+            bash,
+            stdin,
+            directory,
+            admin,
+        }
+    }
+
+    /// Runs `script` and waits for it. Variables and background jobs persist between calls.
+    pub fn run(&mut self, script: &str) -> ShellOutput {
+        let report = format!("echo \"{SEPARATOR}$?\"");
+        writeln!(self.stdin, "{{ {script}\n}} </dev/null 2>.stderr; {report}").unwrap();
+        let mut stdout = String::new();
+        loop {
+            let line = self.bash.line();
+            if let Some((unterminated, code)) = line.split_once(SEPARATOR) {
+                return ShellOutput {
+                    stdout: stdout + unterminated,
+                    stderr: self.read(".stderr"),
+                    code: code.parse().unwrap(),
+                };
+            }
+            stdout.push_str(&line);
+            stdout.push('\n');
+        }
+    }
+
+    /// Reads a file in the shell's directory, replacing bytes that are not UTF-8.
+    pub fn read(&self, name: &str) -> String {
+        let content = std::fs::read(self.directory.path().join(name));
+        let content = content.unwrap_or_else(|error| panic!("{name}: {error}"));
+        String::from_utf8_lossy(&content).into_owned()
+    }
+
+    /// A client for the shell's queue.
+    pub fn admin(&self) -> &Admin {
+        &self.admin
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        let group = Pid::from_raw(self.bash.id().try_into().unwrap()).unwrap();
+        let _ = kill_process_group(group, Signal::KILL);
+    }
+}
