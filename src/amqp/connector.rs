@@ -176,7 +176,13 @@ impl Connector {
             }
         }
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
-        Err(Fault::new(Kind::Unreachable, texts.join("; ")))
+        let fault = Fault::new(Kind::Unreachable, texts.join("; "));
+        // Callers release optional connections at a limit, so they must be able to detect one.
+        let limited = failures.iter().find(|failure| failure.is_limit());
+        Err(match limited.and_then(Fault::reply) {
+            Some(reply) => fault.with_reply(reply.clone()),
+            None => fault,
+        })
     }
 
     /// What the password file holds now. While it cannot be read the last one counts, and always where

@@ -1,57 +1,100 @@
-//! The one typed error: what went wrong, how the command must end, and whether trying again helps.
+//! The crate's typed error, which determines the exit code and whether a retry can help.
 
 use std::fmt;
 
-/// What the code branches on when something failed.
+/// The category of a [`Fault`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// No connection came about; another try may succeed.
+    /// No connection could be established. A retry may succeed.
     Unreachable,
-    /// Something answers at the address, but it is no broker of ours.
+    /// The server at the address does not speak the expected protocol.
     NotAmqp,
-    /// A connection or channel that worked is gone; another try may succeed.
+    /// An open connection or channel was lost. A retry may succeed.
     Lost,
     /// The broker closed the channel because a task was not acknowledged in time.
     AcknowledgementTimeout,
     /// Credentials, vhost or permission were refused.
     Refused,
-    /// The queue exists with other properties, cannot be declared, or is not there.
+    /// The queue is missing, cannot be declared, or exists with different properties.
     Queue,
-    /// The broker did not take a task.
+    /// The broker did not accept a task.
     NotTaken,
-    /// A URL, file or command that cannot be used.
+    /// A configured URL, file or command is invalid.
     SetUp,
     /// A file, stdin or stdout could not be read or written.
     InputOutput,
-    /// The reader of stdout has closed it, as `head` does: no news to anybody.
+    /// The reader closed stdout, as `head` does. No error message is printed.
     ReaderGone,
-    /// Nothing that the other kinds name.
+    /// Any other error.
     Other,
-    /// The user asked to stop before the work was safe.
+    /// The user interrupted the command before the work was safe.
     Interrupted,
 }
 
-/// An error with its [`Kind`]. The message is one line that says what happened, to what, and
-/// what to do; it never holds a password.
+/// An error with a [`Kind`]. The message is one line that names the failure, its object and the
+/// remedy. It never contains a password.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// What the code branches on.
+    /// The error category.
     pub kind: Kind,
     message: String,
     reply: Option<Reply>,
 }
 
-/// What the broker itself said when it refused something.
+/// The reply code and text with which the broker closed a channel or connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     /// AMQP's reply code, for example 406 for `PRECONDITION_FAILED`.
     pub code: u16,
-    /// The broker's words, as they came: to be escaped before they are shown.
+    /// The raw reply text. Escape it before printing.
     pub text: String,
 }
 
+/// A broker resource that an administrator can limit per user, vhost, node or cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    /// `max-connections`: the broker refuses the handshake.
+    Connections,
+    /// `max-channels` or `channel_max`: the broker closes the whole connection.
+    Channels,
+    /// `max-queues`: the broker closes the channel that declared the queue.
+    Queues,
+}
+
+impl Reply {
+    /// The reply text without the error name, such as `NOT_ALLOWED - `.
+    pub(super) fn detail(&self) -> &str {
+        self.text
+            .split_once(" - ")
+            .map_or(&self.text, |(_, detail)| detail)
+    }
+
+    /// The limit that this reply reports as reached, if any.
+    ///
+    /// Only the start and the end of the text are reliable, because the middle quotes names chosen
+    /// by users. RabbitMQ truncates the text to 255 bytes, so a long name can displace the end.
+    pub fn limit(&self) -> Option<Limit> {
+        let detail = self.detail();
+        let is_reached = detail.ends_with(") is reached");
+        let is_truncated = detail.ends_with("...");
+        match self.code {
+            530 if detail.starts_with("number of channels opened") => Some(Limit::Channels),
+            530 if is_reached || detail.starts_with("connection refused") => {
+                Some(Limit::Connections)
+            }
+            530 if is_truncated && detail.contains("': connection limit") => {
+                Some(Limit::Connections)
+            }
+            406 if detail.starts_with("cannot declare queue '") && (is_reached || is_truncated) => {
+                Some(Limit::Queues)
+            }
+            _ => None,
+        }
+    }
+}
+
 impl Fault {
-    /// A fault of `kind`, told by `message`.
+    /// Creates a fault without a broker reply.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         let message = message.into();
         Self {
@@ -61,18 +104,28 @@ impl Fault {
         }
     }
 
-    /// The same with the broker's own words.
+    /// Attaches the broker reply that caused this fault.
     pub fn with_reply(mut self, reply: Reply) -> Self {
         self.reply = Some(reply);
         self
     }
 
-    /// The broker's own words, where it said any.
+    /// The broker reply that caused this fault, if any.
     pub fn reply(&self) -> Option<&Reply> {
         self.reply.as_ref()
     }
 
-    /// Whether the same may succeed a moment later.
+    /// The broker limit that caused this fault, if any.
+    pub fn limit(&self) -> Option<Limit> {
+        self.reply()?.limit()
+    }
+
+    /// Whether the broker refused a connection, channel or queue because a [`Limit`] is reached.
+    pub fn is_limit(&self) -> bool {
+        self.limit().is_some()
+    }
+
+    /// Whether retrying the operation may succeed.
     pub fn is_transient(&self) -> bool {
         matches!(
             self.kind,
@@ -80,7 +133,7 @@ impl Fault {
         )
     }
 
-    /// How the command ends when this is what ended it.
+    /// The exit code of a command that fails with this fault.
     pub fn exit_code(&self) -> ExitCode {
         match self.kind {
             // `EX_UNAVAILABLE`
@@ -110,17 +163,17 @@ impl fmt::Display for Fault {
 
 impl std::error::Error for Fault {}
 
-/// The exit code of `new_task` and `worker`, after BSD's `sysexits.h`.
+/// The exit code of `new_task` and `worker`, following BSD's `sysexits.h`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExitCode(pub u8);
 
 impl ExitCode {
-    /// All was done: confirmed, or drained and stopped cleanly.
+    /// Success: all tasks were confirmed, or the worker drained and stopped cleanly.
     pub const DONE: Self = Self(0);
-    /// A task has failed, or something that no other code names.
+    /// A task failed, or an error has no more specific code.
     pub const FAILURE: Self = Self(1);
-    /// The broker did not take all tasks; trying again may help (`EX_TEMPFAIL`).
+    /// The broker did not accept all tasks; a retry may help (`EX_TEMPFAIL`).
     pub const NOT_TAKEN: Self = Self(75);
-    /// Interrupted before all tasks were confirmed, or before running tasks had ended (128 + SIGINT).
+    /// Interrupted before all tasks were confirmed or finished (128 + SIGINT).
     pub const INTERRUPTED: Self = Self(130);
 }

@@ -11,7 +11,7 @@ mod text;
 mod time;
 
 pub use endpoint::{Endpoint, LogIn, Password, Scheme, with_password};
-pub use fault::{ExitCode, Fault, Kind, Reply};
+pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use signals::{
     Cancellation, EndsAt, WhenCancelled, cancellation, interruptible, is_cancelled,
     is_first_process, on_signal, spawn, supervise, within,

@@ -1,24 +1,24 @@
-//! What the broker means when it says no: its reply codes and texts, explained. Pure.
+//! Classifies the broker's error replies and turns them into messages for users. No I/O.
 
 use crate::base::endpoint::{Endpoint, LogIn};
 use crate::base::fault::{Fault, Kind, Reply};
 use crate::base::text::escape;
 
-/// A declaration that differs from the queue there is, as RabbitMQ tells it (406).
+/// The difference between a declaration and the existing queue, parsed from a 406 reply.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// `durable`, `x-queue-type`, …
+    /// The property that differs, such as `durable` or `x-queue-type`.
     pub argument: String,
     /// The queue's name.
     pub queue: String,
-    /// What the queue there has: `true`, `quorum`, …; `none` where it has nothing, and nothing where the
-    /// broker's words are cut before that, as it cuts them at 255 bytes.
+    /// The existing queue's value, such as `true` or `quorum`, or `none` if unset. Empty if the
+    /// value was lost because the broker truncates reply texts to 255 bytes.
     pub current: String,
 }
 
 impl Mismatch {
-    /// Reads RabbitMQ's `inequivalent arg 'A' for queue 'Q' in vhost 'V': received R but current
-    /// is C`, where R and C are `none` or `the value 'X' of type 'T'` or `'X'`.
+    /// Parses RabbitMQ's `inequivalent arg 'A' for queue 'Q' in vhost 'V': received R but current
+    /// is C`, where R and C are `none`, `the value 'X' of type 'T'` or `'X'`.
     pub fn parse(text: &str) -> Option<Self> {
         let (_, text) = text.split_once("inequivalent arg '")?;
         let (argument, text) = text.split_once("' for queue '")?;
@@ -37,99 +37,108 @@ impl Mismatch {
     }
 }
 
-/// Whether the broker says that there is no queue of this name.
+/// Whether `reply` reports that `queue` does not exist.
 pub fn is_missing(reply: &Reply, queue: &str) -> bool {
     reply.code == 404 && reply.text.contains("no queue '") && is_about(reply, queue)
 }
 
-/// Whether the broker speaks of this queue, as far as its words go: it cuts them at 255 bytes, and ends them
-/// with `...` then.
+/// Whether `reply` names `queue`. If the broker truncated the text to 255 bytes, which it marks
+/// with `...`, a prefix of the name is enough.
 pub fn is_about(reply: &Reply, queue: &str) -> bool {
     let Some((_, name)) = reply.text.split_once("queue '") else {
         return false;
     };
-    let is_whole = name
+    let is_exact = name
         .strip_prefix(queue)
         .is_some_and(|rest| rest.starts_with('\''));
-    let cut = name.strip_suffix("...");
-    is_whole || cut.is_some_and(|cut| queue.starts_with(cut))
+    let truncated = name.strip_suffix("...");
+    is_exact || truncated.is_some_and(|truncated| queue.starts_with(truncated))
 }
 
-/// RabbitMQ says `no …` of what is not there. Its other words for 404 are about a queue whose node is down,
-/// starts or stops, or that does not answer in time.
-fn is_for_now(reply: &Reply) -> bool {
+/// Whether a 404 is temporary. RabbitMQ reports a missing object as `no …`. Its other 404 texts
+/// mean that the queue timed out, or that its node is down, starting or stopping.
+fn is_temporarily_unavailable(reply: &Reply) -> bool {
     reply.code == 404 && !reply.text.starts_with("NOT_FOUND - no ")
 }
 
-/// The queue that is not there, where the broker says so.
+/// The name of the queue that `reply` reports as missing, if any.
 pub fn missing_queue(reply: &Reply) -> Option<&str> {
     let (_, rest) = reply.text.split_once("no queue '")?;
     let (queue, _) = rest.rsplit_once("' in vhost")?;
     Some(queue).filter(|queue| is_missing(reply, queue))
 }
 
-/// Why the broker closed a channel.
+/// Converts the reply of a `channel.close` to a fault.
 pub fn explain(reply: Reply) -> Fault {
-    let words = escape(reply.text.as_bytes());
+    let reason = escape(reply.text.as_bytes());
+    // Quoted names are chosen by users and must not affect the classification.
+    let before_names = reply.text.split('\'').next().unwrap_or_default();
     let (kind, message) = match reply.code {
-        403 => (Kind::Refused, forbidden(&words)),
-        404 if is_for_now(&reply) => (
+        403 => (Kind::Refused, describe_access_refused(&reason)),
+        404 if is_temporarily_unavailable(&reply) => (
             Kind::Lost,
-            format!("the queue cannot be used for now: {words}"),
+            format!("the queue cannot be used for now: {reason}"),
         ),
         404 => (
             Kind::Queue,
-            format!("not found: {words}; without --no-declare the queue would be created"),
+            format!("not found: {reason}; without --no-declare the queue would be created"),
         ),
         405 => (
             Kind::Queue,
-            format!("the queue is exclusive to another connection: {words}"),
+            format!("the queue is exclusive to another connection: {reason}"),
         ),
-        406 if words.contains("delivery acknowledgement") => (
+        406 if reply.limit().is_some() => (
+            Kind::Queue,
+            format!(
+                "the broker's queue limit is reached ({reason}); delete unused queues, or raise \
+                 `max-queues` with `rabbitmqctl set_vhost_limits`"
+            ),
+        ),
+        406 if before_names.contains("delivery acknowledgement") => (
             Kind::AcknowledgementTimeout,
             format!(
                 "the broker waited too long for an acknowledgement and closed the channel \
-                 ({words}); for longer tasks raise `consumer_timeout` in rabbitmq.conf, or \
+                 ({reason}); for longer tasks raise `consumer_timeout` in rabbitmq.conf, or \
                  `x-consumer-timeout` of the queue (milliseconds; RabbitMQ's default is 30 minutes)"
             ),
         ),
-        406 if words.contains("larger than") => (
+        406 if before_names.contains("larger than") => (
             Kind::NotTaken,
             format!(
-                "the body is larger than the broker takes ({words}); send a reference to the data \
+                "the body is larger than the broker takes ({reason}); send a reference to the data \
                  instead, or raise `max_message_size` in rabbitmq.conf"
             ),
         ),
         406 => match Mismatch::parse(&reply.text) {
-            Some(mismatch) => (Kind::Queue, differs(&mismatch)),
-            None => (Kind::Queue, format!("the broker refused: {words}")),
+            Some(mismatch) => (Kind::Queue, describe_mismatch(&mismatch)),
+            None => (Kind::Queue, format!("the broker refused: {reason}")),
         },
         _ => (
             Kind::Lost,
-            format!("the broker closed the channel: {words}"),
+            format!("the broker closed the channel: {reason}"),
         ),
     };
     Fault::new(kind, message).with_reply(reply)
 }
 
-fn forbidden(words: &str) -> String {
-    let hint = if words.contains("access to queue") {
+fn describe_access_refused(reason: &str) -> String {
+    let hint = if reason.contains("access to queue") {
         "; if the user may use the queue but not declare it, add --no-declare, otherwise an \
          administrator grants it with `rabbitmqctl set_permissions`"
     } else {
         "; an administrator can grant it with `rabbitmqctl set_permissions`"
     };
-    format!("the broker refused access: {words}{hint}")
+    format!("the broker refused access: {reason}{hint}")
 }
 
-/// A queue cannot be declared anew with other properties; what can be done depends on which.
-fn differs(mismatch: &Mismatch) -> String {
+/// Describes a conflicting declaration, with advice that depends on the property.
+fn describe_mismatch(mismatch: &Mismatch) -> String {
     let texts = [&mismatch.queue, &mismatch.argument, &mismatch.current];
     let [queue, argument, current] = texts.map(|text| escape(text.as_bytes()));
     let state = match (argument.as_str(), current.as_str()) {
         ("durable", _) => "is not durable: its tasks would be lost when the broker stops".into(),
         ("x-queue-type", "") => "is of another type".into(),
-        // So RabbitMQ before 4.0 says of a queue that was declared without a type.
+        // RabbitMQ before 4.0 reports `none` for a queue declared without a type.
         ("x-queue-type", "none") => "is of type classic".into(),
         ("x-queue-type", current) => format!("is of type {current}"),
         (_, "") => format!("has another `{argument}`"),
@@ -148,38 +157,37 @@ fn differs(mismatch: &Mismatch) -> String {
     )
 }
 
-/// Why the broker ended the handshake.
+/// Converts the reply that ended a handshake to a fault.
 pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
-    let words = escape(reply.text.as_bytes());
+    let reason = escape(reply.text.as_bytes());
     let user = escape(endpoint.user.as_bytes());
     let vhost = escape(endpoint.vhost.as_bytes());
     let address = endpoint.address();
-    // Limits and vhosts that are down pass; RabbitMQ uses 530 and 541 for them.
-    let passes = words.contains("limit") || words.contains("is down");
-    let is_refused = reply.code == 403 || reply.code == 530 && !passes;
+    // A connection limit (530) and a vhost that is down (541) are transient.
+    let is_refused = reply.code == 403 || reply.code == 530 && reply.limit().is_none();
     let message = match reply.code {
-        _ if !is_refused => format!("cannot connect to {endpoint}: {words}"),
-        // The broker's words are the same for a wrong password.
+        _ if !is_refused => format!("cannot connect to {endpoint}: {reason}"),
+        // The reply text is the same as for a wrong password.
         403 if endpoint.user == "guest" && !endpoint.is_loopback() => format!(
             "the broker at {address} refused the log-in of user `guest`, whom RabbitMQ lets in from \
-             its own machine alone; create another user with `rabbitmqctl add_user` ({words})"
+             its own machine alone; create another user with `rabbitmqctl add_user` ({reason})"
         ),
         403 if endpoint.log_in == LogIn::Certificate => format!(
             "the broker at {address} refused the log-in by certificate: --cert must name one, and \
              there must be a user of the name that the broker's `ssl_cert_login_from` takes from it \
-             ({words})"
+             ({reason})"
         ),
         403 => format!(
             "the broker at {address} refused the log-in of user `{user}`: wrong password or no such \
-             user; check --url or AMQP_URL, and --password-file ({words})"
+             user; check --url or AMQP_URL, and --password-file ({reason})"
         ),
-        _ if words.contains("not found") => format!(
+        _ if reply.detail().starts_with("vhost ") => format!(
             "the broker at {address} has no vhost `{vhost}`; check the path of the URL, or create it \
-             with `rabbitmqctl add_vhost` ({words})"
+             with `rabbitmqctl add_vhost` ({reason})"
         ),
         _ => format!(
             "the broker at {address} refused user `{user}` the vhost `{vhost}`; an administrator \
-             grants it with `rabbitmqctl set_permissions` ({words})"
+             grants it with `rabbitmqctl set_permissions` ({reason})"
         ),
     };
     let kind = if is_refused {

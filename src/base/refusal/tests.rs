@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::Limit;
 
 fn reply(code: u16, text: &str) -> Reply {
     let text = text.to_owned();
@@ -6,7 +7,7 @@ fn reply(code: u16, text: &str) -> Reply {
 }
 
 #[test]
-fn mismatches_are_read_from_the_words_of_all_versions() {
+fn parses_mismatches_of_all_broker_versions() {
     let durable = "PRECONDITION_FAILED - inequivalent arg 'durable' for queue 'q' in vhost \
                    '/': received 'true' but current is 'false'";
     let kind = "PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'it's' in \
@@ -32,9 +33,9 @@ fn mismatches_are_read_from_the_words_of_all_versions() {
     );
 }
 
-/// RabbitMQ cuts its words at 255 bytes, wherever that is.
+/// RabbitMQ truncates reply texts to 255 bytes, even within a value.
 #[test]
-fn what_is_cut_is_not_taken_for_a_value() {
+fn truncated_value_is_not_parsed() {
     for current in ["the value 'quorum' of type 'longstr'", "'quorum'"] {
         let text = format!(
             "PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'q' in vhost '/': \
@@ -53,13 +54,13 @@ fn what_is_cut_is_not_taken_for_a_value() {
 }
 
 #[test]
-fn the_broker_cannot_write_to_the_terminal() {
+fn reply_text_is_escaped() {
     let fault = explain(reply(404, "NOT_FOUND - no queue '\x1b[2J'"));
     assert!(!fault.to_string().contains('\x1b'));
 }
 
 #[test]
-fn what_passes_is_tried_again_and_what_stays_is_not() {
+fn only_temporary_handshake_errors_are_transient() {
     let endpoint = Endpoint::parse("amqp://me:secret@h/v").unwrap();
     let explain = |code, text| explain_handshake(&endpoint, reply(code, text));
     assert!(!explain(403, "ACCESS_REFUSED - Login was refused").is_transient());
@@ -72,13 +73,17 @@ fn what_passes_is_tried_again_and_what_stays_is_not() {
     assert!(explain(320, "CONNECTION_FORCED - broker forced close").is_transient());
 }
 
-/// RabbitMQ's words for 404 (`rabbit_amqqueue:absent`), of which one means that there is no queue.
+/// Covers the 404 texts of `rabbit_amqqueue:absent`. Only one means that the queue is missing.
 #[test]
-fn a_queue_that_cannot_be_used_for_now_is_no_missing_one() {
-    let is_passing = |text: &str| {
+fn unavailable_queue_is_not_missing() {
+    let is_transient = |text: &str| {
         let reply = reply(404, &format!("NOT_FOUND - {text}"));
         assert!(is_about(&reply, "q"), "{text}");
-        assert_eq!(is_missing(&reply, "q"), !is_for_now(&reply), "{text}");
+        assert_eq!(
+            is_missing(&reply, "q"),
+            !is_temporarily_unavailable(&reply),
+            "{text}"
+        );
         explain(reply).is_transient()
     };
     for text in [
@@ -88,24 +93,77 @@ fn a_queue_that_cannot_be_used_for_now_is_no_missing_one() {
         "failed to perform operation on queue 'q' in vhost '/' due to timeout",
         "failed to perform operation on queue 'q' in vhost '/': its leader <0.1.0> may be stopping",
     ] {
-        assert!(is_passing(text), "{text}");
+        assert!(is_transient(text), "{text}");
     }
-    assert!(!is_passing("no queue 'q' in vhost '/'"));
+    assert!(!is_transient("no queue 'q' in vhost '/'"));
 }
 
-/// RabbitMQ's words do not say why.
+/// RabbitMQ's reply does not mention that `guest` is restricted to loopback.
 #[test]
-fn guest_is_told_why_it_may_not_come_from_elsewhere() {
-    let told = |url| {
+fn remote_guest_login_gets_a_hint() {
+    let message = |url| {
         let text = "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN";
         explain_handshake(&Endpoint::parse(url).unwrap(), reply(403, text)).to_string()
     };
-    assert!(told("amqp://guest:guest@broker").contains("from its own machine alone"));
+    assert!(message("amqp://guest:guest@broker").contains("from its own machine alone"));
     for url in [
         "amqp://me:x@broker",
         "amqp://guest:x@localhost",
         "amqp://guest:x@[::1]",
     ] {
-        assert!(told(url).contains("wrong password"), "{url}");
+        assert!(message(url).contains("wrong password"), "{url}");
+    }
+}
+
+#[test]
+fn classifies_limits() {
+    let limit = |detail| reply(530, &format!("NOT_ALLOWED - {detail}")).limit();
+    for detail in [
+        "access to vhost 'v' refused for user 'u': connection limit (1) is reached",
+        "access to vhost 'long' refused for user 'u': connection limit (1) is...",
+        "connection refused for user 'u': user connection limit (1) is reached",
+        "connection refused: node connection limit (1) is reached",
+    ] {
+        assert_eq!(limit(detail), Some(Limit::Connections), "{detail}");
+    }
+    for detail in [
+        "number of channels opened for user 'u' has reached the maximum allowed user limit of 2",
+        "number of channels opened (2) has reached the negotiated channel_max (2)",
+    ] {
+        assert_eq!(limit(detail), Some(Limit::Channels), "{detail}");
+    }
+    for end in [
+        "q': queue limit in vhost 'v' (1) is reached",
+        "larger than...",
+    ] {
+        let text = format!("PRECONDITION_FAILED - cannot declare queue '{end}");
+        let fault = explain(reply(406, &text));
+        assert_eq!(fault.limit(), Some(Limit::Queues), "{text}");
+        assert_eq!(fault.kind, Kind::Queue);
+    }
+}
+
+#[test]
+fn names_do_not_affect_the_classification() {
+    let endpoint = Endpoint::parse("amqp://me:secret@h/v").unwrap();
+    for name in [
+        "rate-limiter",
+        "connection limit (1) is reached",
+        "is down",
+        "not found",
+        "larger than",
+        "delivery acknowledgement",
+    ] {
+        let missing = format!("NOT_ALLOWED - vhost {name} not found");
+        let denied = format!("NOT_ALLOWED - access to vhost '{name}' refused for user '{name}'");
+        for (text, advice) in [(missing, "add_vhost"), (denied, "set_permissions")] {
+            let fault = explain_handshake(&endpoint, reply(530, &text));
+            assert_eq!(fault.kind, Kind::Refused, "{text}");
+            assert!(fault.to_string().contains(advice), "{fault}");
+        }
+        let text = format!("PRECONDITION_FAILED - inequivalent arg 'durable' for queue '{name}'");
+        let fault = explain(reply(406, &text));
+        assert_eq!(fault.kind, Kind::Queue, "{text}");
+        assert!(!fault.is_limit(), "{text}");
     }
 }
