@@ -1,5 +1,5 @@
-# Behind `--` stands another command, with completions of its own: those of bash-completion, or else commands, and
-# files as arguments.
+# The words after `--` are another command line. Delegate to bash-completion if it is loaded; otherwise complete
+# command names, then files.
     local -i word
     for ((word = 1; word < COMP_CWORD; word++)); do
         [[ ${COMP_WORDS[word]} == -- ]] || continue

@@ -1,4 +1,4 @@
-# Behind `--` stands another command, with completions of its own. The text is handed on as it was typed, with its quotes.
+# The words after `--` are another command line, which is completed as it was typed, including quotes.
 function __fish_NAME_command
     set -l command (string replace -r '^.*?\s--\s+' '' -- (commandline -cp))
     complete -C "$command"

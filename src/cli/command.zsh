@@ -1,5 +1,5 @@
-# Behind `--` stands another command, with completions of its own. `_arguments` would offer commands without `--` as
-# well, and none first behind it.
+# The words after `--` are another command line. `_arguments` would offer commands without a `--` too, and none
+# directly after it.
     local -i separator=${words[(i)--]}
     if (( separator < CURRENT )); then
         shift $separator words

@@ -27,7 +27,7 @@ mod setup;
 mod slots;
 mod startup;
 
-use crate::base::{ExitCode, Fault, Kind, quoted};
+use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal, quoted};
 use crate::output::{Report, not_written};
 pub use args::WorkerArgs;
 use slots::TaskCommand;
@@ -39,9 +39,10 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
         return dry_run(command, body.as_encoded_bytes(), report);
     }
-    if args.admin.is_any() {
-        let setup = &setup::Setup::new(args, report)?;
-        return Ok(admin::run(setup, report)?);
+    if let Some(action) = args.admin_action() {
+        let interrupt = on_signal(EndsAt::FIRST, || {})?;
+        let config = args.admin_config(&action, format!("worker {}", report.who()), interrupt)?;
+        return Ok(admin::run(action, &config, report)?);
     }
     startup::run(args, command, report)
 }

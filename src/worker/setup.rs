@@ -26,18 +26,12 @@ pub struct Setup<'a> {
 impl<'a> Setup<'a> {
     /// What the command line asks for. Signals come to the inbox from now on.
     pub fn new(args: &'a WorkerArgs, report: &Report) -> anyhow::Result<Self> {
-        let (ends_at, retry_for) = if args.admin.is_any() {
-            (EndsAt::FIRST, RetryFor::AtMost(Duration::from_secs(10)))
-        } else {
-            (EndsAt::WORKER, RetryFor::Forever)
-        };
         let (outbox, inbox) = Outbox::new();
         let signals = outbox.clone();
-        let cancelled = on_signal(ends_at, move || signals.input(Input::Signal))?;
+        let cancelled = on_signal(EndsAt::WORKER, move || signals.input(Input::Signal))?;
         let (name, queue) = (format!("worker {}", report.who()), args.common.work_queue());
-        let retry_for = args.retry_for.unwrap_or(retry_for);
-        let also = args.admin.management()?.map(|address| address.scheme());
-        let connector = args.common.connector(name, retry_for, cancelled, also)?;
+        let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
+        let connector = args.common.connector(name, retry_for, cancelled, None)?;
         let named = args.work.dead_letter_queue.clone();
         let dead_letters = named.unwrap_or_else(|| queue.name.dead_letters());
         if dead_letters == queue.name {

@@ -1,42 +1,59 @@
 //! The command line of `worker`.
 
+mod admin;
+mod admin_flags;
 mod command;
 mod work;
 
-use super::admin::AdminArgs;
 use crate::amqp::connector::RetryFor;
+use crate::base::{Fault, Kind, WhenCancelled};
 use crate::cli::{CommandLine, Common};
+use crate::management::{Address, Management};
+use crate::worker::admin::{Action, Config};
+use admin::AdminCommand;
+use admin_flags::AdminFlags;
 use clap::Parser;
 pub use command::CommandArgs;
+use std::time::Duration;
 pub use work::WorkArgs;
 
-/// The forms of the command line.
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
-       worker [OPTIONS] --status [--watch] [--management URL]
-       worker [OPTIONS] --cancel ID... | --cancel-batch BATCH | --empty --yes
-       worker [OPTIONS] --list-dead | --replay-dead | --drop-dead --yes [--id ID]";
+       worker SUBCOMMAND [OPTIONS]";
 
-/// Take tasks from a durable queue, one at a time, and run a command for each
+/// The default of `--retry-for` in administrative commands, for which a person is usually waiting.
+const ADMIN_RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
+
+/// Run a command for each task in a durable queue
 ///
-/// The next task comes only after the last one is done and acknowledged, so busy workers are spared
-/// and idle ones are used. Only short tasks are taken ahead, see --prefetch. COMMAND
-/// runs without a shell. The task's body replaces every `{}` in its arguments; without any, it is on stdin.
-/// Without COMMAND, the worker only pretends to work: one second for each dot in the body.
+/// Any number of workers can share a queue. Tasks go to workers with a free slot, and only short
+/// tasks are prefetched. A task is acknowledged after its command has finished, so it is
+/// redelivered if its worker dies.
+///
+/// COMMAND runs without a shell. The task's body replaces each `{}` in its arguments; if there is no
+/// placeholder, the body is on stdin. Without COMMAND, the worker simulates work, one second per
+/// dot in the body, and the tasks leave the queue.
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
+#[command(
+    disable_help_subcommand = true,
+    subcommand_help_heading = "Subcommands"
+)]
 pub struct WorkerArgs {
+    #[command(subcommand)]
+    subcommand: Option<AdminCommand>,
+
     #[command(flatten)]
     pub(super) command: CommandArgs,
 
     #[command(flatten, next_help_heading = None)]
     pub(super) work: WorkArgs,
 
-    #[command(flatten, next_help_heading = "Administration")]
-    pub(super) admin: AdminArgs,
+    #[command(flatten)]
+    admin_flags: AdminFlags,
 
-    /// Keep trying for DUR, or `forever`, while the broker cannot be reached [default: forever]
+    /// Retry for DUR, or `forever`, while the broker is unreachable [default: forever]
     ///
-    /// With the options of Administration the default is 10s.
+    /// For subcommands other than `wait` and `status --watch`, the default is 10s.
     #[arg(long, value_name = "DUR", help_heading = "Broker")]
     pub(super) retry_for: Option<RetryFor>,
 
@@ -45,8 +62,15 @@ pub struct WorkerArgs {
 }
 
 impl CommandLine for WorkerArgs {
-    const COMMON_OPTIONS: &str = "command concurrency lines exit_when_empty timeout retries fail \
-        status list_dead replay_dead url password_file queue";
+    const COMMON_OPTIONS: &str =
+        "command concurrency lines exit_when_empty timeout retries url queue";
+    const GLOBAL_OPTIONS: &[&str] = &[
+        "retry-for",
+        "dead-letter-queue",
+        "retries",
+        "backoff",
+        "backoff-max",
+    ];
     const HELP: &'static str = include_str!("../help.txt");
 
     fn common(&self) -> &Common {
@@ -58,6 +82,64 @@ impl CommandLine for WorkerArgs {
     }
 
     fn runs_commands(&self) -> bool {
-        self.command.is_given() && !self.admin.is_any()
+        self.command.is_given()
+    }
+}
+
+impl WorkerArgs {
+    /// The administrative command, or `None` if this process is to run tasks.
+    pub(super) fn admin_action(&self) -> Option<Action> {
+        match &self.subcommand {
+            Some(subcommand) => Some(subcommand.clone().into_action()),
+            None => self.admin_flags.action(),
+        }
+    }
+
+    /// The settings for `action`. Reads the password file.
+    pub(super) fn admin_config(
+        &self,
+        action: &Action,
+        connection_name: String,
+        interrupt: WhenCancelled,
+    ) -> Result<Config, Fault> {
+        let address = self.management_address(action)?;
+        let scheme = address.as_ref().map(Address::scheme);
+        let retry_for = self.retry_for.unwrap_or(ADMIN_RETRY_FOR);
+        let connector = self
+            .common
+            .connector(connection_name, retry_for, interrupt, scheme)?;
+        let management = match (address, connector.endpoints.first()) {
+            (Some(address), Some(node)) => {
+                Some(Management::new(&address, node, &connector.options)?)
+            }
+            _ => None,
+        };
+        let queue = self.common.work_queue();
+        let named = self.work.dead_letter_queue.clone();
+        let dead_letters = named.unwrap_or_else(|| queue.name.dead_letters());
+        if dead_letters == queue.name {
+            let text = "--dead-letter-queue names the work queue itself; name another queue";
+            return Err(Fault::new(Kind::SetUp, text));
+        }
+        Ok(Config {
+            queue,
+            dead_letters,
+            retry_delays: self.work.policy.retry_delays(),
+            connector,
+            management,
+        })
+    }
+
+    /// The address of the management API, if one is given and `action` uses it.
+    fn management_address(&self, action: &Action) -> Result<Option<Address>, Fault> {
+        let option = match action {
+            Action::StatusLine(_) => &self.admin_flags.management,
+            _ => return Ok(None),
+        };
+        let url = option
+            .clone()
+            .or_else(|| std::env::var("AMQP_MANAGEMENT_URL").ok());
+        let url = url.filter(|url| !url.is_empty());
+        url.as_deref().map(Address::parse).transpose()
     }
 }

@@ -1,6 +1,6 @@
 //! `worker --status`: how many tasks are ready, delayed and dead, and how many workers there are.
 
-use super::{Setup, connect};
+use super::config::{Config, Refresh};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::management::{Management, QueueStats};
@@ -27,24 +27,25 @@ struct Status {
 }
 
 /// Shows the counts of the queues, once or until a signal comes.
-pub fn show(setup: &Setup, report: &mut Report) -> Result<(), Fault> {
-    let (mut status, connector) = (Status::default(), &setup.connector);
-    if let (Some(api), [node, ..]) = (setup.args.admin.management()?, &connector.endpoints[..]) {
-        status.management = Some(Management::new(&api, node, &connector.options)?);
-    }
+pub fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
+    let mut status = Status {
+        management: config.management.clone(),
+        ..Status::default()
+    };
     loop {
-        let first = |mut connection| Ok((status.look(setup, &mut connection, report)?, connection));
-        let ((mut text, mut fields), mut connection) = connect(setup, report, first)?;
+        let first =
+            |mut connection| Ok((status.look(config, &mut connection, report)?, connection));
+        let ((mut text, mut fields), mut connection) = config.connect(report, first)?;
         loop {
             report.event("status", || Some(text), || fields);
             report.flush();
             report.result()?;
-            let next = status.last.filter(|_| setup.args.admin.watch);
-            if next.is_none_or(|(at, _)| setup.inbox.recv_deadline(at + INTERVAL).is_ok()) {
+            let next = status.last.filter(|_| refresh == Refresh::Watch);
+            if next.is_none_or(|(at, _)| config.sleep_until(at + INTERVAL).is_err()) {
                 return connection.close().or(Ok(()));
             }
-            (text, fields) = match status.look(setup, &mut connection, report) {
-                Err(_) if !setup.inbox.is_empty() => return Ok(()),
+            (text, fields) = match status.look(config, &mut connection, report) {
+                Err(_) if crate::base::is_cancelled(config.interrupt()) => return Ok(()),
                 Err(fault) if fault.is_transient() => {
                     break report.warn(&format!("{fault}; reconnecting"));
                 }
@@ -59,11 +60,11 @@ impl Status {
     /// of a worker with the same options count as delayed.
     fn look(
         &mut self,
-        setup: &Setup,
+        config: &Config,
         connection: &mut Connection,
         report: &Report,
     ) -> Result<(String, Fields), Fault> {
-        let (at, name) = (Instant::now(), &setup.queue.name);
+        let (at, name) = (Instant::now(), &config.queue.name);
         let Some(work) = inspect(connection, name.as_str())? else {
             let text = format!(
                 "queue `{name}` does not exist yet; the first new_task or worker creates it"
@@ -73,12 +74,12 @@ impl Status {
         let mut count =
             |queue: &str| inspect(connection, queue).map(|is| is.map_or(0, |is| is.ready));
         let mut retries = 0;
-        for delay in setup.core.policy.retry_delays() {
+        for &delay in &config.retry_delays {
             retries += u64::from(count(&Destination::Delay(delay).queue(name))?);
         }
-        let dead = count(setup.core.dead_letters.as_str())?;
+        let dead = count(config.dead_letters.as_str())?;
         let (told, paused) = (
-            self.ask(setup, report)?,
+            self.ask(config, report)?,
             paused_mark::count(connection, name)?,
         );
         // The API hears of them some seconds later.
@@ -108,12 +109,12 @@ impl Status {
 
     /// What the management API tells, if it may be asked. That it does not is told once; then it is asked now and then, as
     /// it may take all of its time.
-    fn ask(&mut self, setup: &Setup, report: &Report) -> Result<Option<QueueStats>, Fault> {
+    fn ask(&mut self, config: &Config, report: &Report) -> Result<Option<QueueStats>, Fault> {
         let asks = self.silent.is_none_or(|at| at.elapsed() >= ASKS_AGAIN);
         let Some(management) = self.management.as_ref().filter(|_| asks) else {
             return Ok(None);
         };
-        let told = management.ask(&setup.queue.name);
+        let told = management.ask(&config.queue.name);
         match (&told, self.silent) {
             (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
             (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),

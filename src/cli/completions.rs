@@ -1,0 +1,45 @@
+//! Shell completions.
+
+use clap::{Arg, Command, ValueHint};
+use clap_complete::Shell;
+
+/// The completions of `command` for `shell`.
+pub(super) fn completions(shell: Shell, command: Command) -> String {
+    let mut runs_another = false;
+    let mut command = command.mut_args(|argument| {
+        runs_another |= argument.get_value_hint() == ValueHint::CommandWithArguments;
+        without_files(argument)
+    });
+    let name = command.get_name().to_owned();
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command, &name, &mut script);
+    let script = String::from_utf8_lossy(&script).into_owned();
+    if !runs_another {
+        return script;
+    }
+    // The words after `--` are another command line, with its own completions.
+    let insert_after =
+        |anchor: &str, code: &str| script.replacen(anchor, &format!("{anchor}{code}"), 1);
+    match shell {
+        Shell::Bash => insert_after("    COMPREPLY=()\n", include_str!("command.bash")),
+        Shell::Zsh => insert_after(&format!("_{name}() {{\n"), include_str!("command.zsh")),
+        Shell::Fish => script + &include_str!("command.fish").replace("NAME", &name),
+        _ => script,
+    }
+}
+
+/// Turns off the default completion of file names for options whose value is not a path.
+/// Positional arguments keep it, because the words of a task are often paths.
+fn without_files(argument: Arg) -> Arg {
+    let is_no_file = match argument.get_value_hint() {
+        ValueHint::Unknown => {
+            argument.get_possible_values().is_empty() && !argument.is_positional()
+        }
+        hint => hint == ValueHint::CommandWithArguments,
+    };
+    if is_no_file && argument.get_action().takes_values() {
+        argument.value_hint(ValueHint::Other)
+    } else {
+        argument
+    }
+}

@@ -1,0 +1,81 @@
+//! What a binary declares about its command line, and the clap commands that follow from it.
+
+use super::common::Common;
+use clap::{Arg, Args as _, Command, Parser};
+
+/// The options of the main command that the help of each subcommand repeats.
+const REPEATED_OPTIONS: [&str; 3] = ["url", "queue", "log_format"];
+
+/// The command line of a binary.
+pub trait CommandLine: Parser {
+    /// The field names of the options that `-h` shows, separated by spaces: one screen of them.
+    const COMMON_OPTIONS: &str;
+
+    /// The long options that subcommands accept in addition to those of [`Common`].
+    const GLOBAL_OPTIONS: &[&str] = &[];
+
+    /// Preformatted sections that follow the options in `--help` and in the manual page.
+    const HELP: &'static str;
+
+    /// The options that both binaries share.
+    fn common(&self) -> &Common;
+
+    /// A usage error that clap's declarations cannot express.
+    fn mistake(&self) -> Option<String>;
+
+    /// Whether the process runs commands, and so must reap orphans if it is PID 1.
+    fn runs_commands(&self) -> bool {
+        false
+    }
+}
+
+/// The command for parsing and completions. Shared options may precede or follow a subcommand.
+pub(super) fn command<P: CommandLine>() -> Command {
+    let command = P::command();
+    if !command.has_subcommands() {
+        return command;
+    }
+    let common = Common::augment_args(Command::new("common"));
+    let mut global: Vec<&str> = common.get_arguments().filter_map(Arg::get_long).collect();
+    global.extend(P::GLOBAL_OPTIONS);
+    command.mut_args(|arg| {
+        let is_global = arg.get_long().is_some_and(|long| global.contains(&long));
+        arg.global(is_global)
+    })
+}
+
+/// The command for printing help: `-h` and the help of subcommands leave out most options.
+pub(super) fn command_for_help<P: CommandLine>() -> Command {
+    let command = command::<P>();
+    let style = *command.get_styles().get_header();
+    let sections = P::HELP.lines().map(|line| match line {
+        heading if is_heading(heading) => format!("{style}{heading}{style:#}\n"),
+        line => format!("{line}\n"),
+    });
+    let command = command.after_long_help(sections.collect::<String>().trim_end().to_owned());
+    let command = command.mut_args(|arg| {
+        let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
+        arg.hide_short_help(!is_common)
+    });
+    let global = command.get_arguments().filter(|arg| arg.is_global_set());
+    let inherited: Vec<Arg> = global.cloned().map(abridged).collect();
+    let hint = format!(
+        "For TLS and other shared options, see `{} --help`.",
+        command.get_name()
+    );
+    command.mut_subcommands(|subcommand| subcommand.args(&inherited).after_help(&hint))
+}
+
+/// A global option as the help of a subcommand shows it.
+fn abridged(arg: Arg) -> Arg {
+    let is_repeated = REPEATED_OPTIONS.contains(&arg.get_id().as_str());
+    arg.hide(!is_repeated)
+        .hide_short_help(false)
+        .long_help(None)
+        .help_heading("Shared options")
+}
+
+/// Whether this line of [`CommandLine::HELP`] starts a section.
+pub(super) fn is_heading(line: &str) -> bool {
+    line.starts_with(|c: char| !c.is_whitespace())
+}

@@ -1,0 +1,79 @@
+//! Manual pages.
+
+use super::definition::is_heading;
+use clap::Command;
+use clap_mangen::Man;
+use clap_mangen::roff::{Roff, roman};
+use std::io;
+
+/// The manual page of `command`, in roff with the `man` macros.
+pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
+    let mut subcommands = subcommand_sections(&command, command.get_name())?;
+    if !subcommands.is_empty() {
+        subcommands.insert_str(0, ".SH SUBCOMMANDS\n");
+    }
+    let mut head = Vec::new();
+    // An empty date must be quoted, or the following fields shift.
+    let man = Man::new(command).date("\"\"").manual("User Commands");
+    man.render_title(&mut head)?;
+    // Hyphenation is off, so that options, URLs and examples can be copied. From groff 1.23 on,
+    // each paragraph resets hyphenation and adjustment from `HY` and `AD`.
+    head.extend_from_slice(b".nr HY 0\n.ds AD l\n.nh\n.ad l\n");
+    man.render_name_section(&mut head)?;
+    man.render_synopsis_section(&mut head)?;
+    man.render_description_section(&mut head)?;
+    let mut options = Vec::new();
+    man.render_options_section(&mut options)?;
+    // The headings of `--help` become subsections of `OPTIONS`.
+    let options = String::from_utf8_lossy(&options).replace("\n.SH ", "\n.SS ");
+    let options = options.replacen("\n.SS OPTIONS", "\n.SH OPTIONS", 1);
+    let options = options.replace(r"\(bu", "-");
+    let mut end = Roff::new();
+    for line in sections.lines() {
+        if is_heading(line) {
+            let heading = line.trim_end_matches(':').to_uppercase();
+            // The section is preformatted.
+            end.control("SH", [heading.as_str()])
+                .control("in", ["0"])
+                .control("nf", []);
+        } else {
+            end.text([roman(line)]);
+        }
+    }
+    let page = [
+        &String::from_utf8_lossy(&head),
+        &*options,
+        &subcommands,
+        &end.render(),
+    ]
+    .concat();
+    Ok(page.split_inclusive('\n').map(with_code).collect())
+}
+
+/// Sets text between backticks in bold.
+fn with_code(line: &str) -> String {
+    let parts = line
+        .split('`')
+        .enumerate()
+        .map(|(number, part)| match number % 2 {
+            0 => part.to_owned(),
+            _ => format!(r"\fB{part}\fR"),
+        });
+    parts.collect()
+}
+
+/// A subsection for each subcommand of `parent`, which is invoked as `path`.
+fn subcommand_sections(parent: &Command, path: &str) -> io::Result<String> {
+    let mut page = String::new();
+    for subcommand in parent.get_subcommands() {
+        let path = format!("{path} {}", subcommand.get_name());
+        let man = Man::new(subcommand.clone().disable_help_flag(true));
+        let mut section = Vec::new();
+        man.render_description_section(&mut section)?;
+        man.render_options_section(&mut section)?;
+        let section = String::from_utf8_lossy(&section).replace(".SH OPTIONS\n", "");
+        page += &section.replace(".SH DESCRIPTION", &format!(".SS \"{path}\""));
+        page += &subcommand_sections(subcommand, &path)?;
+    }
+    Ok(page)
+}

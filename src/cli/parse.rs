@@ -1,0 +1,107 @@
+//! Parses the command line, and improves clap's error messages.
+
+use super::arguments::secrets;
+use super::definition::{CommandLine, command, command_for_help};
+use crate::base::{conceal, escape};
+use clap::builder::StyledStr;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches, Command, Error};
+use std::ffi::OsString;
+use std::io::{self, Write as _};
+use std::process;
+
+/// The hyphen, and the dashes that web pages replace it with.
+const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
+
+/// Returns the options, and a note if one is probably a mistake. Exits after help or a usage error.
+pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String>) {
+    let mut command = command::<P>();
+    let parsed = command.try_get_matches_from_mut(arguments);
+    let parsed = parsed.and_then(|matches| {
+        let parsed = P::from_arg_matches(&matches)?;
+        match misplaced_option(&matches, &command).or_else(|| parsed.mistake()) {
+            Some(text) => {
+                Err(Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command))
+            }
+            None => Ok((parsed, month_note(&matches, &command))),
+        }
+    });
+    parsed.unwrap_or_else(|error| {
+        if error.kind() == ErrorKind::DisplayHelp {
+            let help = command_for_help::<P>().try_get_matches_from(arguments);
+            help.err().unwrap_or(error).exit();
+        }
+        let error = clarified(error, &command, arguments);
+        let text = error.render().to_string();
+        let is_plain = text.lines().all(|line| escape(line.as_bytes()) == line);
+        let secrets = secrets(arguments);
+        if error.use_stderr() && (!is_plain || !secrets.is_empty()) {
+            let text = conceal(text, &secrets);
+            let lines = text.lines().map(|line| escape(line.as_bytes()) + "\n");
+            let _ = io::stderr().write_all(lines.collect::<String>().as_bytes());
+            process::exit(error.exit_code());
+        }
+        error.exit()
+    })
+}
+
+/// Names an option of the main command that precedes a subcommand, which would ignore it.
+fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
+    let subcommand = matches.subcommand_name()?;
+    let is_given =
+        |arg: &&Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
+    let mut local = command.get_arguments().filter(|arg| !arg.is_global_set());
+    let option = local.find(is_given)?.get_long()?;
+    let name = command.get_name();
+    Some(format!(
+        "--{option} cannot be used before `{subcommand}`; see `{name} {subcommand} --help`"
+    ))
+}
+
+/// Removes the usage line, which would repeat all options, and suggests `--` where it is missing.
+fn clarified(mut error: Error, command: &Command, arguments: &[OsString]) -> Error {
+    error.insert(ContextKind::Usage, ContextValue::None);
+    let runs_commands = command.get_positionals().any(Arg::is_last_set);
+    let unexpected = match error.kind() {
+        ErrorKind::UnknownArgument if runs_commands => ContextKind::InvalidArg,
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        _ => return error,
+    };
+    let lenient = command
+        .clone()
+        .ignore_errors(true)
+        .try_get_matches_from(arguments);
+    let in_subcommand = lenient.is_ok_and(|matches| matches.subcommand().is_some());
+    let tip = match error.get(unexpected) {
+        Some(ContextValue::String(word)) if !word.starts_with(DASHES) && !in_subcommand => {
+            let name = command.get_name();
+            let text = match similar_subcommand(command, word) {
+                Some(similar) => format!("did you mean `{name} {similar}`?"),
+                None => format!("put `--` before the command: {name} [OPTIONS] -- {word}"),
+            };
+            ContextValue::StyledStrs(vec![StyledStr::from(text)])
+        }
+        // Following clap's own tip would run a mistyped option as the command.
+        _ => ContextValue::None,
+    };
+    error.insert(ContextKind::Suggested, tip);
+    error
+}
+
+/// The subcommand that is one typo away from `word`.
+fn similar_subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
+    let mut names = command.get_subcommands().map(Command::get_name);
+    names.find(|name| strsim::osa_distance(name, word) == 1)
+}
+
+/// Points out that the duration `1M` is a month, since other tools read it as a minute.
+fn month_note(matches: &ArgMatches, command: &Command) -> Option<String> {
+    let is_duration = |arg: &&Arg| arg.get_value_names().is_some_and(|names| names == ["DUR"]);
+    command.get_arguments().filter(is_duration).find_map(|arg| {
+        let text = matches.get_raw(arg.get_id().as_str())?.next()?.to_str()?;
+        text.strip_suffix('M')?.parse::<f64>().ok()?;
+        let option = arg.get_long()?;
+        Some(format!("--{option} {text} is a month; a minute is `1m`"))
+    })
+}

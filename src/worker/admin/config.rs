@@ -1,0 +1,85 @@
+//! The settings that all administrative commands share.
+
+use crate::amqp::connector::Connector;
+use crate::amqp::{Connection, Declared};
+use crate::base::{Fault, Kind, WhenCancelled};
+use crate::management::Management;
+use crate::output::Report;
+use crate::queues::{QueueName, WorkQueue, inspect};
+use crossbeam_channel::RecvTimeoutError;
+use std::time::{Duration, Instant};
+
+/// The queue to administer, and how to reach its broker.
+pub struct Config {
+    pub queue: WorkQueue,
+    pub dead_letters: QueueName,
+    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    pub retry_delays: Vec<Duration>,
+    pub connector: Connector,
+    pub management: Option<Management>,
+}
+
+impl Config {
+    /// Connects and calls `first_step`. Transient errors of both are retried for `--retry-for`.
+    pub(super) fn connect<T>(
+        &self,
+        report: &Report,
+        first_step: impl FnMut(Connection) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
+        self.connector.begin(None, first_step, retrying)
+    }
+
+    /// The counts of the work queue.
+    ///
+    /// # Errors
+    /// [`Kind::Queue`] if the queue does not exist, which usually means a mistyped name.
+    pub(super) fn existing_queue(&self, connection: &mut Connection) -> Result<Declared, Fault> {
+        let name = &self.queue.name;
+        let found = inspect(connection, name.as_str())?;
+        found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
+    }
+
+    /// A channel that disconnects at the first INT, TERM or HUP.
+    pub(super) fn interrupt(&self) -> &WhenCancelled {
+        &self.connector.options.when_cancelled
+    }
+
+    /// Sleeps until `deadline`, or fails with [`Kind::Interrupted`] at a signal.
+    pub(super) fn sleep_until(&self, deadline: Instant) -> Result<(), Fault> {
+        match self.interrupt().recv_deadline(deadline) {
+            Err(RecvTimeoutError::Timeout) => Ok(()),
+            _ => Err(interrupted()),
+        }
+    }
+}
+
+/// The error of a command that a signal has stopped.
+pub(super) fn interrupted() -> Fault {
+    Fault::new(Kind::Interrupted, "interrupted")
+}
+
+/// Whether the user has confirmed a destructive command with `--yes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    Given,
+    Missing,
+}
+
+impl Consent {
+    /// Fails without consent, naming `what` would be discarded, unless its `count` is 0.
+    pub(super) fn require(self, count: u32, what: &str, queue: &QueueName) -> Result<(), Fault> {
+        if self == Self::Given || count == 0 {
+            return Ok(());
+        }
+        let text = format!("{what} in queue `{queue}`; to discard, add --yes");
+        Err(Fault::new(Kind::Other, text))
+    }
+}
+
+/// Whether a status is printed once or until a signal arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refresh {
+    Once,
+    Watch,
+}

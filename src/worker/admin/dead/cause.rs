@@ -1,0 +1,230 @@
+//! Why a task failed, in a form that is equal for tasks that failed alike.
+
+use crate::task::Task;
+use crate::worker::core::messages;
+
+/// Stands for text that varies from task to task.
+const PLACEHOLDER: &str = "{}";
+
+/// Only this many bytes of a body or a message are compared, which bounds the work per letter.
+const MAX_TEXT: usize = 2048;
+
+/// Only this many columns or words of a body are searched for in a message.
+const MAX_FIELDS: usize = 32;
+
+/// Errors that start like this describe an exit status, and never quote the task.
+const STATUS_PREFIXES: [&str; 3] = ["exit code ", "ended by signal ", "took longer than "];
+
+/// The cause of one task's failure.
+pub(super) struct Cause {
+    /// The exit status; empty if the task failed in another way.
+    status: String,
+    /// The error message, which may quote the task.
+    message: String,
+    /// The parts of the task that a message may quote.
+    fragments: Vec<String>,
+}
+
+impl Cause {
+    pub(super) fn of(task: &Task) -> Self {
+        let header = |name| task.properties.header(name);
+        let by_broker =
+            header("x-first-death-reason").map(|why| format!("dead-lettered by the broker: {why}"));
+        let error = header(messages::ERROR).or(by_broker);
+        let error = error.as_deref().unwrap_or("no reason given");
+        let stderr = header(messages::STDERR).unwrap_or_default();
+        Self::new(error, &stderr, &task.body, task.id())
+    }
+
+    fn new(error: &str, stderr: &str, body: &[u8], id: &str) -> Self {
+        let mut message = bounded(error.as_bytes());
+        let mut status = String::new();
+        if STATUS_PREFIXES
+            .iter()
+            .any(|prefix| error.starts_with(prefix))
+        {
+            status = std::mem::take(&mut message);
+        }
+        // A command that was killed has printed progress, not an error message.
+        let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
+        if let Some(line) = error_line(stderr).filter(|line| !was_killed && !error.contains(line)) {
+            message = format!("{message}: {}", bounded(line.as_bytes()));
+        }
+        Self {
+            status,
+            message,
+            fragments: fragments(&bounded(body), id),
+        }
+    }
+
+    /// The cause as it was recorded.
+    pub(super) fn text(&self) -> String {
+        format!("{}{}", self.status, self.message)
+    }
+
+    /// The cause with `{}` in place of the task's text, memory addresses and timestamps.
+    pub(super) fn pattern(&self) -> String {
+        let mut pattern = self.status.clone();
+        let mut rest = self.message.as_str();
+        while let Some(next) = rest.chars().next() {
+            let is_inside_word = next.is_alphanumeric() && pattern.ends_with(char::is_alphanumeric);
+            let after_variable = if is_inside_word {
+                None
+            } else {
+                self.skip_variable(rest)
+            };
+            if let Some(after) = after_variable {
+                pattern.push_str(PLACEHOLDER);
+                rest = after;
+            } else {
+                pattern.push(next);
+                rest = &rest[next.len_utf8()..];
+            }
+        }
+        pattern
+    }
+
+    /// Whether another task's `pattern` describes this cause too. The two patterns can differ by
+    /// coincidence: the task `2` also finds itself in `[Errno 2]`.
+    pub(super) fn fits(&self, pattern: &str) -> bool {
+        let Some(pattern) = pattern.strip_prefix(&self.status) else {
+            return false;
+        };
+        let mut literals = pattern.split(PLACEHOLDER);
+        let mut rest = self
+            .message
+            .strip_prefix(literals.next().unwrap_or_default());
+        for literal in literals {
+            rest = rest.and_then(|rest| self.skip_variable(rest)?.strip_prefix(literal));
+        }
+        rest == Some("")
+    }
+
+    /// The rest of `text`, if it starts with something that varies from task to task.
+    fn skip_variable<'a>(&self, text: &'a str) -> Option<&'a str> {
+        let after_fragment = self
+            .fragments
+            .iter()
+            .filter_map(|fragment| text.strip_prefix(fragment));
+        after_fragment
+            .chain(skip_address(text))
+            .chain(skip_timestamp(text))
+            .filter(|rest| !rest.starts_with(char::is_alphanumeric))
+            .min_by_key(|rest| rest.len())
+    }
+}
+
+fn bounded(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes.get(..MAX_TEXT).unwrap_or(bytes)).into_owned()
+}
+
+/// The last line of `stderr` that is not a stack frame or a runtime's closing remark.
+fn error_line(stderr: &str) -> Option<&str> {
+    const SKIPPED: [&str; 4] = [" ", "\t", "Node.js v", "note: run with `RUST_BACKTRACE"];
+    let mut lines = stderr
+        .rsplit(['\n', '\r'])
+        .filter(|line| line.contains(char::is_alphanumeric));
+    let last = lines.clone().next();
+    let message = lines.find(|line| !SKIPPED.iter().any(|prefix| line.starts_with(prefix)));
+    message.or(last).map(str::trim)
+}
+
+/// The ID, the body and its fields, and what the path placeholders make of them.
+fn fragments(body: &str, id: &str) -> Vec<String> {
+    let columns = body
+        .split(['\t', '\n', ',', ';', '|', '"'])
+        .take(MAX_FIELDS);
+    let words = body.split_whitespace().take(MAX_FIELDS);
+    let mut fragments = vec![id];
+    for field in columns.chain(words).chain([body]).map(str::trim) {
+        let (directory, name) = field.rsplit_once('/').unwrap_or(("", field));
+        fragments.extend([field, stem(field), directory, name, stem(name)]);
+    }
+    fragments.retain(|fragment| fragment.contains(char::is_alphanumeric));
+    fragments.sort_unstable();
+    fragments.dedup();
+    fragments.into_iter().map(str::to_owned).collect()
+}
+
+fn stem(path: &str) -> &str {
+    path.rsplit_once('.').map_or(path, |(stem, _)| stem)
+}
+
+/// Skips a pointer such as ffmpeg's `0x55d0c3a1b2c0`. Up to eight digits may be an error code.
+fn skip_address(text: &str) -> Option<&str> {
+    let digits = text.strip_prefix("0x")?;
+    let rest = digits.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+    (digits.len() - rest.len() > 8).then_some(rest)
+}
+
+/// Skips a time such as `10:21:40,123` or `2026-01-31T10:21:40Z`.
+fn skip_timestamp(text: &str) -> Option<&str> {
+    const LONGEST: usize = "2026-01-31T10:21:40.123456789+01:00".len();
+    let is_part = |byte: &u8| byte.is_ascii_digit() || b"-+:.,TZ".contains(byte);
+    let length = text.bytes().take(LONGEST).take_while(is_part).count();
+    let time = text[..length].trim_end_matches([':', '.', ',']);
+    let is_time = time.starts_with(|c: char| c.is_ascii_digit()) && time.matches(':').count() >= 2;
+    is_time.then(|| &text[time.len()..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::fuzz;
+    use proptest::prelude::*;
+
+    fn cause(body: &str, stderr: &str) -> Cause {
+        Cause::new("exit code 1", stderr, body.as_bytes(), "id-7")
+    }
+
+    #[test]
+    fn patterns_leave_out_what_varies() {
+        for (body, stderr, pattern) in [
+            ("in/a b.mov", "in/a b.mov: bad data\n", "{}: bad data"),
+            (
+                "in/a.mov",
+                "cannot write out/a_small.mp4",
+                "cannot write out/{}_small.mp4",
+            ),
+            ("1", "HTTP 501 for 1", "HTTP 501 for {}"),
+            (
+                r#"{"user":"bob"}"#,
+                "bob is unknown (id-7)",
+                "{} is unknown ({})",
+            ),
+            (
+                "x",
+                "10:21:40,5 [mov @ 0x55d0c3a1b2c0] 0x80004005",
+                "{} [mov @ {}] 0x80004005",
+            ),
+            (
+                "x",
+                "Error: no\n    at f (a.js:1)\n}\n\nNode.js v20.1.0\n",
+                "Error: no",
+            ),
+        ] {
+            assert_eq!(
+                cause(body, stderr).pattern(),
+                format!("exit code 1: {pattern}")
+            );
+        }
+    }
+
+    #[test]
+    fn a_coincidence_fits_the_pattern_of_other_tasks() {
+        let pattern = cause("7", "[Errno 2] '7'").pattern();
+        assert!(cause("2", "[Errno 2] '2'").fits(&pattern));
+        assert!(!cause("2", "[Errno 13] '2'").fits(&pattern));
+        assert!(!cause("2", "[Errno 2] 'config'").fits(&pattern));
+    }
+
+    #[test]
+    fn fuzz_a_cause_fits_its_own_pattern() {
+        let text = "[a0-2é世x:./ ,\n]{0,30}";
+        fuzz::check(&(text, text), |(body, stderr)| {
+            let cause = cause(&body, &stderr);
+            prop_assert!(cause.fits(&cause.pattern()));
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,65 @@
+//! `worker dead list`: prints each dead letter.
+
+use super::browse::DeadLetters;
+use super::letter::{Duplicates, Selection, emit};
+use crate::base::{Fault, counted, escape};
+use crate::output::Report;
+use crate::task::Task;
+use crate::worker::admin::config::Config;
+use crate::worker::core::messages;
+use serde_json::json;
+
+/// Lists the selected dead letters and leaves them in their queue.
+pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
+    let mut letters = DeadLetters::open(config, selection, report)?;
+    let mut duplicates = Duplicates::default();
+    // Only the printed text is kept, because the bodies may not fit in memory.
+    let mut entries = Vec::new();
+    while let Some((task, _)) = letters.next()? {
+        let is_duplicate = duplicates.record(&task);
+        if report.is_json() {
+            let mut fields = json!({ "id": task.id(), "repeated": is_duplicate });
+            for name in messages::STORY {
+                fields[name.replace('-', "_")] = json!(task.properties.header(name));
+            }
+            emit(report, "dead_letter", &task, fields);
+            report.result()?;
+        } else if !is_duplicate {
+            entries.push((duplicates.key(&task), Entry::new(&task)));
+        }
+    }
+    letters.requeue()?;
+    for (key, Entry { heading, details }) in entries {
+        let line = match duplicates.count(key) {
+            1 => heading + &details,
+            times => format!("{heading} (×{times}){details}"),
+        };
+        report.event("dead_letter", || Some(line), || json!({}));
+        report.flush();
+    }
+    let total = counted(letters.total().into(), "dead letter");
+    report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    letters.close()
+}
+
+/// The text of a dead letter, split where the number of duplicates goes.
+struct Entry {
+    heading: String,
+    details: String,
+}
+
+impl Entry {
+    fn new(task: &Task) -> Self {
+        let header = |name| Some(escape(task.properties.header(name)?.trim_end().as_bytes()));
+        let failed_at = header(messages::FAILED_AT).unwrap_or_default();
+        let host = header(messages::HOST).unwrap_or_default();
+        let error = header(messages::ERROR).unwrap_or_else(|| "no reason given".to_owned());
+        let attempts = counted(messages::count(task, messages::ATTEMPTS), "attempt");
+        let mut details = format!(" after {attempts} on {host}: {error}\n    {}", task.line());
+        if let Some(stderr) = header(messages::STDERR).filter(|text| !text.is_empty()) {
+            details = format!("{details}\n    stderr: {stderr}");
+        }
+        let heading = format!("{failed_at} {}", escape(task.id().as_bytes()));
+        Self { heading, details }
+    }
+}

@@ -1,0 +1,190 @@
+//! The subcommands of `worker`.
+
+use crate::cli::positive;
+use crate::task::ShortString;
+use crate::worker::admin::{
+    Action, CancelTarget, Consent, Refresh, Selection, Steering, is_batch_id,
+};
+use clap::{Args, Subcommand};
+use std::ffi::OsString;
+use std::num::NonZeroU16;
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum AdminCommand {
+    /// Let running tasks finish, and start no others
+    ///
+    /// Tasks can still be sent. The pause also holds for workers that start later, and across a
+    /// restart of the broker, until `worker resume`.
+    Pause,
+
+    /// Start tasks again after a pause
+    Resume,
+
+    /// Change the number of slots of running workers
+    ///
+    /// Removing slots terminates no task. Workers that start later use their own --concurrency.
+    Concurrency {
+        /// Number of tasks that each worker runs at once
+        #[arg(value_name = "N", value_parser = positive::<NonZeroU16>)]
+        slots: NonZeroU16,
+
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+
+    /// Make workers finish their running tasks and exit
+    Stop(TargetArgs),
+
+    /// Cancel tasks by ID, batch or body
+    ///
+    /// Workers terminate matching tasks that are running, and skip those that are waiting or
+    /// delayed. Tasks that are sent afterwards are not affected.
+    Cancel(CancelArgs),
+
+    /// Group dead letters by cause; list, replay or drop them
+    ///
+    /// If the workers use --dead-letter-queue, give the same option here.
+    #[command(
+        subcommand_value_name = "SUBCOMMAND",
+        subcommand_help_heading = "Subcommands"
+    )]
+    Dead {
+        #[command(subcommand)]
+        command: Option<DeadCommand>,
+
+        #[command(flatten)]
+        selection: SelectionArgs,
+    },
+
+    /// Discard the waiting tasks
+    ///
+    /// Running, prefetched and delayed tasks are not affected.
+    Purge(ConsentArgs),
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum DeadCommand {
+    /// List each dead letter with its cause
+    List,
+    /// Send dead letters to the work queue again
+    Replay,
+    /// Discard dead letters
+    Drop(ConsentArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct TargetArgs {
+    /// Only the workers on HOST, or the one with this PID; may be repeated
+    #[arg(long = "worker", value_name = "HOST[:PID]")]
+    workers: Vec<String>,
+}
+
+#[derive(Args, Clone, Debug)]
+#[group(required = true, multiple = false)]
+pub struct CancelArgs {
+    /// IDs of tasks; `-` reads IDs from stdin, one per line
+    #[arg(value_name = "ID", value_parser = task_id)]
+    ids: Vec<String>,
+
+    /// Cancel a batch, using the ID that `new_task` printed
+    #[arg(long, value_name = "BATCH", value_parser = batch_id)]
+    batch: Option<String>,
+
+    /// Cancel the tasks whose body is exactly TEXT; may be repeated
+    #[arg(long = "body", value_name = "TEXT")]
+    bodies: Vec<OsString>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct SelectionArgs {
+    /// Only tasks that last failed on HOST; may be repeated
+    #[arg(long = "host", value_name = "HOST", global = true)]
+    hosts: Vec<String>,
+
+    /// Only tasks that failed with these exit codes, separated by commas
+    #[arg(
+        long = "exit-code",
+        value_name = "CODE",
+        value_delimiter = ',',
+        global = true
+    )]
+    exit_codes: Vec<u8>,
+
+    /// Only the task with this ID; may be repeated
+    #[arg(long = "id", value_name = "ID", global = true)]
+    ids: Vec<String>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ConsentArgs {
+    /// Confirm; without this option, only show what would be removed
+    #[arg(long)]
+    yes: bool,
+}
+
+impl AdminCommand {
+    pub fn into_action(self) -> Action {
+        match self {
+            Self::Pause => Action::Steer(Steering::Pause),
+            Self::Resume => Action::Steer(Steering::Resume),
+            Self::Concurrency { slots, target } => Action::Steer(Steering::Concurrency {
+                slots,
+                workers: target.workers,
+            }),
+            Self::Stop(TargetArgs { workers }) => Action::Steer(Steering::Stop { workers }),
+            Self::Cancel(args) => Action::Cancel(args.into_target()),
+            Self::Dead { command, selection } => {
+                let selection = Selection {
+                    ids: selection.ids,
+                    hosts: selection.hosts,
+                    exit_codes: selection.exit_codes,
+                };
+                match command {
+                    None => Action::SummarizeDead(selection),
+                    Some(DeadCommand::List) => Action::ListDead(selection),
+                    Some(DeadCommand::Replay) => Action::ReplayDead(selection),
+                    Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
+                }
+            }
+            Self::Purge(args) => Action::Purge(consent(args.yes)),
+        }
+    }
+}
+
+impl CancelArgs {
+    fn into_target(self) -> CancelTarget {
+        match self.batch {
+            Some(batch) => CancelTarget::Batch(batch),
+            None if self.bodies.is_empty() => CancelTarget::Ids(self.ids),
+            None => CancelTarget::Bodies(
+                self.bodies
+                    .into_iter()
+                    .map(OsString::into_encoded_bytes)
+                    .collect(),
+            ),
+        }
+    }
+}
+
+pub(super) fn consent(yes: bool) -> Consent {
+    if yes {
+        Consent::Given
+    } else {
+        Consent::Missing
+    }
+}
+
+pub(super) fn refresh(watch: bool) -> Refresh {
+    if watch { Refresh::Watch } else { Refresh::Once }
+}
+
+pub(super) fn task_id(text: &str) -> Result<String, String> {
+    text.parse().map(|ShortString(id)| id)
+}
+
+pub(super) fn batch_id(text: &str) -> Result<String, String> {
+    if !is_batch_id(text) {
+        return Err("it has 12 digits, 0 to 9 and a to f".to_owned());
+    }
+    Ok(text.to_ascii_lowercase())
+}

@@ -1,0 +1,76 @@
+//! The flags that preceded the subcommands. Scripts use them, but the help does not list them.
+
+use super::admin::{batch_id, consent, refresh, task_id};
+use crate::worker::admin::{Action, CancelTarget, Selection};
+use clap::Args;
+
+#[derive(Args, Clone, Debug)]
+pub struct AdminFlags {
+    /// Print the counts of the queue on one line
+    #[arg(long, hide = true, group = "administers")]
+    status: bool,
+
+    /// With --status: print a line every second
+    #[arg(long, hide = true, requires = "status")]
+    watch: bool,
+
+    /// With --status: also query the management API at URL
+    #[arg(long, hide = true, value_name = "URL", requires = "status")]
+    pub management: Option<String>,
+
+    /// Alias of `worker cancel`
+    #[arg(long, hide = true, value_name = "ID", num_args = 1.., value_parser = task_id, group = "administers")]
+    cancel: Vec<String>,
+
+    /// Alias of `worker cancel --batch`
+    #[arg(long, hide = true, value_name = "BATCH", value_parser = batch_id, group = "administers")]
+    cancel_batch: Option<String>,
+
+    /// Alias of `worker purge`
+    #[arg(long, hide = true, groups = ["administers", "discards"])]
+    empty: bool,
+
+    /// Alias of `worker dead list`
+    #[arg(long, hide = true, groups = ["administers", "dead_letters"])]
+    list_dead: bool,
+
+    /// Alias of `worker dead replay`
+    #[arg(long, hide = true, groups = ["administers", "dead_letters"])]
+    replay_dead: bool,
+
+    /// Alias of `worker dead drop`
+    #[arg(long, hide = true, groups = ["administers", "discards", "dead_letters"])]
+    drop_dead: bool,
+
+    /// Confirm --empty or --drop-dead
+    #[arg(long, hide = true, requires = "discards")]
+    yes: bool,
+
+    /// Only the dead letters of the task with this ID
+    #[arg(long, hide = true, value_name = "ID", requires = "dead_letters")]
+    id: Option<String>,
+}
+
+impl AdminFlags {
+    pub fn action(&self) -> Option<Action> {
+        let selection = Selection {
+            ids: self.id.iter().cloned().collect(),
+            ..Selection::default()
+        };
+        Some(if self.status {
+            Action::StatusLine(refresh(self.watch))
+        } else if self.empty {
+            Action::Purge(consent(self.yes))
+        } else if self.list_dead {
+            Action::ListDead(selection)
+        } else if self.replay_dead {
+            Action::ReplayDead(selection)
+        } else if self.drop_dead {
+            Action::DropDead(selection, consent(self.yes))
+        } else if self.cancel.is_empty() {
+            Action::Cancel(CancelTarget::Batch(self.cancel_batch.clone()?))
+        } else {
+            Action::Cancel(CancelTarget::Ids(self.cancel.clone()))
+        })
+    }
+}
