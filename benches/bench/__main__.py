@@ -1,4 +1,4 @@
-"""Runs the rows in rounds, and tells the result as a table, as JSON and as a picture."""
+"""Measures the rows in rounds, and reports the results. scripts/bench documents the options."""
 
 from __future__ import annotations
 
@@ -8,52 +8,71 @@ import sys
 import time
 from pathlib import Path
 
-from . import docs, facts, picture, result, table
+from . import docs, facts, table
 from .lab import Lab
+from .report import Report
+from .row import Row
 from .rows import all_rows
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="scripts/bench", description=(
-        "Compares new_task and worker with their peers on one broker, in several rounds, and prints "
-        "the table. JSON and a picture go to target/bench/."))
-    parser.add_argument("--quick", action="store_true", help="about two minutes: one small round")
-    parser.add_argument("--rounds", type=int, help="how many rounds [default: 4, with --quick 1]")
-    parser.add_argument("--only", action="append", metavar="ROW", default=[],
-                        help="only rows whose key begins so; may be repeated")
-    parser.add_argument("--list", action="store_true", help="show the rows' keys, then end")
-    parser.add_argument("--docs", action="store_true",
-                        help="write this run, and the last ones of other series, to docs/benchmarks.md")
-    parser.add_argument("--json", metavar="FILE", type=Path, help="write the run to FILE, too")
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="scripts/bench")
+    parser.add_argument("--quick", action="store_true")
+    parser.add_argument("--rounds", type=int)
+    parser.add_argument("--minutes", type=int)
+    parser.add_argument("--only", action="append", default=[])
+    parser.add_argument("--list", action="store_true")
+    parser.add_argument("--docs", action="store_true")
+    parser.add_argument("--json", type=Path)
     args = parser.parse_args()
+    for prefix in args.only:
+        if not any(row.key.startswith(prefix) for row in all_rows(args.quick)):
+            parser.error(f"no row `{prefix}`; --list shows all rows")
+    if args.docs and args.only:
+        parser.error("--docs needs all rows, so it cannot be used with --only")
+    return args
 
-    rows = [row for row in all_rows(args.quick)
-            if not args.only or any(row.key.startswith(only) for only in args.only)]
-    if args.list or not rows:
-        for row in rows or all_rows(args.quick):
-            print(f"{row.key:12} {row.title}")
-        return 0 if args.list else 2
 
-    lab = Lab(Path(__file__).resolve().parents[2], os.environ["AMQP_URL"], args.quick)
-    begun, ticks = time.monotonic(), facts.ticks()
+def measure(lab: Lab, rows: list[Row], rounds: int, minutes: int | None) -> None:
+    """Runs the rounds. The time limit applies only after every row has been measured once."""
+    started = time.monotonic()
 
-    def tell(text: str) -> None:
-        print(f"{time.monotonic() - begun:6.0f} s  {text}", file=sys.stderr, flush=True)
+    def log(text: str) -> None:
+        print(f"{time.monotonic() - started:6.0f} s  {text}", file=sys.stderr, flush=True)
 
-    rounds = args.rounds or (1 if args.quick else 4)
     for number in range(rounds):
         for row in rows:
-            row.round(lab, number, tell)
-    machine = facts.describe(lab) | facts.busy(ticks)
-    run = result.of(rows, machine, rounds, args.quick, time.monotonic() - begun)
-    stem = lab.scratch / f"{'quick' if args.quick else 'full'}-{result.series(run)}"
-    for path in [Path(f"{stem}.json"), *filter(None, [args.json])]:
-        result.write(run, path)
-    Path(f"{stem}.svg").write_text(picture.draw(run))
-    print(table.markdown(run))
+            if number > 0 and minutes and time.monotonic() - started > minutes * 60:
+                log("time is up; skipping the remaining rounds")
+                return
+            row.round(lab, number, log)
+
+
+def main() -> int:
+    args = parse_arguments()
+    rows = [row for row in all_rows(args.quick) if not args.only or row.key.startswith(tuple(args.only))]
+    if args.list:
+        for row in rows:
+            print(f"{row.key:12} {row.title}")
+        return 0
+
+    lab = Lab(Path(__file__).resolve().parents[2], os.environ["AMQP_URL"], args.quick)
+    report = Report(facts.broker_version(lab), facts.describe(lab), rows)
+    ticks = facts.cpu_ticks()
+    code = 0
+    try:
+        measure(lab, rows, args.rounds or (1 if args.quick else 3), args.minutes)
+    except KeyboardInterrupt:
+        code = 130
+    report.facts["CPU steal time"] = facts.steal_since(ticks)
+
+    report.save(lab.scratch)
+    if args.json:
+        args.json.write_text(report.json())
+    print(table.page(report.version, report.facts, rows), table.details(rows), sep="\n\n")
     if args.docs:
-        docs.write(lab.root, docs.all_runs(lab.scratch, run))
-    return 0
+        docs.write(lab.root, report)
+    return code or int(any(row.has_failed for row in rows))
 
 
 if __name__ == "__main__":

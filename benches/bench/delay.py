@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 
 class DelayProxy:
-    """Stands before a broker; `url` leads through it."""
+    """A proxy in front of a broker. Connect to `url`."""
 
     def __init__(self, url: str, seconds: float):
         parts = urlsplit(url)
@@ -20,49 +20,47 @@ class DelayProxy:
 
     def __enter__(self) -> DelayProxy:
         self.thread.start()
-        server = asyncio.run_coroutine_threadsafe(
-            asyncio.start_server(self.serve, "127.0.0.1", 0), self.loop).result()
+        server = asyncio.run_coroutine_threadsafe(asyncio.start_server(self.serve, "127.0.0.1", 0), self.loop).result()
         port = server.sockets[0].getsockname()[1]
         self.url = f"amqp://{self.user}@127.0.0.1:{port}"
         return self
 
-    def __exit__(self, *_exception) -> None:
-        asyncio.run_coroutine_threadsafe(self.end_all(), self.loop).result()
+    def __exit__(self, *_exception: object) -> None:
+        asyncio.run_coroutine_threadsafe(self.cancel_all(), self.loop).result()
         self.loop.call_soon_threadsafe(self.loop.stop)
         self.thread.join()
         self.loop.close()
 
-    async def end_all(self) -> None:
+    async def cancel_all(self) -> None:
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def serve(self, client_in, client_out) -> None:
+    async def serve(self, client_in: asyncio.StreamReader, client_out: asyncio.StreamWriter) -> None:
         broker_in, broker_out = await asyncio.open_connection(*self.target)
         try:
-            await asyncio.gather(self.carry(client_in, broker_out),
-                                 self.carry(broker_in, client_out))
+            await asyncio.gather(self.forward(client_in, broker_out), self.forward(broker_in, client_out))
         except asyncio.CancelledError:
             pass  # asyncio would complain of a handler that was cancelled
         finally:
             broker_out.close()
             client_out.close()
 
-    async def carry(self, source, sink) -> None:
-        """Later bytes may come while earlier ones are under way: it delays, and does not queue."""
+    async def forward(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter) -> None:
+        """Delays each chunk independently, which adds latency without limiting throughput."""
         while True:
             try:
-                piece = await source.read(65536)
+                chunk = await source.read(65536)
             except ConnectionError:
-                piece = b""
-            self.loop.call_later(self.seconds, self.deliver, sink, piece)
-            if not piece:
+                chunk = b""
+            self.loop.call_later(self.seconds, self.deliver, sink, chunk)
+            if not chunk:
                 return
 
     @staticmethod
-    def deliver(sink, piece: bytes) -> None:
-        if piece and not sink.is_closing():
-            sink.write(piece)
-        elif not piece:
+    def deliver(sink: asyncio.StreamWriter, chunk: bytes) -> None:
+        if chunk and not sink.is_closing():
+            sink.write(chunk)
+        elif not chunk:
             sink.close()

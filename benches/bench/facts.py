@@ -18,15 +18,15 @@ def describe(lab: Lab) -> dict[str, str]:
         "date": datetime.date.today().isoformat(),
         "machine": f"{cpu()}, {os.cpu_count()} CPUs, {memory()}",
         "system": f"{system()}, kernel {platform.release().split('-')[0]}",
-        "broker": broker(lab),
-        "ours": said([lab.ours("worker"), "--version"]) + commit(lab),
-        "rustc": said(["rustc", "--version"]),
+        "task counts": "reduced (`--quick`)" if lab.quick else "full",
+        "ours": first_line([lab.ours("worker"), "--version"]) + commit(lab),
+        "rustc": first_line(["rustc", "--version"]),
         "peers": ", ".join(peers(lab)),
     }
 
 
-def ticks() -> tuple[int, int]:
-    """The CPU time so far that others on the same host have taken, and all of it."""
+def cpu_ticks() -> tuple[int, int]:
+    """The steal time and the total CPU time since boot."""
     stat = Path("/proc/stat")
     if not stat.exists():
         return 0, 0
@@ -34,13 +34,13 @@ def ticks() -> tuple[int, int]:
     return times[7], sum(times)
 
 
-def busy(before: tuple[int, int]) -> dict[str, str]:
-    """How quiet the machine was since then."""
-    taken, passed = (now - then for now, then in zip(ticks(), before))
-    return {"taken by others on the host": f"{taken / max(passed, 1):.1%} of the CPU time"}
+def steal_since(before: tuple[int, int]) -> str:
+    """The share of CPU time that the hypervisor gave to other guests."""
+    stolen, total = (now - then for now, then in zip(cpu_ticks(), before, strict=True))
+    return f"{stolen / max(total, 1):.1%}"
 
 
-def said(command: list[str]) -> str:
+def first_line(command: list[str]) -> str:
     """The first line that a program prints."""
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=20)
@@ -52,7 +52,7 @@ def said(command: list[str]) -> str:
 def cpu() -> str:
     info = Path("/proc/cpuinfo")
     if not info.exists():
-        return said(["sysctl", "-n", "machdep.cpu.brand_string"])
+        return first_line(["sysctl", "-n", "machdep.cpu.brand_string"])
     found = re.search(r"model name\s*:\s*(.*)", info.read_text())
     return found[1] if found else platform.machine()
 
@@ -69,28 +69,30 @@ def system() -> str:
     return found[1] if found else platform.system()
 
 
-def broker(lab: Lab) -> str:
-    channel = lab.channel()
-    properties = channel.connection._impl.server_properties
-    return f"{properties['product']} {properties['version']}, on the same machine"
+def broker_version(lab: Lab) -> str:
+    properties = lab.channel().connection._impl.server_properties or {}
+    return str(properties["version"])
 
 
 def commit(lab: Lab) -> str:
-    found = said(["git", "-C", str(lab.root), "rev-parse", "--short", "HEAD"])
+    """The checkout's commit, unless the binaries were built elsewhere."""
+    if lab.bin_dir != lab.root / "target" / "release":
+        return ""
+    found = first_line(["git", "-C", str(lab.root), "rev-parse", "--short", "HEAD"])
     return f" ({found})" if found else ""
 
 
 def peers(lab: Lab) -> list[str]:
     lock = lab.root / "benches" / "peers" / "Cargo.lock"
     lapin = re.search(r'name = "lapin"\nversion = "([^"]*)"', lock.read_text())
-    names = [f"lapin {lapin[1]}" if lapin else "lapin"]
+    names = [f"lapin {lapin[1]}" if lapin else "lapin", f"Python {platform.python_version()}"]
     for package in ("pika", "celery"):
         try:
             names.append(f"{package} {metadata.version(package)}")
         except metadata.PackageNotFoundError:
             pass
     for package in ("amqp-tools", "php-amqplib", "parallel", "findutils"):
-        version = said(["dpkg-query", "-W", "-f", "${Version}", package])
+        version = first_line(["dpkg-query", "-W", "-f", "${Version}", package])
         if version and "no packages" not in version:
             names.append(f"{package} {version.split('-')[0]}")
     return names

@@ -1,15 +1,15 @@
-"""Rows: what is compared with what, and what is to be reached."""
+"""A row is one workload, with its contenders, its targets and its samples."""
 
 from __future__ import annotations
 
 import statistics
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Callable
 
 from .lab import Lab, Skip
-from .measure import Failed, Sample
+from .measure import Sample
 
-# How a figure is taken from a sample, and how it is shown.
+# For each metric, how to read it from a sample and how to format it.
 METRICS: dict[str, tuple[Callable[[Sample], float | None], str]] = {
     "ms": (lambda s: s.milliseconds, "{:.2f} ms"),
     "s": (lambda s: s.seconds, "{:.2f} s"),
@@ -23,18 +23,23 @@ METRICS: dict[str, tuple[Callable[[Sample], float | None], str]] = {
 class Contender:
     name: str
     run: Callable[[Lab], Sample]
-    lacks: str = ""  # the guarantee that ours has and this one has not
+    lacks: str = ""  # a guarantee of ours that this contender does not give
+    is_bound: bool = False  # a minimal program that shows an upper bound, not a usable tool
+
+    @property
+    def is_ours(self) -> bool:
+        return self.name.startswith(("new_task", "worker"))
 
 
 @dataclass
 class Goal:
-    """`ours` compared with `peer` (by name), or with nothing where there is none."""
+    """A target for the ratio of `ours` to `peer`, or for the value itself if there is no peer."""
 
     metric: str
     sense: str  # "<=" or ">="
     bound: float
     peer: str | None = None
-    ours: str | None = None  # the first contender, where it is not said
+    ours: str | None = None  # by default the first contender
 
 
 @dataclass
@@ -48,9 +53,14 @@ class Row:
     note: str = ""
     samples: dict[str, list[Sample]] = field(default_factory=dict)
     skipped: dict[str, str] = field(default_factory=dict)
+    has_failed: bool = False
 
-    def round(self, lab: Lab, number: int, tell: Callable[[str], None]) -> None:
-        """Each contender once. Who begins changes from round to round."""
+    @property
+    def is_higher_better(self) -> bool:
+        return self.metric.endswith("/s")
+
+    def round(self, lab: Lab, number: int, log: Callable[[str], None]) -> None:
+        """Runs each contender once, rotating the order. A contender that fails is skipped from then on."""
         if self.rounds is not None and number >= self.rounds:
             return
         turn = number % len(self.contenders)
@@ -61,14 +71,15 @@ class Row:
                 sample = contender.run(lab)
             except Skip as why:
                 self.skipped[contender.name] = str(why)
-                tell(f"{self.key}: {contender.name}: left out, {why}")
+                log(f"{self.key}: {contender.name}: skipped, {why}")
                 continue
-            except Failed as why:
-                self.skipped[contender.name] = f"failed: {why}"
-                tell(f"{self.key}: {contender.name}: FAILED, {why}")
+            except Exception as why:
+                self.has_failed = True
+                self.skipped[contender.name] = f"failed in round {number + 1}"
+                log(f"{self.key}: {contender.name}: FAILED, {why!r}")
                 continue
             self.samples.setdefault(contender.name, []).append(sample)
-            tell(f"{self.key}: {contender.name}: {show(self.metric, [sample])}")
+            log(f"{self.key}: {contender.name}: {show(self.metric, [sample])}")
 
     def ratios(self, goal: Goal) -> list[float]:
         """Ours divided by the peer's, round by round; with no peer, ours alone."""
@@ -76,7 +87,7 @@ class Row:
         if goal.peer is None:
             return ours
         peers = figures(goal.metric, self.samples.get(goal.peer, []))
-        return [one / other for one, other in zip(ours, peers) if other]
+        return [one / other for one, other in zip(ours, peers, strict=False) if other]
 
     def verdict(self, goal: Goal) -> bool | None:
         ratios = self.ratios(goal)

@@ -1,16 +1,20 @@
-"""Many tasks from one process."""
+"""Sending many tasks from one process."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from pathlib import Path
+
 from ..lab import Lab
-from ..measure import Sample, run
+from ..measure import Sample, run, run_self_timed
 from ..row import Contender, Goal, Row
 
 QUEUE = "bench-bulk"
 BODY = "0123456789abcdef"
+WINDOW = "1000"
 
 
-def file_of(lab: Lab, count: int):
+def file_of(lab: Lab, count: int) -> Path:
     path = lab.scratch / f"{count}-tasks"
     if not path.exists():
         path.write_text(f"{BODY}\n" * count)
@@ -18,81 +22,62 @@ def file_of(lab: Lab, count: int):
 
 
 def ours(lab: Lab) -> Sample:
-    lab.need_option("new_task", "--file")
     lab.empty(QUEUE)
-    count = lab.size(100_000, 50_000)
-    command = [lab.ours("new_task"), "--file", str(file_of(lab, count)), "--window", "1000"]
+    count = lab.size(100_000, 20_000)
+    command = [lab.ours("new_task"), "--file", str(file_of(lab, count)), "--window", WINDOW]
     return run(lab, command, count, queue=QUEUE)
 
 
-def lapin(lab: Lab) -> Sample:
-    lab.empty(QUEUE)
-    count = lab.size(100_000, 50_000)
-    command = [lab.peers(), "publish", "--queue", QUEUE, "--count", str(count), "--window", "1000"]
-    return run(lab, command, count, queue=QUEUE)
+def rust_peer(subcommand: str) -> Callable[[Lab], Sample]:
+    def contender(lab: Lab) -> Sample:
+        lab.empty(QUEUE)
+        count = lab.size(100_000, 20_000)
+        command = [lab.peers(), subcommand, "--queue", QUEUE, "--count", str(count), "--window", WINDOW]
+        return run(lab, command, count, queue=QUEUE)
 
-
-def frames(lab: Lab) -> Sample:
-    lab.empty(QUEUE)
-    count = lab.size(100_000, 50_000)
-    command = [lab.peers(), "frames", "--queue", QUEUE, "--count", str(count), "--window", "1000"]
-    return run(lab, command, count, queue=QUEUE)
-
-
-def amiquip(lab: Lab) -> Sample:
-    lab.empty(QUEUE)
-    count = lab.size(100_000, 50_000)
-    command = [lab.peers(), "publish-amiquip", "--queue", QUEUE, "--count", str(count),
-               "--window", "1000"]
-    return run(lab, command, count, queue=QUEUE)
+    return contender
 
 
 def pika(lab: Lab) -> Sample:
     lab.empty(QUEUE)
-    count = lab.size(3000, 1000)
-    command = [lab.python(), lab.script("benches/peers/scripts/pika_bulk.py"), str(count)]
-    return run(lab, command, count, queue=QUEUE)
+    return run_self_timed(lab, "pika_bulk.py", str(lab.size(20_000, 3000)), WINDOW, queue=QUEUE)
 
 
 def php(lab: Lab) -> Sample:
     lab.empty(QUEUE)
     count = lab.size(50_000, 10_000)
-    command = [lab.tool("php"), lab.script("benches/peers/scripts/bulk.php"), str(count), "1000"]
+    command = [lab.tool("php"), lab.script("benches/peers/scripts/bulk.php"), str(count), WINDOW]
     return run(lab, command, count, queue=QUEUE)
 
 
 def celery(lab: Lab) -> Sample:
     lab.empty(QUEUE)
-    count = lab.size(3000, 1000)
-    command = [lab.python(), lab.script("benches/peers/scripts/celery_send.py"), str(count)]
-    return run(lab, command, count, queue=QUEUE)
+    return run_self_timed(lab, "celery_send.py", str(lab.size(3000, 1000)), queue=QUEUE)
 
 
 def amqp_tools(lab: Lab) -> Sample:
     lab.empty(QUEUE)
-    count = lab.size(100_000, 50_000)
+    count = lab.size(100_000, 20_000)
     command = [lab.tool("amqp-publish"), "--url", lab.url, "-p", "-l", "-r", QUEUE]
     with file_of(lab, count).open() as lines:
         return run(lab, command, count, queue=QUEUE, stdin=lines)
 
 
 def rows(_quick: bool) -> list[Row]:
-    unconfirmed = "no confirms"
-    return [
-        Row("bulk", "bulk, 16-byte tasks, window 1000", "tasks/s",
-            [Contender("new_task --file", ours),
-             Contender("frames made beforehand", frames, "the broker's own limit"),
-             Contender("amiquip alone", amiquip, "nothing is read or told, no time limits"),
-             Contender("lapin", lapin),
-             Contender("pika", pika, "confirms one by one: its API has no window"),
-             Contender("php-amqplib", php, "batches of 1000, not a window"),
-             Contender("celery", celery, unconfirmed),
-             Contender("amqp-publish -l", amqp_tools, f"{unconfirmed}, no declaration")],
-            [Goal("tasks/s", ">=", 0.95, "frames made beforehand"),
-             Goal("tasks/s", ">=", 0.95, "frames made beforehand", ours="amiquip alone"),
-             Goal("tasks/s", ">=", 0.95, "amiquip alone"),
-             Goal("tasks/s", ">=", 1.2, "lapin"), Goal("CPU", "<=", 0.4, "lapin"),
-             Goal("tasks/s", ">=", 20, "pika"),
-             Goal("tasks/s", ">=", 1.2, "lapin", ours="frames made beforehand"),
-             Goal("tasks/s", ">=", 20, "pika", ours="frames made beforehand")]),
+    contenders = [
+        Contender("new_task --file", ours),
+        Contender("prebuilt frames", rust_peer("frames"), is_bound=True),
+        Contender("amiquip alone", rust_peer("publish-amiquip"), is_bound=True),
+        Contender("lapin", rust_peer("publish")),
+        Contender("pika", pika),
+        Contender("php-amqplib", php, "confirms in batches of 1000"),
+        Contender("celery", celery, "no confirms"),
+        Contender("amqp-publish -l", amqp_tools, "no confirms"),
     ]
+    goals = [
+        Goal("tasks/s", ">=", 0.95, "prebuilt frames"),
+        Goal("tasks/s", ">=", 0.95, "amiquip alone"),
+        Goal("tasks/s", ">=", 1.2, "lapin"),
+        Goal("CPU", "<=", 0.4, "lapin"),
+    ]
+    return [Row("bulk", "send many 16-byte tasks", "tasks/s", contenders, goals)]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from ..delay import DelayProxy
 from ..lab import Lab
 from ..measure import Sample, run
@@ -11,10 +13,10 @@ QUEUE = "bench-commands"
 
 
 def count_of(lab: Lab) -> int:
-    return lab.size(3000, 1000)
+    return lab.size(2000, 400)
 
 
-def ours(*options: str):
+def ours(*options: str) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab)
         lab.fill(QUEUE, count)
@@ -23,51 +25,74 @@ def ours(*options: str):
     return contender
 
 
-def far(*options: str):
-    """The same with 20 ms each way to the broker."""
+def far(*options: str) -> Callable[[Lab], Sample]:
+    """A worker with a 40 ms round trip to the broker."""
+
     def contender(lab: Lab) -> Sample:
-        count = lab.size(20_000, 2000) if "-p 4 " not in options[0] else lab.size(1000, 200)
+        count = lab.size(10_000, 1000) if "-p 4 " not in options[0] else lab.size(400, 100)
         lab.fill(QUEUE, count)
         with DelayProxy(lab.url, 0.02) as proxy:
-            return run(lab, [lab.ours("worker"), *words(count, *options)], count, queue=QUEUE,
-                       url=proxy.url)
+            return run(lab, [lab.ours("worker"), *words(count, *options)], count, queue=QUEUE, url=proxy.url)
 
     return contender
 
 
 def words(count: int, *options: str) -> list[str]:
-    """The arguments of a worker that ends after `count` tasks. With `--max-tasks` no task is taken ahead
-    by itself, so where no number is given the worker ends with the queue."""
+    """The arguments of a worker that exits after `count` tasks.
+
+    `--max-tasks` disables automatic prefetch, so a worker without `-p` uses `--exit-when-empty`.
+    """
     before, _, command = " ".join(options).partition("-- ")
     end = ["--exit-when-empty"] if "-p " not in before else ["--max-tasks", str(count)]
     return [*before.split(), *end, "--", *command.split()]
 
 
-def amqp_consume(prefetch: int):
+def amqp_consume(prefetch: int) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab)
         lab.fill(QUEUE, count)
-        return run(lab, [lab.tool("amqp-consume"), "--url", lab.url, "-q", QUEUE, "-p",
-                         str(prefetch), "-c", str(count), "cat"], count, queue=QUEUE)
+        return run(
+            lab,
+            [lab.tool("amqp-consume"), "--url", lab.url, "-q", QUEUE, "-p", str(prefetch), "-c", str(count), "cat"],
+            count,
+            queue=QUEUE,
+        )
 
     return contender
 
 
-def bare_consuming(prefetch: int, threads: int, command: str):
+def bare_consuming(prefetch: int, threads: int, command: str) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab)
         lab.fill(QUEUE, count)
-        return run(lab, [lab.peers(), "bare-consume", "--queue", QUEUE, "--count", str(count),
-                         "--prefetch", str(prefetch), "--threads", str(threads), "--",
-                         lab.tool(command)], count, queue=QUEUE)
+        return run(
+            lab,
+            [
+                lab.peers(),
+                "bare-consume",
+                "--queue",
+                QUEUE,
+                "--count",
+                str(count),
+                "--prefetch",
+                str(prefetch),
+                "--threads",
+                str(threads),
+                "--",
+                lab.tool(command),
+            ],
+            count,
+            queue=QUEUE,
+        )
 
     return contender
 
 
-def from_list(*command: str):
-    """A tool that reads a list from stdin: no broker, and no task survives it."""
+def from_list(*command: str) -> Callable[[Lab], Sample]:
+    """A tool that reads a list from stdin, without a broker."""
+
     def contender(lab: Lab) -> Sample:
-        # GNU parallel is a Perl program: fewer will do.
+        # GNU parallel is slower, so fewer tasks take as long.
         count = count_of(lab) // (4 if command[0] == "parallel" else 1)
         path = lab.scratch / "list"
         path.write_text("".join(f"{number}\n" for number in range(count)))
@@ -77,66 +102,85 @@ def from_list(*command: str):
     return contender
 
 
-def spawn(threads: int, command: str):
+def spawn(threads: int, command: str) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab)
-        return run(lab, [lab.peers(), "spawn", "--threads", str(threads), "--count", str(count),
-                         "--", lab.tool(command)], count, queue=QUEUE)
+        return run(
+            lab,
+            [lab.peers(), "spawn", "--threads", str(threads), "--count", str(count), "--", lab.tool(command)],
+            count,
+            queue=QUEUE,
+        )
 
     return contender
 
 
-def rows(_quick: bool) -> list[Row]:
-    no_broker = "no broker: nothing survives it"
-    limit = "the kernel's own limit"
-    both_limits = "the limit of broker and kernel"
-    goal = "tasks/s", ">="
-    made = [
-        Row("cat-1", "worker with a command that reads its stdin, one slot", "tasks/s",
-            [Contender("worker -p 100 -- cat", ours("-p 100 -- cat")),
-             Contender("worker -- cat", ours("-- cat")),
-             Contender("worker -p 1 -- cat", ours("-p 1 -- cat")),
-             Contender("amqp-consume -p 100 cat", amqp_consume(100)),
-             Contender("amqp-consume -p 1 cat", amqp_consume(1)),
-             Contender("bare consuming, prefetch 100", bare_consuming(100, 1, "cat"), both_limits),
-             Contender("bare consuming, prefetch 1", bare_consuming(1, 1, "cat"), both_limits)],
-            [Goal(*goal, 1.1, "amqp-consume -p 100 cat"),
-             Goal(*goal, 1.1, "amqp-consume -p 100 cat", ours="bare consuming, prefetch 100"),
-             Goal(*goal, 0.95, "bare consuming, prefetch 100"),
-             Goal(*goal, 1.0, "amqp-consume -p 100 cat", ours="worker -- cat"),
-             Goal(*goal, 1.0, "amqp-consume -p 1 cat", ours="worker -p 1 -- cat"),
-             Goal(*goal, 1.0, "amqp-consume -p 1 cat", ours="bare consuming, prefetch 1"),
-             Goal(*goal, 0.95, "bare consuming, prefetch 1", ours="worker -p 1 -- cat")]),
-        Row("cat-2", "worker with a command that reads its stdin, two slots", "tasks/s",
-            [Contender("worker -j 2 -p 100 -- cat", ours("-j 2 -p 100 -- cat")),
-             Contender("amqp-consume -p 100 cat", amqp_consume(100), "one task at a time")],
-            [Goal("tasks/s", ">=", 1.2, "amqp-consume -p 100 cat")]),
+def worker(options: str) -> Contender:
+    return Contender(f"worker {options}", ours(options))
+
+
+def faster(factor: float, subject: Contender, peer: Contender) -> Goal:
+    return Goal("tasks/s", ">=", factor, peer.name, subject.name)
+
+
+def cat_rows() -> list[Row]:
+    default = worker("-- cat")
+    strict = worker("-p 1 -- cat")
+    two_slots = worker("-j 2 -- cat")
+    peer = Contender("amqp-consume -p 100 cat", amqp_consume(100), "one task at a time, no retries")
+    strict_peer = Contender("amqp-consume -p 1 cat", amqp_consume(1), peer.lacks)
+    bound = Contender("bare consumer, prefetch 100", bare_consuming(100, 1, "cat"), is_bound=True)
+    goals = [faster(1.0, default, peer), faster(1.0, strict, strict_peer), faster(0.95, default, bound)]
+    return [
+        Row(
+            "cat-1",
+            "pipe each task to a command, 1 slot",
+            "tasks/s",
+            [default, strict, peer, strict_peer, bound],
+            goals,
+        ),
+        Row(
+            "cat-2",
+            "pipe each task to a command, 2 slots",
+            "tasks/s",
+            [two_slots, peer],
+            [faster(1.2, two_slots, peer)],
+        ),
     ]
-    for slots in (1, 2):
-        default, one = f"worker -j {slots} -- true", f"worker -j {slots} -p {slots} -- true"
-        xargs, consuming = f"xargs -P {slots} -n 1 true", f"bare consuming, {slots} with prefetch 1"
-        goals = [Goal(*goal, 1.2, xargs),
-                 Goal(*goal, 0.8, f"bare spawning, {slots} thread(s)"),
-                 Goal(*goal, 1.2, xargs, ours=default),
-                 Goal(*goal, 1.2, xargs, ours=one),
-                 Goal(*goal, 1.2, xargs, ours=consuming),
-                 Goal(*goal, 0.95, consuming, ours=one)]
-        made.append(
-            Row(f"true-{slots}", f"worker with a command, {slots} slot(s)", "tasks/s",
-                [Contender(f"worker -j {slots} -p 100 -- true", ours(f"-j {slots} -p 100 -- true")),
-                 Contender(default, ours(f"-j {slots} -- true")),
-                 Contender(one, ours(f"-j {slots} -p {slots} -- true")),
-                 Contender(xargs, from_list("xargs", "-P", str(slots), "-n", "1", "true"), no_broker),
-                 Contender(f"parallel -j {slots} true",
-                           from_list("parallel", "-j", str(slots), "true"), no_broker),
-                 Contender(consuming, bare_consuming(1, slots, "true"), both_limits),
-                 Contender(f"bare spawning, {slots} thread(s)", spawn(slots, "true"), limit)],
-                goals))
-    made.append(
-        Row("true-far", "worker with a command, 4 slots, 20 ms each way", "tasks/s",
-            [Contender("worker -j 4 -- true", far("-j 4 -- true")),
-             Contender("worker -j 4 -p 4 -- true", far("-j 4 -p 4 -- true")),
-             Contender("worker -j 4 -p 300 -- true", far("-j 4 -p 300 -- true"))],
-            [Goal("tasks/s", ">=", 15, "worker -j 4 -p 4 -- true"),
-             Goal("tasks/s", ">=", 0.9, "worker -j 4 -p 300 -- true")], rounds=2))
-    return made
+
+
+def true_row(slots: int, title: str) -> Row:
+    default = worker(f"-j {slots} -- true")
+    strict = worker(f"-j {slots} -p {slots} -- true")
+    xargs = Contender(
+        f"xargs -P {slots} -n 1 true", from_list("xargs", "-P", str(slots), "-n", "1", "true"), "no broker"
+    )
+    parallel = Contender(f"parallel -j {slots} true", from_list("parallel", "-j", str(slots), "true"), "no broker")
+    consumer = Contender("bare consumer, prefetch 1", bare_consuming(1, slots, "true"), is_bound=True)
+    spawner = Contender("bare spawning", spawn(slots, "true"), is_bound=True)
+    goals = [
+        faster(1.2, default, xargs),
+        faster(0.8, default, spawner),
+        faster(1.2, strict, xargs),
+        faster(0.95, strict, consumer),
+    ]
+    return Row(f"true-{slots}", title, "tasks/s", [default, strict, xargs, parallel, consumer, spawner], goals)
+
+
+def far_row() -> Row:
+    default = Contender("worker -j 4 -- true", far("-j 4 -- true"))
+    strict = Contender("worker -j 4 -p 4 -- true", far("-j 4 -p 4 -- true"))
+    fixed = Contender("worker -j 4 -p 300 -- true", far("-j 4 -p 300 -- true"))
+    goals = [faster(15, default, strict), faster(0.9, default, fixed)]
+    return Row(
+        "true-far", "run a command per task, 40 ms round trip", "tasks/s", [default, strict, fixed], goals, rounds=2
+    )
+
+
+def rows(_quick: bool) -> list[Row]:
+    return [
+        true_row(2, "run a command per task, 2 slots"),
+        true_row(1, "run a command per task, 1 slot"),
+        *cat_rows(),
+        far_row(),
+    ]

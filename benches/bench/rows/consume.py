@@ -1,21 +1,21 @@
-"""Tasks that are nothing: what taking and acknowledging costs."""
+"""Empty tasks, which show the cost of consuming and acknowledging."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Callable
 
 from ..lab import Lab
-from ..measure import Sample, run
+from ..measure import Sample, run, run_self_timed
 from ..row import Contender, Goal, Row
 
 QUEUE = "bench-consume"
 
 
 def count_of(lab: Lab, prefetch: int) -> int:
-    return lab.size(20_000, 5_000) if prefetch == 1 else lab.size(60_000, 20_000)
+    return lab.size(8_000, 1_000) if prefetch == 1 else lab.size(40_000, 10_000)
 
 
-def ours(prefetch: int, *options: str):
+def ours(prefetch: int, *options: str) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab, prefetch)
         lab.fill(QUEUE, count)
@@ -25,53 +25,51 @@ def ours(prefetch: int, *options: str):
     return contender
 
 
-def lapin(prefetch: int):
+def lapin(prefetch: int) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = count_of(lab, prefetch)
         lab.fill(QUEUE, count)
-        command = [lab.peers(), "consume", "--queue", QUEUE, "--count", str(count),
-                   "--prefetch", str(prefetch)]
+        command = [lab.peers(), "consume", "--queue", QUEUE, "--count", str(count), "--prefetch", str(prefetch)]
         return run(lab, command, count, queue=QUEUE)
 
     return contender
 
 
-def pika(prefetch: int):
+def pika(prefetch: int) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
-        count = lab.size(10_000, 2_000)
+        count = lab.size(5_000, 1_000)
         lab.fill(QUEUE, count)
-        command = [lab.python(), lab.script("benches/peers/scripts/pika_consume.py"), str(count),
-                   str(prefetch)]
-        return run(lab, command, count, queue=QUEUE)
+        return run_self_timed(lab, "pika_consume.py", str(count), str(prefetch), queue=QUEUE)
 
     return contender
 
 
-def celery(prefetch: int):
+def celery(prefetch: int) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         count = lab.size(2_000, 500)
         lab.empty(QUEUE)
-        scripts = "benches/peers/scripts"
-        run(lab, [lab.python(), lab.script(scripts, "celery_send.py"), str(count)], count, queue=QUEUE)
-        said = lab.scratch / "celery"
-        with said.open("w") as stdout:
-            sample = run(lab, [lab.python(), lab.script(scripts, "celery_consume.py"), str(count),
-                               str(prefetch)], count, queue=QUEUE, stdout=stdout)
-        tasks, seconds = said.read_text().splitlines()[-1].split()
-        return replace(sample, tasks=int(tasks), seconds=float(seconds))
+        run_self_timed(lab, "celery_send.py", str(count), queue=QUEUE)
+        return run_self_timed(lab, "celery_consume.py", str(count), str(prefetch), queue=QUEUE)
 
     return contender
 
 
+def row(prefetch: int, factor: float, *more: Contender) -> Row:
+    acks = "one acknowledgement per task" if prefetch > 1 else ""
+    contenders = [
+        Contender("worker", ours(prefetch)),
+        Contender("lapin", lapin(prefetch), acks),
+        Contender("pika", pika(prefetch), acks),
+        *more,
+    ]
+    goals = [Goal("tasks/s", ">=", factor, "lapin")]
+    return Row(f"empty-{prefetch}", f"consume empty tasks, prefetch {prefetch}", "tasks/s", contenders, goals)
+
+
 def rows(_quick: bool) -> list[Row]:
-    made = []
-    for prefetch, bound in [(1, 1.0), (100, 1.5), (1000, 1.5)]:
-        made.append(
-            Row(f"empty-{prefetch}", f"worker, empty tasks, prefetch {prefetch}", "tasks/s",
-                [Contender("worker", ours(prefetch)),
-                 Contender("worker --metrics", ours(prefetch, "--metrics", "127.0.0.1:0")),
-                 Contender("lapin", lapin(prefetch)),
-                 Contender("pika", pika(prefetch)), Contender("celery", celery(prefetch))],
-                [Goal("tasks/s", ">=", bound, "lapin")],
-                note="worker writes two lines a task, the peers none"))
-    return made
+    metrics = Contender("worker --metrics", ours(100, "--metrics", "127.0.0.1:0"))
+    return [
+        row(1, 1.0, Contender("celery", celery(1))),
+        row(100, 1.5, Contender("celery", celery(100)), metrics),
+        row(1000, 1.5),
+    ]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from ..lab import Lab
 from ..measure import Process, Sample, run
 from ..row import Contender, Goal, Row
@@ -11,10 +13,10 @@ WORKERS = 2
 
 
 def count_of(lab: Lab) -> int:
-    return lab.size(10_000, 1_000)
+    return lab.size(6_000, 1_000)
 
 
-def list_of(lab: Lab):
+def list_of(lab: Lab) -> Path:
     path = lab.scratch / "wait-list"
     path.write_text("".join(f"task {number}\n" for number in range(count_of(lab))))
     return path
@@ -26,17 +28,15 @@ def ours(lab: Lab) -> Sample:
     count = count_of(lab)
     lab.empty(QUEUE)
     workers = [
-        Process(lab, [lab.ours("worker"), "--idle-timeout", "3s", "--", "echo", "{}"],
-                queue=QUEUE)
+        Process(lab, [lab.ours("worker"), "--idle-timeout", "3s", "--", "echo", "{}"], queue=QUEUE)
         for _ in range(WORKERS)
     ]
     try:
-        sample = run(lab, [lab.ours("new_task"), "--wait", "-k", "--file", str(list_of(lab))],
-                     count, queue=QUEUE)
+        sample = run(lab, [lab.ours("new_task"), "--wait", "-k", "--file", str(list_of(lab))], count, queue=QUEUE)
         for worker in workers:
             theirs = worker.finish(1)
-            sample.cpu += theirs.cpu
-            sample.peak_kib += theirs.peak_kib
+            sample.cpu = (sample.cpu or 0) + (theirs.cpu or 0)
+            sample.peak_kib = (sample.peak_kib or 0) + (theirs.peak_kib or 0)
         return sample
     finally:
         for worker in workers:
@@ -46,14 +46,23 @@ def ours(lab: Lab) -> Sample:
 def xargs(lab: Lab) -> Sample:
     count = count_of(lab)
     with list_of(lab).open() as lines:
-        return run(lab, [lab.tool("xargs"), "-P", str(WORKERS), "-d", "\\n", "-n", "1", "echo"],
-                   count, queue=QUEUE, stdin=lines)
+        return run(
+            lab,
+            [lab.tool("xargs"), "-P", str(WORKERS), "-d", "\\n", "-n", "1", "echo"],
+            count,
+            queue=QUEUE,
+            stdin=lines,
+        )
 
 
 def rows(_quick: bool) -> list[Row]:
     return [
-        Row("wait", f"--wait -k of small commands, {WORKERS} workers", "s",
-            [Contender("new_task --wait -k", ours),
-             Contender(f"xargs -P {WORKERS}", xargs, "no broker, no order")],
-            [Goal("s", "<=", 1.1, f"xargs -P {WORKERS}")], rounds=2),
+        Row(
+            "wait",
+            f"print results in order, {WORKERS} workers",
+            "tasks/s",
+            [Contender("new_task --wait -k", ours), Contender(f"xargs -P {WORKERS}", xargs, "no broker, no order")],
+            [Goal("tasks/s", ">=", 0.91, f"xargs -P {WORKERS}")],
+            rounds=2,
+        ),
     ]

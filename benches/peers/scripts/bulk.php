@@ -1,6 +1,6 @@
 <?php
 
-// php-amqplib's way to send N tasks, confirmed in batches.
+// Sends COUNT tasks with php-amqplib, written and confirmed in batches.
 
 $composer = __DIR__ . '/../../../target/php/vendor/autoload.php';
 require_once is_file($composer) ? $composer : 'PhpAmqpLib/autoload.php';
@@ -16,10 +16,12 @@ $channel->queue_declare($queue, false, true, false, false);
 $channel->confirm_select();
 $task = new AMQPMessage('0123456789abcdef', ['delivery_mode' => AMQPMessage::DELIVERY_MODE_PERSISTENT]);
 for ($number = 1; $number <= $count; $number++) {
-    $channel->basic_publish($task, '', $queue, true);
+    $channel->batch_basic_publish($task, '', $queue, true);
     if ($number % $batch === 0) {
+        $channel->publish_batch();
         $channel->wait_for_pending_acks_returns();
     }
 }
+$channel->publish_batch();
 $channel->wait_for_pending_acks_returns();
 $connection->close();

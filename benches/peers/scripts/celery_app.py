@@ -1,4 +1,4 @@
-"""What Celery needs: an application with one task that does nothing."""
+"""A Celery application with one task that does nothing."""
 
 import os
 
@@ -17,6 +17,8 @@ app.conf.update(
 )
 
 
-@app.task(name="nothing")
-def nothing(_body):
+def do_nothing(_body: str) -> None:
     pass
+
+
+nothing = app.task(do_nothing, name="nothing")

@@ -1,5 +1,4 @@
-//! amiquip, which `new_task` and `worker` use: what the client library takes by itself. It must be told to
-//! set `TCP_NODELAY`.
+//! A minimal publisher on amiquip, to show the client library's own cost. amiquip does not set `TCP_NODELAY`.
 
 use crate::target::{ID, SENT_AT, Sending};
 use amiquip::{
@@ -37,7 +36,7 @@ impl PublishAmiquip {
                     sent += 1;
                 }
             }
-            // The tag of the last of those that are confirmed is their number.
+            // Tags count from 1, so the latest tag is the number of confirmed tasks.
             match confirms.recv()? {
                 Confirm::Ack(ack) => confirmed = ack.delivery_tag,
                 nack @ Confirm::Nack(_) => bail!("not confirmed: {nack:?}"),
@@ -57,7 +56,7 @@ impl PublishAmiquip {
         let options = ConnectionOptions::default()
             .auth(auth)
             .virtual_host(uri.vhost);
-        // As `new_task` has it in bulk.
+        // `new_task` uses this bound for bulk sending.
         let tuning = ConnectionTuning::default().mem_channel_bound(512);
         let stream = mio::net::TcpStream::from_stream(stream)?;
         Ok(Connection::insecure_open_stream(stream, options, tuning)?)

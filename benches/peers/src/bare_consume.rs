@@ -1,5 +1,5 @@
-//! The limit of broker and kernel for workers: each thread reads deliveries from a connection of its
-//! own, runs a command for each if there is one, acknowledges, and does nothing else.
+//! The upper bound that broker and kernel set for workers. Each thread reads deliveries from its own
+//! connection, optionally runs a command for each, and acknowledges.
 
 use crate::raw::{Broker, short};
 use crate::target::Target;
@@ -29,7 +29,7 @@ pub struct BareConsume {
 }
 
 impl BareConsume {
-    /// Ends when one thread has acknowledged the last task. The others wait for more all the while.
+    /// Returns when any thread acknowledges the last task, without joining the others.
     pub fn run(&self) -> Result<()> {
         let total = Arc::new(AtomicU64::new(0));
         let (sender, ended) = mpsc::channel();
@@ -40,7 +40,7 @@ impl BareConsume {
         ended.recv().context("no threads")?
     }
 
-    /// Consumes until all threads together have acknowledged as many as there are.
+    /// Consumes until the threads together have acknowledged all tasks.
     fn consume(&self, total: &AtomicU64) -> Result<()> {
         let mut broker = Broker::open(&self.target.url)?;
         let queue = short(self.target.queue.as_bytes())?;
@@ -69,7 +69,7 @@ impl BareConsume {
             .stdin(Stdio::piped())
             .spawn()?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A command need not read it.
+            // A command may exit without reading its stdin.
             let _ = stdin.write_all(body);
         }
         let status = child.wait()?;

@@ -1,12 +1,11 @@
-//! The broker's own limit for senders: frames made beforehand are written, confirms are counted, and
-//! nothing else is done. No client that sends the same can be faster.
+//! The upper bound that the broker sets for senders: writes prebuilt frames and counts confirms.
 
 use crate::raw::{BODY, Broker, CHANNEL, HEADER, frame, method, short};
 use crate::target::{ID, SENT_AT, Sending};
 use anyhow::Result;
 use clap::Args;
 
-/// Of the properties in a content header: `delivery_mode`, `message_id`, `timestamp`.
+/// The content header's property flags: `delivery_mode`, `message_id` and `timestamp`.
 const FLAGS: u16 = 1 << 12 | 1 << 7 | 1 << 6;
 const PERSISTENT: u8 = 2;
 

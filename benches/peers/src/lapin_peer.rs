@@ -1,4 +1,4 @@
-//! lapin, as a good user of it would use it. It sets `TCP_NODELAY` by itself.
+//! Idiomatic use of lapin, which sets `TCP_NODELAY` by itself.
 
 use crate::target::Target;
 use anyhow::{Context as _, Result, bail};
@@ -13,7 +13,7 @@ use lapin::{BasicProperties, Channel, Confirmation, Connection, ConnectionProper
 use std::collections::VecDeque;
 use tokio::runtime::{Builder, Runtime};
 
-/// Where, on what, and on which threads.
+/// Options shared by publisher and consumer.
 #[derive(Args)]
 struct Common {
     #[command(flatten)]

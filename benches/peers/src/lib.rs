@@ -1,5 +1,5 @@
-//! Peers of the benchmarks: lapin as a good user of it would use it, the limits of broker, kernel
-//! and client library, and the small program that measures all of them.
+//! The benchmarks' Rust peers (lapin, and the upper bounds of broker, kernel and client library), and the
+//! program that measures all contenders.
 
 mod amiquip_peer;
 mod bare_consume;
@@ -21,13 +21,13 @@ enum Peer {
     Lapin(Lapin),
     /// Send persistent tasks with amiquip alone, confirmed
     PublishAmiquip(amiquip_peer::PublishAmiquip),
-    /// Write frames made beforehand, and count the confirms
+    /// Write prebuilt frames, and count the confirms
     Frames(frames::Frames),
     /// Read deliveries, run a command for each if there is one, and acknowledge
     BareConsume(bare_consume::BareConsume),
     /// Run a command over and over on several threads, and do nothing else
     Spawn(spawn::Spawn),
-    /// Run a command several times; tell the time of each run, and the CPU time and memory of all
+    /// Run a command several times; report the time of each run, and the CPU time and memory of all
     Measure(measure::Measure),
 }
 

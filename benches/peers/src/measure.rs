@@ -1,5 +1,5 @@
-//! Measures other programs. It is small for a reason: a process begins with the peak memory of the
-//! one that spawned it, so that Python would hide what a small program needs.
+//! Measures another program. This launcher must stay small: a process inherits its parent's peak memory,
+//! so launching from Python would hide a small program's own peak.
 
 use anyhow::{Context as _, Result};
 use clap::Args;
@@ -15,7 +15,7 @@ use std::time::Instant;
 
 #[derive(Args)]
 pub struct Measure {
-    /// How often, one after the other
+    /// Number of sequential runs
     #[arg(long, default_value_t = 1)]
     repeat: u32,
     /// Where the figures go, as JSON
@@ -32,12 +32,12 @@ impl Measure {
         let mut walls = Vec::new();
         let mut codes = Vec::new();
         for _ in 0..self.repeat {
-            let begun = Instant::now();
+            let started = Instant::now();
             let status = Command::new(program).args(arguments).status()?;
-            walls.push(begun.elapsed().as_secs_f64());
+            walls.push(started.elapsed().as_secs_f64());
             codes.push(status.code().or(status.signal().map(|signal| -signal)));
         }
-        // What those children waited for in their turn is in it.
+        // The usage includes all descendants that were waited for.
         let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
         let figures = json!({
             "walls": walls,

@@ -1,4 +1,4 @@
-//! The kernel's own limit: processes are spawned and waited for, and nothing else is done.
+//! The upper bound that the kernel sets: spawns processes and waits for them.
 
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
@@ -26,10 +26,10 @@ pub struct Spawn {
 
 impl Spawn {
     pub fn run(&self) -> Result<()> {
-        let begun = AtomicU64::new(0);
+        let started = AtomicU64::new(0);
         let (program, arguments) = self.command.split_first().context("no command")?;
         let work = || -> Result<()> {
-            while begun.fetch_add(1, Ordering::Relaxed) < self.count {
+            while started.fetch_add(1, Ordering::Relaxed) < self.count {
                 let mut command = Command::new(program);
                 command.args(arguments);
                 if self.stdin.is_some() {

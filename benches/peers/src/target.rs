@@ -1,13 +1,13 @@
-//! What every peer that talks to the broker is told.
+//! Options shared by the peers that use the broker.
 
 use clap::Args;
 
-/// What every task of `new_task` has: an identity, as long as there,
+/// A message ID as long as those of `new_task`.
 pub const ID: &str = "0193a000-0000-7000-8000-000000000000";
-/// and when it was sent, in seconds since 1970.
+/// The messages' timestamp, in seconds since 1970.
 pub const SENT_AT: u64 = 1_700_000_000;
 
-/// Where, and on what.
+/// The broker, the queue and the number of tasks.
 #[derive(Args, Clone)]
 pub struct Target {
     /// The broker
@@ -21,7 +21,7 @@ pub struct Target {
     pub count: u64,
 }
 
-/// What a sender sends, and how.
+/// Options of the sending peers.
 #[derive(Args)]
 pub struct Sending {
     #[command(flatten)]
