@@ -8,6 +8,7 @@ mod definition;
 mod generate;
 mod manual;
 mod parse;
+mod queue_type;
 
 pub use arguments::CONCEALED;
 pub use artifact::Generate;

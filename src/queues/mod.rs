@@ -1,16 +1,20 @@
-//! The work queue, and the queues next to it: how they are named and declared, by both commands.
+//! The work queue and its auxiliary queues: how both commands name and declare them.
 
 mod cancelled;
 mod destination;
+mod durability;
 mod ensure;
+mod name;
+mod queue_type;
+mod request;
 mod results;
 mod work_queue;
 
 pub use cancelled::{Cancellation, Cancelled, is_none_cancelled};
-pub use destination::{DEFAULT_QUEUE, Destination, QueueName};
-pub use ensure::{Ask, Asker, Care, Stop, What, inspect, make_durable, may_forget};
+pub use destination::Destination;
+pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_forget};
+pub use name::{DEFAULT_QUEUE, QueueName};
+pub use queue_type::QueueType;
+pub use request::{Ask, Asker, Care, Stop, What, inspect};
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
-pub use work_queue::{Declare, KnownQueue, QueueType, WorkQueue, priority_note};
-
-/// A killed broker may forget a quorum queue or stream that was declared less than this long ago.
-pub const NEW_QUEUE_SYNC_TIME: std::time::Duration = std::time::Duration::from_secs(2);
+pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

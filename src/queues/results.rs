@@ -1,7 +1,8 @@
-//! Queues that keep results until they are collected, and the addresses that a worker answers.
+//! Results queues, and the addresses to which a worker may send results.
 
-use super::destination::without_line_end;
-use super::{Destination, QueueName, QueueType};
+use super::destination::Destination;
+use super::name::{QueueName, reject_line_breaks};
+use super::queue_type::QueueType;
 use crate::amqp::{BrokerVersion, QueueArguments};
 use crate::base::escape;
 use crate::task::SHORT_STRING_MAX;
@@ -9,31 +10,31 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-/// What follows the name of the work queue, before the name of the results.
+/// Separates the work queue's name from the name of the results.
 const INFIX: &str = ".results.";
 
-/// What follows the name of a results queue in that of the queue with its state.
+/// The suffix of the queue that holds a results queue's collection state.
 const STATE: &str = ".state";
 
-/// The name of results, as the user gives it or as a UUID.
+/// The name of a set of results: given by the user, or a UUID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResultsName(String);
 
 impl ResultsName {
-    /// A name that nobody else has.
+    /// Generates a unique name.
     pub fn unique() -> Self {
         Self(uuid::Uuid::now_v7().to_string())
     }
 
-    /// The name as it goes over the wire.
+    /// The name on the wire, not escaped.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The queue of these results next to `work`; `None` if its name would be too long.
+    /// The name of the results queue for `work`; `None` if it would be too long.
     pub fn queue(&self, work: &QueueName) -> Option<String> {
         let name = format!("{}{INFIX}{}", work.as_str(), self.0);
-        // The longest of the names that are made of it.
+        // The collector's lock queue has the longest derived name.
         let longest = name.len() + STATE.len() + ".lock".len();
         (longest <= SHORT_STRING_MAX).then_some(name)
     }
@@ -52,11 +53,11 @@ impl FromStr for ResultsName {
         if text.len() > SHORT_STRING_MAX {
             return Err(format!("it is longer than {SHORT_STRING_MAX} bytes"));
         }
-        without_line_end(text).map(|name| Self(name.to_owned()))
+        reject_line_breaks(text).map(|name| Self(name.to_owned()))
     }
 }
 
-/// The name as it is shown.
+/// Displays the name escaped.
 impl fmt::Display for ResultsName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&escape(self.0.as_bytes()))
@@ -68,22 +69,22 @@ impl fmt::Display for ResultsName {
 pub struct ResultsQueue {
     /// The name of the results.
     pub results: ResultsName,
-    /// Its name.
+    /// The queue's name.
     pub name: String,
-    /// Its type.
+    /// The queue's type.
     pub queue_type: QueueType,
-    /// The broker deletes it after this time without a collector.
+    /// The broker deletes the queue after this long without a collector.
     pub expires: Duration,
 }
 
 impl ResultsQueue {
-    /// What it is declared with.
+    /// The arguments for declaring the queue.
     pub fn arguments(&self) -> QueueArguments {
         let arguments = self.queue_type.arguments();
         arguments.with_milliseconds("x-expires", self.expires)
     }
 
-    /// The queue that says how many results there will be, and which were collected.
+    /// The queue that records how many results are expected and which were collected.
     pub fn state(&self) -> Self {
         Self {
             name: format!("{}{STATE}", self.name),
@@ -92,24 +93,25 @@ impl ResultsQueue {
     }
 }
 
-/// How long a message may stay unacknowledged (`x-consumer-timeout`): a year stands for ever. Only quorum queues
-/// of RabbitMQ 4.3 and later take the argument.
+/// The `x-consumer-timeout` that in effect disables the acknowledgement timeout: one year. Only
+/// quorum queues of RabbitMQ 4.3 and later accept the argument.
 pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
     const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
     (queue_type == QueueType::Quorum && version >= (4, 3)).then_some(LONGEST)
 }
 
-/// Which addresses a worker answers. A task must not make it write into just any queue.
+/// The `reply_to` addresses that a worker accepts, so that a task cannot make it write to an
+/// arbitrary queue.
 #[derive(Clone, Debug)]
 pub struct ReplyPolicy {
-    /// How the names of the work queue's own results queues begin.
+    /// The name prefix of the work queue's results queues.
     results: String,
-    /// Queues that the user names.
+    /// Queues allowed by `--reply-to`.
     named: Vec<QueueName>,
 }
 
 impl ReplyPolicy {
-    /// Of a worker on `work`, whose user allows the queues `named` as well.
+    /// Creates the policy for a worker on `work` that also allows the queues `named`.
     pub fn new(work: &QueueName, named: Vec<QueueName>) -> Self {
         Self {
             results: format!("{}{INFIX}", work.as_str()),
@@ -117,10 +119,10 @@ impl ReplyPolicy {
         }
     }
 
-    /// Where the answer to a task with this `reply_to` goes; `None`: nowhere.
+    /// The destination for the result of a task with this `reply_to`; `None` if it is not allowed.
     pub fn destination(&self, reply_to: &str) -> Option<Destination> {
-        // Exclusive queues of other clients, as those of RabbitMQ's tutorial on RPC, have names that
-        // the broker makes up.
+        // Other clients, such as RabbitMQ's RPC tutorial, use exclusive queues with
+        // server-generated names.
         let transient = ["amq.rabbitmq.reply-to.", "amq.gen-"];
         if transient.iter().any(|prefix| reply_to.starts_with(prefix)) {
             return Some(Destination::Reply(reply_to.to_owned()));

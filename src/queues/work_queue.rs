@@ -1,79 +1,35 @@
-//! The work queue: its type, and how it is declared, by both commands.
+//! The work queue's settings, and how both commands declare it.
 
-use super::ensure::{is_new, refusal};
-use super::{Ask, Asker, Care, QueueName, Stop, What};
+use super::name::QueueName;
+use super::queue_type::QueueType;
+use super::request::{Ask, Asker, Care, Stop, What, is_new, mismatch, refusal};
 use crate::amqp::{BrokerVersion, Channel, Connection, QueueArguments};
-use crate::base::refusal::Mismatch;
 use crate::base::{Fault, Kind};
-use clap::ValueEnum;
 
-/// How often a message of a queue next to a work queue may be delivered: far beyond how often anyone lists
-/// the dead letters, or interrupts a collector. Each counts as a delivery for what it held, and a quorum
-/// queue discards a message beyond its limit (20 by default from RabbitMQ 4.0 on).
-const DELIVERY_LIMIT: i64 = 1_000_000_000;
-
-/// The kinds of queue that can be work queues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum QueueType {
-    /// On one node.
-    Classic,
-    /// Replicated over the nodes of a cluster.
-    Quorum,
-}
-
-impl QueueType {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Classic => "classic",
-            Self::Quorum => "quorum",
-        }
-    }
-
-    /// The type with this name on the wire. RabbitMQ before 4.0 says `none` of a queue that was
-    /// declared without a type, which makes a classic one.
-    pub(super) fn named(name: &str) -> Option<Self> {
-        match name {
-            "classic" | "none" => Some(Self::Classic),
-            "quorum" => Some(Self::Quorum),
-            _ => None,
-        }
-    }
-
-    /// What a queue next to a work queue is declared with. Without its type it would be of the vhost's
-    /// default type.
-    pub(super) fn arguments(self) -> QueueArguments {
-        let arguments = QueueArguments::default().with_text("x-queue-type", self.name());
-        match self {
-            Self::Classic => arguments,
-            Self::Quorum => arguments.with_number("x-delivery-limit", DELIVERY_LIMIT),
-        }
-    }
-}
-
-/// Whether the queue is declared or used as it stands.
+/// Whether queues are declared (`--no-declare`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Declare {
-    /// Declared: made where it is missing.
+    /// Declare queues, creating those that are missing.
     Yes,
-    /// Used as it stands, for users without configure permission.
+    /// Use existing queues only, for users without the configure permission.
     No,
 }
 
-/// The work queue as the user wants it. It is always durable.
+/// The user's settings for the work queue, which is always durable.
 #[derive(Clone, Debug)]
 pub struct WorkQueue {
-    /// Its name.
+    /// The queue's name.
     pub name: QueueName,
-    /// Its type, where the user cares.
+    /// The required type; `None` accepts any.
     pub queue_type: Option<QueueType>,
-    /// Its number of priorities, for a classic queue.
+    /// The highest priority of a classic queue.
     pub max_priority: Option<u8>,
-    /// Whether it is declared.
+    /// Whether this queue and its auxiliary queues are declared.
     pub declare: Declare,
 }
 
 impl WorkQueue {
-    /// What it is declared with.
+    /// The arguments for declaring the queue.
     pub fn arguments(&self) -> QueueArguments {
         let mut arguments = QueueArguments::default();
         if let Some(queue_type) = self.queue_type {
@@ -85,20 +41,19 @@ impl WorkQueue {
         arguments
     }
 
-    /// The type of the queue there is, where that is all that a declaration failed on and the
-    /// user did not state one.
+    /// The existing queue's type, if a declaration failed on the type and the user required none.
     fn other_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
         let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
         adoptable.then_some(mismatch.current)
     }
 
-    /// A queue that exists with another type is used as it is, unless the user stated one. The
-    /// official tutorials declare theirs plain until March 2026 and `quorum` since, and ours must
-    /// work next to both.
-    pub(super) fn ensure(&self, care: Care, ask: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    /// Declares the queue. An existing queue of another type is adopted unless the user required a
+    /// type: RabbitMQ's tutorials declare theirs without a type until March 2026 and as `quorum`
+    /// since, and both must work.
+    pub(super) fn ensure(&self, care: Care, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
-        let is_new = is_new(ask, name)?;
+        let is_new = is_new(request, name)?;
         if !is_new && care == Care::Quick {
             return Ok(KnownQueue::default());
         }
@@ -106,46 +61,47 @@ impl WorkQueue {
             None | Some(QueueType::Classic) if is_new => What::Make(self.arguments()),
             _ => What::Declare(self.arguments()),
         };
-        let known = match refusal(ask, name, what)? {
-            None => self.learn_type(ask)?,
+        let known = match refusal(request, name, what)? {
+            None => self.detect_type(request)?,
             Some(fault) => match self.other_type(&fault).as_deref() {
-                // The broker's words are cut where the name is long.
-                Some("") => match self.adopt(QueueType::Quorum.name(), ask) {
-                    Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), ask)?,
+                // With a long queue name, the reply is truncated before the type.
+                Some("") => match self.adopt(QueueType::Quorum.name(), request) {
+                    Err(Stop::Refused(_)) => self.adopt(QueueType::Classic.name(), request)?,
                     adopted => adopted?,
                 },
-                Some(current) => self.adopt(current, ask)?,
+                Some(current) => self.adopt(current, request)?,
                 None => return Err(Stop::Refused(fault)),
             },
         };
         Ok(KnownQueue {
+            was_created: is_new,
             is_young: is_new && known.queue_type != Some(QueueType::Classic),
             ..known
         })
     }
 
-    /// The real type of the queue, which was declared without a refusal.
+    /// Finds the type of a queue that was declared successfully.
     ///
-    /// A plain declaration makes a queue of the vhost's default type, and holds for one that has
-    /// that type. So the queue is declared once more as a classic one.
-    fn learn_type(&self, ask: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    /// A declaration without a type means the vhost's default type, which is unknown. Redeclaring
+    /// the queue as classic either succeeds or names the actual type.
+    fn detect_type(&self, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
         if let Some(stated) = self.queue_type {
             return Ok(KnownQueue::of(stated));
         }
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let Some(fault) = refusal(ask, self.name.as_str(), What::Declare(arguments))? else {
+        let Some(fault) = refusal(request, self.name.as_str(), What::Declare(arguments))? else {
             return Ok(KnownQueue::of(classic));
         };
         let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
-            // The broker's words are cut where the name is long.
+            // With a long queue name, the reply is truncated before the type.
             "" => Some(QueueType::Quorum),
             current => QueueType::named(current),
         });
         queue_type.map(KnownQueue::of).ok_or(Stop::Refused(fault))
     }
 
-    fn adopt(&self, current: &str, ask: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    fn adopt(&self, current: &str, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
         if current == "stream" {
             let text = format!(
@@ -160,37 +116,37 @@ impl WorkQueue {
             is_declared: true,
             ..KnownQueue::default()
         };
-        // Declared once more with the type it has: this shows whether it is durable.
+        // Redeclaring with the actual type reveals whether the queue is durable.
         let arguments = self.arguments().with_text("x-queue-type", current);
-        let Some(fault) = refusal(ask, name, What::Declare(arguments))? else {
+        let Some(fault) = refusal(request, name, What::Declare(arguments))? else {
             return Ok(adopted);
         };
         let differs = mismatch(&fault).map(|found| found.argument);
         if !differs.is_some_and(|name| name.starts_with("x-") && name != "x-queue-type") {
             return Err(Stop::Refused(fault));
         }
-        // It has arguments of its own, such as a delivery limit: as it is, all the same.
-        ask(Ask::new(name, What::Look))?;
+        // The queue has further arguments, such as a delivery limit: use it unchanged.
+        request(Ask::new(name, What::Look))?;
         Ok(KnownQueue {
             has_unknown_arguments: true,
             ..adopted
         })
     }
 
-    /// Opens a channel, and makes sure of the queue if it is declared by us.
+    /// Opens a channel and, unless `--no-declare` is given, declares the queue.
     pub fn open(&self, connection: &mut Connection) -> Result<(Channel, KnownQueue), Fault> {
         let mut channel = Some(connection.channel()?);
-        let mut known = KnownQueue::as_it_stands();
+        let mut known = KnownQueue::unverified();
         if self.declare == Declare::Yes {
             let version = connection.version();
-            let ensured = self.ensure(Care::Thorough, &mut |ask| {
+            let ensured = self.ensure(Care::Thorough, &mut |request| {
                 let open = match channel.take() {
                     Some(open) => open,
                     None => connection.channel().map_err(Stop::Refused)?,
                 };
-                let (answer, open) = ask.put(open, version);
+                let (reply, open) = request.put(open, version);
                 channel = open;
-                answer.map_err(Stop::Refused)
+                reply.map_err(Stop::Refused)
             });
             known = ensured.map_err(|stop| connection.diagnose(stop.into()))?;
         }
@@ -202,8 +158,7 @@ impl WorkQueue {
     }
 }
 
-/// Why a task's priority has no effect on this queue, of a broker of this `version`; `None` if it
-/// has one.
+/// Explains why `--priority` has no effect on this queue and broker; `None` if it works.
 pub fn priority_note(
     queue: &WorkQueue,
     queue_type: QueueType,
@@ -212,7 +167,7 @@ pub fn priority_note(
     const FIRST_WITH_QUORUM_PRIORITIES: BrokerVersion = (4, 0);
     let name = &queue.name;
     match (queue_type, queue.max_priority) {
-        // A plain declaration does not hold for a queue that has priorities.
+        // A priority queue would have refused a declaration without `x-max-priority`.
         (QueueType::Classic, None) => Some(format!(
             "--priority has no effect: queue `{name}` was created without priorities; use another \
              name with --queue, and --max-priority 5 in every command that uses it"
@@ -226,20 +181,18 @@ pub fn priority_note(
     }
 }
 
-pub(super) fn mismatch(fault: &Fault) -> Option<Mismatch> {
-    Mismatch::parse(&fault.reply()?.text)
-}
-
-/// What is known of a queue.
+/// What declaring a queue has revealed about it.
 #[derive(Clone, Debug, Default)]
 pub struct KnownQueue {
-    /// The real type of the work queue, as far as it is known.
+    /// The work queue's actual type, if known.
     pub queue_type: Option<QueueType>,
-    /// It may have arguments that were not declared here.
+    /// The queue may have arguments that this process did not declare.
     pub has_unknown_arguments: bool,
-    /// It was made just now, and may be lost if the broker is killed.
+    /// The work queue did not exist before this declaration.
+    pub was_created: bool,
+    /// The queue is newly declared, and a broker kill may still lose it.
     pub is_young: bool,
-    /// Whether it need not be declared any more.
+    /// The queue needs no further declaration.
     pub is_declared: bool,
 }
 
@@ -252,8 +205,8 @@ impl KnownQueue {
         }
     }
 
-    /// It is used as it is.
-    pub(super) fn as_it_stands() -> Self {
+    /// An existing queue that is used without knowing its arguments.
+    pub(super) fn unverified() -> Self {
         Self {
             has_unknown_arguments: true,
             is_declared: true,

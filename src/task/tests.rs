@@ -1,6 +1,8 @@
 use super::*;
+use crate::amqp::Properties;
 use crate::base::fuzz;
 use proptest::prelude::*;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 #[test]
 fn every_new_task_has_its_own_id() {
@@ -62,14 +64,14 @@ fn headers_with_a_meaning_of_their_own_are_refused() {
 }
 
 #[test]
-fn a_task_tells_when_it_was_sent_as_exactly_as_it_can() {
+fn the_send_time_is_as_precise_as_the_id_allows() {
     let second = Duration::from_secs(1);
     let sent = |task: &Task| task.sent_at().unwrap();
     let before = SystemTime::now();
     let mut task = Template::new(&TaskOptions::default()).task(Vec::new());
-    let told = sent(&task);
-    // To a millisecond, of which the rest is cut off.
-    assert!(told + Duration::from_millis(1) > before && told <= SystemTime::now());
+    let timestamp = sent(&task);
+    // The time is truncated to milliseconds.
+    assert!(timestamp + Duration::from_millis(1) > before && timestamp <= SystemTime::now());
     let seconds = task.properties.timestamp().unwrap();
     let whole = UNIX_EPOCH + second * u32::try_from(seconds).unwrap();
     for id in [
@@ -104,7 +106,7 @@ fn fuzz_headers() {
 }
 
 #[test]
-fn what_nobody_sees_is_shown() {
+fn invisible_characters_are_escaped() {
     for (body, shown) in [
         ("\u{feff}photo.jpg", r"\u{feff}photo.jpg"),
         ("a\u{200b}b\u{ad}c", r"a\u{200b}b\u{ad}c"),

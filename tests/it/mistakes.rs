@@ -18,7 +18,7 @@ fn emptying(admin: &Admin, arguments: &[&str]) -> Ended {
 
 #[test]
 fn each_gets_the_tip_that_helps() {
-    let too_long = "q".repeat(200);
+    let too_long = "q".repeat(256);
     for (arguments, told) in [
         (
             &["convert.sh", "{}"][..],
@@ -33,7 +33,7 @@ fn each_gets_the_tip_that_helps() {
         (&["--min-memory", "1X"], "like 500M, 2G or 10%"),
         // RabbitMQ drops line ends from names: such a queue would be made and never found.
         (&["--reply-to", "photos\r"], "a line end"),
-        (&["-q", &too_long], "at most 199"),
+        (&["-q", &too_long], "AMQP allows 255"),
         (&["--", "sh", "-c", "convert {}"], "--body-as-code"),
         (&["--", "env", "A=b", "bash", "-ec", "{}"], "--body-as-code"),
         (&["--", "sh", "-c", "convert {/.}"], "--body-as-code"),

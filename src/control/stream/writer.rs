@@ -5,13 +5,10 @@ use super::record::{Change, Record};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::control::names;
-use crate::queues::{QueueName, inspect, make_durable, may_forget};
+use crate::queues::{NEW_QUEUE_SYNC_TIME, QueueName, inspect, make_durable, may_forget};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A broker that is killed may lose a stream that was declared less than this long ago.
-const NEW_STREAM_RISK: Duration = Duration::from_secs(2);
 
 /// A record that the broker has confirmed.
 pub struct Appended {
@@ -54,7 +51,7 @@ pub fn append(
         }
     }
     let wait = match record.change {
-        _ if is_new => NEW_STREAM_RISK,
+        _ if is_new => NEW_QUEUE_SYNC_TIME,
         Change::Cancel(_) => Duration::from_secs(record.at + 1).saturating_sub(now),
         Change::Pause { .. } | Change::Resume => Duration::ZERO,
     };

@@ -1,8 +1,8 @@
-//! What is asked about a queue, and what comes of the answers.
+//! The sequence of declare requests for given broker replies.
 
 use super::*;
-use crate::base::Reply;
 use crate::base::refusal::explain;
+use crate::base::{Fault, Reply};
 use crate::queues::Declare;
 
 fn refused(code: u16, text: &str) -> Result<(), Fault> {
@@ -22,53 +22,56 @@ fn differs(argument: &str, current: &str) -> Result<(), Fault> {
     refused(406, &text)
 }
 
-/// What is asked if these are the answers, by name, and what comes of it.
-fn ask(to: &Destination, answers: Vec<Result<(), Fault>>) -> (String, Result<KnownQueue, Stop>) {
+/// Runs the procedure against scripted replies. Returns the requests it made, and its result.
+fn request(
+    to: &Destination,
+    replies: Vec<Result<(), Fault>>,
+) -> (String, Result<KnownQueue, Stop>) {
     let work = WorkQueue {
         name: "q".parse().unwrap(),
         queue_type: None,
         max_priority: None,
         declare: Declare::Yes,
     };
-    let mut answers = answers.into_iter();
-    let mut asked = Vec::new();
-    let ensured = to.ensure(&work, QueueType::Classic, Care::Thorough, &mut |ask| {
-        asked.push(match ask.what {
+    let mut replies = replies.into_iter();
+    let mut requested = Vec::new();
+    let ensured = to.ensure(&work, QueueType::Classic, Care::Thorough, &mut |request| {
+        requested.push(match request.what {
             What::Look => "look",
             What::Declare(_) => "declare",
             What::Make(_) => "make",
         });
-        answers.next().unwrap().map_err(Stop::Refused)
+        replies.next().unwrap().map_err(Stop::Refused)
     });
-    assert!(answers.next().is_none());
-    (asked.join(" "), ensured)
+    assert!(replies.next().is_none());
+    (requested.join(" "), ensured)
 }
 
 #[test]
 fn a_work_queue_is_used_with_the_type_that_it_has() {
-    let (asked, known) = ask(&Destination::Work, vec![Ok(()), Ok(()), Ok(())]);
-    assert_eq!(asked, "look declare declare");
+    let (requested, known) = request(&Destination::Work, vec![Ok(()), Ok(()), Ok(())]);
+    assert_eq!(requested, "look declare declare");
     assert_eq!(known.unwrap().queue_type, Some(QueueType::Classic));
 
-    let answers = vec![missing("q"), Ok(()), differs("x-queue-type", "quorum")];
-    let (asked, known) = ask(&Destination::Work, answers);
-    assert_eq!(asked, "look make declare");
+    let replies = vec![missing("q"), Ok(()), differs("x-queue-type", "quorum")];
+    let (requested, known) = request(&Destination::Work, replies);
+    assert_eq!(requested, "look make declare");
     let known = known.unwrap();
     assert!(known.is_young);
 
-    let answers = [
+    let replies = [
         Ok(()),
         differs("x-queue-type", "quorum"),
         differs("x-delivery-limit", "5"),
         Ok(()),
     ];
-    let (asked, known) = ask(&Destination::Work, answers.into());
-    assert_eq!(asked, "look declare declare look");
+    let (requested, known) = request(&Destination::Work, replies.into());
+    assert_eq!(requested, "look declare declare look");
     let known = known.unwrap();
     assert_eq!(known.queue_type, Some(QueueType::Quorum));
     assert!(known.has_unknown_arguments && !known.is_young);
 
-    let (_, known) = ask(
+    let (_, known) = request(
         &Destination::Work,
         vec![Ok(()), differs("durable", "false")],
     );
@@ -76,20 +79,20 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
 }
 
 #[test]
-fn dead_letters_go_to_whatever_durable_queue_there_is() {
+fn dead_letters_go_to_any_existing_durable_queue() {
     let dead = Destination::Dead("q.dead".parse().unwrap());
-    let answers = [
+    let replies = [
         Ok(()),
         differs("x-queue-type", "quorum"),
         differs("x-max-length", "5"),
         Ok(()),
     ];
-    let (asked, known) = ask(&dead, answers.into());
-    assert_eq!(asked, "look declare declare look");
+    let (requested, known) = request(&dead, replies.into());
+    assert_eq!(requested, "look declare declare look");
     assert!(known.is_ok());
-    let (asked, known) = ask(&dead, vec![missing("q.dead"), Ok(())]);
-    assert_eq!(asked, "look make");
+    let (requested, known) = request(&dead, vec![missing("q.dead"), Ok(())]);
+    assert_eq!(requested, "look make");
     assert!(!known.unwrap().is_young);
-    let (_, known) = ask(&dead, vec![Ok(()), differs("durable", "false")]);
+    let (_, known) = request(&dead, vec![Ok(()), differs("durable", "false")]);
     assert!(known.is_err());
 }

@@ -1,0 +1,49 @@
+//! Makes a new queue survive a broker kill.
+
+use crate::amqp::{BrokerVersion, Channel};
+use crate::base::Fault;
+use crate::task::SHORT_STRING_MAX;
+use std::thread;
+use std::time::Duration;
+
+/// A killed broker may lose a quorum queue or stream that was declared less than this long ago.
+pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_secs(2);
+
+/// The first version without Mnesia. An earlier broker that already uses Khepri pays one needless
+/// round trip.
+const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
+
+/// Mnesia flushes its log after two seconds at the latest; this adds a margin.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(2500);
+
+/// Whether a killed broker of this `version` may lose a newly declared queue.
+pub fn may_forget(version: BrokerVersion) -> bool {
+    version < FIRST_WITHOUT_MNESIA
+}
+
+/// Waits until the declaration of `queue` is on disk. Returns the channel unless the broker closed
+/// it.
+///
+/// Mnesia logs a declaration, flushes the log and replies. The commit is a second record, which
+/// misses that flush about one time in ten and is written with the next flush or two seconds later
+/// (Erlang's `disk_log`). A broker killed in between loses the queue and all its confirmed messages
+/// (3.10.8: 6 of 44 kills). Declaring and deleting an exchange forces the next flush. Without
+/// permission for that, the function sleeps instead.
+///
+/// Fails only if the connection is lost.
+pub fn make_durable(channel: Channel, queue: &str) -> Result<Option<Channel>, Fault> {
+    let exchange = format!("{queue}.sync");
+    if exchange.len() > SHORT_STRING_MAX {
+        thread::sleep(FLUSH_INTERVAL);
+        return Ok(Some(channel));
+    }
+    match channel.declare_and_delete_exchange(&exchange) {
+        Ok(()) => Ok(Some(channel)),
+        Err(fault) if fault.reply().is_none() => Err(fault),
+        Err(_) => {
+            drop(channel);
+            thread::sleep(FLUSH_INTERVAL);
+            Ok(None)
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Declare requests to the broker.
+//!
+//! The procedures that declare queues do no I/O. They send each request through an [`Asker`]. If no
+//! reply is available yet, it returns [`Stop::Unanswered`], and the caller reruns the procedure once
+//! the reply has arrived.
+
+use super::durability::{make_durable, may_forget};
+use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
+use crate::base::refusal::{Mismatch, is_missing};
+use crate::base::{Fault, Kind};
+use crate::task::SHORT_STRING_MAX;
+
+/// One declare request. A refusal closes the channel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ask {
+    /// The queue's name.
+    pub queue: String,
+    /// The kind of declaration.
+    pub what: What,
+}
+
+/// The kinds of declaration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum What {
+    /// A passive declare, which checks that the queue exists.
+    Look,
+    /// A declare with these arguments.
+    Declare(QueueArguments),
+    /// A declare of a missing queue, which completes only when the queue is on disk.
+    Make(QueueArguments),
+}
+
+/// Why a declaration procedure did not complete.
+#[derive(Clone, Debug)]
+pub enum Stop {
+    /// The queue cannot be used.
+    Refused(Fault),
+    /// The procedure needs the reply to this request.
+    Unanswered(Ask),
+}
+
+/// Sends a request to the broker, or looks up its reply.
+pub type Asker<'a> = dyn FnMut(Ask) -> Result<(), Stop> + 'a;
+
+/// How thoroughly a queue is checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Care {
+    /// Check only that the queue exists. Declaring it may still fail.
+    Quick,
+    /// Check that the queue can be declared, and find out its type.
+    Thorough,
+}
+
+impl From<Stop> for Fault {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Refused(fault) => fault,
+            Stop::Unanswered(Ask { queue, .. }) => {
+                let text = format!("the broker says nothing about queue `{queue}`");
+                Self::new(Kind::Lost, text)
+            }
+        }
+    }
+}
+
+impl Ask {
+    pub(super) fn new(queue: &str, what: What) -> Self {
+        let queue = queue.to_owned();
+        Self { queue, what }
+    }
+
+    /// Sends the request. Returns its result, and the channel unless the broker closed it.
+    pub fn put(
+        &self,
+        channel: Channel,
+        version: BrokerVersion,
+    ) -> (Result<(), Fault>, Option<Channel>) {
+        let requested = match &self.what {
+            What::Look => channel.inspect(&self.queue),
+            What::Declare(arguments) | What::Make(arguments) => {
+                channel.declare(&self.queue, arguments)
+            }
+        };
+        match (requested, &self.what) {
+            (Err(fault), _) => (Err(fault), None),
+            (Ok(_), What::Make(_)) if may_forget(version) => {
+                match make_durable(channel, &self.queue) {
+                    Ok(channel) => (Ok(()), channel),
+                    Err(fault) => (Err(fault), None),
+                }
+            }
+            (Ok(_), _) => (Ok(()), Some(channel)),
+        }
+    }
+}
+
+/// Sends a request and returns the broker's refusal, if any.
+pub(super) fn refusal(
+    request: &mut Asker<'_>,
+    queue: &str,
+    what: What,
+) -> Result<Option<Fault>, Stop> {
+    match request(Ask::new(queue, what)) {
+        Ok(()) => Ok(None),
+        Err(Stop::Refused(fault)) => Ok(Some(fault)),
+        Err(stop) => Err(stop),
+    }
+}
+
+/// Whether the queue is missing.
+pub(super) fn is_new(request: &mut Asker<'_>, queue: &str) -> Result<bool, Stop> {
+    match refusal(request, queue, What::Look)? {
+        None => Ok(false),
+        Some(fault) if reports_missing(&fault, queue) => Ok(true),
+        Some(fault) => Err(Stop::Refused(fault)),
+    }
+}
+
+fn reports_missing(fault: &Fault, queue: &str) -> bool {
+    fault.reply().is_some_and(|reply| is_missing(reply, queue))
+}
+
+/// Returns a queue's message and consumer counts, or `None` if the queue does not exist.
+pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    if queue.len() > SHORT_STRING_MAX {
+        return Ok(None);
+    }
+    match connection.channel()?.inspect(queue) {
+        Ok(declared) => Ok(Some(declared)),
+        Err(fault) if reports_missing(&fault, queue) => Ok(None),
+        Err(fault) => Err(fault),
+    }
+}
+
+/// The conflicting argument, if `fault` is a refused redeclaration.
+pub(super) fn mismatch(fault: &Fault) -> Option<Mismatch> {
+    Mismatch::parse(&fault.reply()?.text)
+}

@@ -1,0 +1,145 @@
+//! The copy of a task's body in the headers of its result, for collectors that did not send the
+//! task.
+
+use super::display::truncated_line;
+use super::message::Task;
+use crate::amqp::Properties;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+
+/// How many bytes of a body are copied. All headers must fit into one frame of 128 KiB, and command
+/// lines are rarely longer.
+const MAX_COPIED_BYTES: usize = 16 * 1024;
+
+/// The header for a body that is UTF-8.
+const BODY: &str = "task-body";
+/// The header for any other body, in base64.
+const BODY_BASE64: &str = "task-body-base64";
+/// The header for the size of the whole body.
+const SIZE: &str = "task-size";
+
+/// A task's body, or its beginning.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskBody {
+    /// The body, or its beginning.
+    pub bytes: Vec<u8>,
+    /// Bytes of the whole body.
+    pub size: usize,
+}
+
+impl TaskBody {
+    /// Wraps a complete body.
+    pub fn whole(bytes: Vec<u8>) -> Self {
+        let size = bytes.len();
+        Self { bytes, size }
+    }
+
+    /// The part of `body` that a result carries.
+    pub fn repeated(body: &[u8]) -> Self {
+        Self {
+            bytes: prefix(body).to_vec(),
+            size: body.len(),
+        }
+    }
+
+    /// Reads the body from a result's headers; `None` if an older worker sent the result.
+    pub fn told_by(result: &Properties) -> Option<Self> {
+        let text = result.header(BODY).map(String::into_bytes);
+        let bytes = text.or_else(|| BASE64_STANDARD.decode(result.header(BODY_BASE64)?).ok())?;
+        let size = result.header(SIZE).and_then(|size| size.parse().ok());
+        // The size header is untrusted.
+        let size = size.unwrap_or(0).max(bytes.len());
+        let bytes = prefix(&bytes).to_vec();
+        Some(Self { bytes, size })
+    }
+
+    /// Whether nothing was cut off.
+    pub fn is_whole(&self) -> bool {
+        self.bytes.len() == self.size
+    }
+
+    /// The body as one escaped, truncated line.
+    pub fn line(&self) -> String {
+        truncated_line(&self.bytes, self.size)
+    }
+}
+
+impl Task {
+    /// Adds the task's body and size to the properties of its result.
+    pub fn repeated_in(&self, result: Properties) -> Properties {
+        let body = prefix(&self.body);
+        let result = result.with_header(SIZE, self.body.len().to_string());
+        match std::str::from_utf8(body) {
+            Ok(text) => result.with_header(BODY, text.to_owned()),
+            Err(_) => result.with_header(BODY_BASE64, BASE64_STANDARD.encode(body)),
+        }
+    }
+}
+
+/// The properties of a result without the task's body.
+pub fn without_body(result: Properties) -> Properties {
+    result.without_header(BODY).without_header(BODY_BASE64)
+}
+
+/// The part of a body that is copied, cut at a character boundary.
+fn prefix(body: &[u8]) -> &[u8] {
+    let Some(cut) = body.get(..MAX_COPIED_BYTES) else {
+        return body;
+    };
+    match std::str::from_utf8(cut) {
+        Err(error) if error.error_len().is_none() => &cut[..error.valid_up_to()],
+        _ => cut,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_trip(body: &[u8]) -> TaskBody {
+        let task = Task {
+            body: body.to_vec().into(),
+            properties: Properties::persistent(),
+        };
+        let result = task.repeated_in(Properties::default());
+        TaskBody::told_by(&result).unwrap()
+    }
+
+    #[test]
+    fn a_result_repeats_its_task() {
+        for body in [&b""[..], b"convert a.jpg", b"\xff\0\n", "ä".as_bytes()] {
+            let task = round_trip(body);
+            assert!(task.is_whole());
+            assert_eq!(task.bytes, body);
+            assert_eq!(task, TaskBody::repeated(body));
+        }
+        assert_eq!(TaskBody::told_by(&Properties::default()), None);
+    }
+
+    #[test]
+    fn a_long_body_is_truncated() {
+        let text = "x".to_owned() + &"ä".repeat(MAX_COPIED_BYTES);
+        let binary = vec![0xff; MAX_COPIED_BYTES + 1];
+        for (body, len) in [
+            // A character of two bytes does not fit any more.
+            (text.as_bytes(), MAX_COPIED_BYTES - 1),
+            (&binary, MAX_COPIED_BYTES),
+        ] {
+            let task = round_trip(body);
+            assert_eq!((task.bytes.len(), task.size), (len, body.len()));
+            assert_eq!(task.bytes, body[..len]);
+            assert_eq!(task, TaskBody::repeated(body));
+            assert!(!task.is_whole());
+        }
+    }
+
+    #[test]
+    fn an_invalid_size_is_ignored() {
+        let result = Properties::default()
+            .with_header(BODY, "four".to_owned())
+            .with_header(SIZE, "-1".to_owned());
+        assert!(TaskBody::told_by(&result).unwrap().is_whole());
+        let result = Properties::default().with_header(BODY_BASE64, "?".to_owned());
+        assert_eq!(TaskBody::told_by(&result), None);
+    }
+}

@@ -1,0 +1,56 @@
+//! Custom headers and short strings, validated as the user gives them.
+
+use std::str::FromStr;
+
+/// The maximum length of an AMQP short string. amiquip does not check it, and a longer string
+/// corrupts the stream.
+pub const SHORT_STRING_MAX: usize = 255;
+
+/// A non-empty AMQP short string: 1 to 255 bytes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShortString(pub(crate) String);
+
+impl FromStr for ShortString {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.len() {
+            0 => Err("it is empty".to_owned()),
+            1..=SHORT_STRING_MAX => Ok(Self(text.to_owned())),
+            len => Err(format!(
+                "it has {len} bytes, and AMQP allows {SHORT_STRING_MAX}"
+            )),
+        }
+    }
+}
+
+/// One header, as `NAME=VALUE`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Header {
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+impl FromStr for Header {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let Some((name, value)) = text.split_once('=') else {
+            return Err("it should look like NAME=VALUE".to_owned());
+        };
+        let ShortString(name) = name.parse().map_err(|why| format!("its name: {why}"))?;
+        // RabbitMQ routes by `CC` and `BCC`, which must be lists. The broker writes `x-` headers
+        // such as `x-death`, and `worker` writes `task-` headers.
+        let lower = name.to_ascii_lowercase();
+        if ["cc", "bcc"].contains(&lower.as_str()) || lower.starts_with("x-") {
+            return Err(format!("RabbitMQ gives `{name}` a meaning of its own"));
+        }
+        if lower.starts_with("task-") {
+            return Err("headers that begin with `task-` are written by worker".to_owned());
+        }
+        Ok(Self {
+            name,
+            value: value.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! A task, and what its properties say about its origin.
+
+use super::display::line;
+use crate::amqp::{Delivery, Properties};
+use bytes::Bytes;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use uuid::Uuid;
+
+/// A task to publish, or one that was delivered.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Task {
+    /// Arbitrary bytes, shared with the task's retries and dead letter.
+    pub body: Bytes,
+    /// Properties and headers.
+    pub properties: Properties,
+}
+
+impl From<Delivery> for Task {
+    fn from(delivery: Delivery) -> Self {
+        Self {
+            body: delivery.body.into(),
+            properties: delivery.properties,
+        }
+    }
+}
+
+impl Task {
+    /// The task ID; empty if the publisher set none.
+    pub fn id(&self) -> &str {
+        self.properties.id().unwrap_or_default()
+    }
+
+    /// The task's position in the list that `new_task` sent, from 1. The position is the last part
+    /// of the `correlation_id`, whose first part identifies the list.
+    pub fn number(&self) -> Option<u64> {
+        let id = self.properties.correlation_id()?;
+        id.rsplit('/').next()?.parse().ok()
+    }
+
+    /// Whether `new_task` generated the ID, which is therefore unique.
+    pub fn has_own_id(&self) -> bool {
+        let id = Uuid::try_parse(self.id());
+        id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
+    }
+
+    /// The time embedded in a generated ID, since 1970. An ID whose time differs from the task's
+    /// timestamp was given by the user.
+    fn id_time(&self) -> Option<Duration> {
+        let timestamp = Duration::from_secs(self.properties.timestamp()?);
+        let id = Uuid::try_parse(self.id()).ok()?;
+        let (seconds, nanos) = id.get_timestamp()?.to_unix();
+        let id_time = Duration::new(seconds, nanos);
+        (id_time.abs_diff(timestamp) <= Duration::from_secs(2)).then_some(id_time)
+    }
+
+    /// The batch ID, if `new_task` generated the task's ID.
+    pub fn batch(&self) -> Option<&str> {
+        let id = self.id();
+        self.has_own_id().then(|| id.rsplit('-').next())?
+    }
+
+    /// When the task was sent: to the millisecond with a generated ID, otherwise to the second.
+    pub fn sent_at(&self) -> Option<SystemTime> {
+        let timestamp = Duration::from_secs(self.properties.timestamp()?);
+        UNIX_EPOCH.checked_add(self.id_time().unwrap_or(timestamp))
+    }
+
+    /// A copy with these properties.
+    pub fn with(&self, properties: Properties) -> Self {
+        let body = self.body.clone();
+        Self { body, properties }
+    }
+
+    /// The body as one escaped, truncated line.
+    pub fn line(&self) -> String {
+        line(&self.body)
+    }
+}

@@ -1,0 +1,101 @@
+//! Creates new tasks and their IDs.
+
+use super::header::{Header, ShortString};
+use super::message::Task;
+use crate::amqp::Properties;
+use std::cell::Cell;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use uuid::{Builder, Uuid};
+
+/// The user's settings for new tasks.
+#[derive(Clone, Debug, Default)]
+pub struct TaskOptions {
+    /// The priority, which only priority queues honor.
+    pub priority: Option<u8>,
+    /// How long the task may wait in the queue before the broker discards it.
+    pub ttl: Option<Duration>,
+    /// Custom message headers.
+    pub headers: Vec<Header>,
+    /// The task ID; `None` generates one per task.
+    pub id: Option<ShortString>,
+    /// The content type.
+    pub content_type: Option<ShortString>,
+}
+
+/// Creates the tasks of one batch.
+#[derive(Clone, Debug)]
+pub struct Template {
+    id: Option<ShortString>,
+    /// The batch ID: the last 48 bits of every generated task ID.
+    batch: u64,
+    /// How many IDs have been generated.
+    count: Cell<u32>,
+    /// The properties that all tasks share.
+    properties: Properties,
+}
+
+impl Template {
+    /// Starts a batch with these options.
+    pub fn new(options: &TaskOptions) -> Self {
+        let mut properties = Properties::persistent();
+        if let Some(priority) = options.priority {
+            properties = properties.with_priority(priority);
+        }
+        if let Some(ttl) = options.ttl {
+            properties = properties.with_expiration(ttl.as_millis());
+        }
+        if let Some(content_type) = &options.content_type {
+            properties = properties.with_content_type(content_type.0.clone());
+        }
+        for header in &options.headers {
+            properties = properties.with_header(&header.name, header.value.clone());
+        }
+        Self {
+            id: options.id.clone(),
+            // The low 48 bits of a UUID v7 are random.
+            batch: Uuid::now_v7().as_u64_pair().1 & 0xffff_ffff_ffff,
+            count: Cell::new(0),
+            properties,
+        }
+    }
+
+    /// Generates a UUID v7 from the time, a sequence number and the batch ID.
+    pub(super) fn new_id(&self) -> String {
+        let count = self.count.replace(self.count.get().wrapping_add(1));
+        let mut rest = [0; 10];
+        // The UUID's version overwrites the top 4 bits of byte 0, and its variant the top 2 of byte
+        // 2.
+        rest[..2].copy_from_slice(&(count >> 14).to_be_bytes()[2..]);
+        rest[2..4].copy_from_slice(&count.to_be_bytes()[2..]);
+        rest[4..].copy_from_slice(&self.batch.to_be_bytes()[2..]);
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        let millis = u64::try_from(since.unwrap_or_default().as_millis());
+        let id = Builder::from_unix_timestamp_millis(millis.unwrap_or(u64::MAX), &rest);
+        id.into_uuid().to_string()
+    }
+
+    /// The batch ID, as `worker cancel --batch` takes it.
+    pub fn batch(&self) -> String {
+        format!("{:012x}", self.batch)
+    }
+
+    /// Creates a persistent task with an ID and a timestamp.
+    pub fn task(&self, body: Vec<u8>) -> Task {
+        let id = match &self.id {
+            Some(id) => id.0.clone(),
+            None => self.new_id(),
+        };
+        let properties = self.properties.clone().with_id(id);
+        let properties = properties.with_timestamp(seconds_since_1970());
+        Task {
+            body: body.into(),
+            properties,
+        }
+    }
+}
+
+fn seconds_since_1970() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
+}
