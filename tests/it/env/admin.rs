@@ -1,4 +1,4 @@
-//! Another client on the same broker: declares, publishes and counts as any other would.
+//! An independent AMQP client that declares queues, publishes and counts messages for a test.
 
 use super::{Broker, unique, wait_for, wait_until};
 use amiquip::{
@@ -8,14 +8,14 @@ use amiquip::{
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How a queue is made beforehand.
+/// The kind of queue to declare before a test.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Plain,
-    /// Brokers from 4.3 on may refuse it.
+    /// A transient queue, which RabbitMQ 4.3 and later may refuse.
     NotDurable,
     Quorum,
-    /// Has priorities from 0 to this one.
+    /// A priority queue with this maximum priority.
     Priorities(i8),
     /// Delivers to one of its consumers at a time.
     OneActive,
@@ -23,15 +23,15 @@ pub enum Kind {
     Full(i64),
 }
 
-/// A connection of the test's own, with a queue of its own.
+/// A test's own connection and queue.
 pub struct Admin {
     connection: RefCell<Connection>,
-    /// The name of the test's queue; it and its relatives go when the test ends.
+    /// The queue's name. The queue and its auxiliary queues are deleted on drop.
     pub queue: String,
 }
 
 impl Admin {
-    /// Connects to `broker` and thinks of a queue name. The queue is not declared.
+    /// Connects to `broker` and picks a unique queue name, without declaring the queue.
     pub fn new(broker: &Broker, what: &str) -> Self {
         Self {
             connection: RefCell::new(Connection::insecure_open(&broker.url).unwrap()),
@@ -39,12 +39,12 @@ impl Admin {
         }
     }
 
-    /// The same with the queue declared.
+    /// Connects to `broker` and declares a uniquely named queue.
     pub fn with_queue(broker: &Broker, what: &str, kind: Kind) -> Self {
         Self::try_queue(broker, what, kind).unwrap()
     }
 
-    /// The same with a queue that the broker may refuse to declare.
+    /// Like [`Self::with_queue`], but returns the error if the broker refuses the declaration.
     pub fn try_queue(broker: &Broker, what: &str, kind: Kind) -> amiquip::Result<Self> {
         let admin = Self::new(broker, what);
         let mut arguments = FieldTable::new();
@@ -98,19 +98,19 @@ impl Admin {
         self.channel().queue_declare(queue, options).unwrap();
     }
 
-    /// How many tasks are ready or handed out, as the broker itself tells.
+    /// The broker's count of ready and unacknowledged tasks.
     pub fn unsettled(&self, broker: &Broker) -> u32 {
         broker.messages(&self.queue)
     }
 
-    /// Waits until `count` tasks are ready or handed out.
+    /// Waits until `count` tasks are ready or unacknowledged.
     pub fn wait_for_unsettled(&self, broker: &Broker, count: u32) {
         wait_for(&format!("{count} unsettled in {}", self.queue), || {
             (self.unsettled(broker) == count).then_some(())
         });
     }
 
-    /// Fails the test unless `queue` exists and nothing is in it, now or in a moment.
+    /// Waits until `queue` is empty. Fails the test if it does not exist.
     pub fn expect_empty(&self, queue: &str) {
         wait_for(&format!("{queue} to be empty"), || {
             let channel = self.channel();
@@ -161,12 +161,12 @@ impl Admin {
         });
     }
 
-    /// Publishes bodies as a client would that sets nothing but persistence.
+    /// Publishes persistent messages without other properties to the test's queue.
     pub fn publish(&self, bodies: &[&str]) {
         self.publish_to(&self.queue, bodies);
     }
 
-    /// The same to another queue.
+    /// Publishes persistent messages without other properties to `queue`.
     pub fn publish_to(&self, queue: &str, bodies: &[&str]) {
         let persistent = AmqpProperties::default().with_delivery_mode(2);
         let messages = bodies.iter().map(|body| (*body, persistent.clone()));
@@ -199,19 +199,19 @@ impl Admin {
         channel.close().unwrap();
     }
 
-    /// Takes one message away and returns its body and properties.
+    /// Consumes one message from the test's queue, and returns its body and properties.
     pub fn get(&self) -> Option<(Vec<u8>, AmqpProperties)> {
         self.get_from(&self.queue)
     }
 
-    /// The same from another queue.
+    /// Consumes one message from `queue`, and returns its body and properties.
     pub fn get_from(&self, queue: &str) -> Option<(Vec<u8>, AmqpProperties)> {
         let channel = self.channel();
         let got = channel.basic_get(queue, true).unwrap()?;
         Some((got.delivery.body, got.delivery.properties))
     }
 
-    /// Takes one task and gives it back.
+    /// Gets one task and requeues it, which marks it as redelivered.
     pub fn nack(&self) {
         let channel = self.channel();
         let got = channel.basic_get(&self.queue, false).unwrap().unwrap();
@@ -219,7 +219,7 @@ impl Admin {
         channel.close().unwrap();
     }
 
-    /// Takes all messages away and returns their bodies.
+    /// Consumes all messages and returns their bodies.
     pub fn bodies(&self) -> Vec<Vec<u8>> {
         let got = std::iter::from_fn(|| self.get());
         got.map(|(body, _)| body).collect()
@@ -230,7 +230,7 @@ impl Admin {
         self.delete_queue(&self.queue);
     }
 
-    /// Publishes a task that wants its answer in a queue of its choice.
+    /// Publishes a task that requests its result in the queue `reply_to`.
     pub fn publish_with_reply_to(&self, body: &str, reply_to: &str) {
         self.publish_with(
             body,
@@ -246,7 +246,7 @@ impl Admin {
         channel.close().unwrap();
     }
 
-    /// The bodies of the dead letters in `queue`, with their reasons. They are taken away.
+    /// Consumes the dead letters in `queue`, and returns each body with its error.
     pub fn dead_letters(&self, queue: &str) -> Vec<(String, Option<String>)> {
         let channel = self.channel();
         let mut letters = Vec::new();

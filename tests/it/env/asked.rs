@@ -1,4 +1,4 @@
-//! A task that asks for its result, as any other client would ask.
+//! An RPC client that requests a task's result, as other programs do.
 
 use super::admin::{Admin, headers};
 use amiquip::{AmqpProperties, Channel, ConsumerMessage, ConsumerOptions, Publish};
@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
 
 impl Admin {
-    /// Publishes a task and listens for its answer by direct reply-to.
-    pub fn ask(&self, body: &str) -> Asked {
+    /// Publishes a task and subscribes to its reply through direct reply-to.
+    pub fn ask(&self, body: &str) -> PendingReply {
         const PSEUDO_QUEUE: &str = "amq.rabbitmq.reply-to";
         let channel = self.channel();
         let options = ConsumerOptions {
@@ -24,28 +24,28 @@ impl Admin {
         let publish = Publish::with_properties(body.as_bytes(), &self.queue, properties);
         channel.basic_publish("", publish).unwrap();
         self.wait_for_ready(1);
-        Asked {
+        PendingReply {
             _channel: channel,
             receiver,
         }
     }
 }
 
-/// A question under way.
-pub struct Asked {
+/// A pending request.
+pub struct PendingReply {
     _channel: Channel,
     receiver: crossbeam_channel::Receiver<ConsumerMessage>,
 }
 
-/// The answer to a question.
+/// A worker's reply.
 pub struct Answer {
     pub body: String,
     pub correlation_id: String,
     pub headers: BTreeMap<String, String>,
 }
 
-impl Asked {
-    /// Waits for the answer.
+impl PendingReply {
+    /// Waits for the reply.
     pub fn answer(&self) -> Answer {
         match self.receiver.recv_timeout(super::DEADLINE).unwrap() {
             ConsumerMessage::Delivery(delivery) => Answer {

@@ -9,15 +9,15 @@ use std::thread;
 
 /// A RabbitMQ node.
 pub struct Broker {
-    /// Its AMQP URL.
+    /// The broker's AMQP URL.
     pub url: String,
-    /// The name of a private one.
+    /// The name for `scripts/broker`, if the broker is private.
     name: Option<String>,
-    /// The additions to its configuration, if another test may have it afterwards.
+    /// The extra configuration, if another test may reuse the broker.
     settings: Option<[String; 2]>,
 }
 
-/// Private brokers that no test has. To start one takes four seconds of CPU time.
+/// Private brokers available for reuse. Starting one takes four seconds of CPU time.
 static IDLE: Mutex<Vec<Broker>> = Mutex::new(Vec::new());
 
 /// The broker that tests share: the one of `AMQP_URL`, or the one that `scripts/broker` runs.
@@ -38,7 +38,7 @@ pub fn shared() -> &'static Broker {
 }
 
 impl Broker {
-    /// A broker that no other test has meanwhile, with additions to its `rabbitmq.conf` and
+    /// A broker for this test's exclusive use, with additions to its `rabbitmq.conf` and
     /// `advanced.config`. Earlier tests may have left queues in it.
     pub fn private(conf: &str, advanced: &str) -> Self {
         let settings = Some([conf, advanced].map(str::to_owned));
@@ -56,7 +56,7 @@ impl Broker {
         broker
     }
 
-    /// A broker that speaks TLS, too, and has the management API; `url` is its `amqps://` one.
+    /// A private broker with TLS and the management API. Its `url` starts with `amqps://`.
     pub fn with_tls() -> Self {
         Self::start(&["--management", "--tls"])
     }
@@ -71,11 +71,11 @@ impl Broker {
     }
 
     fn start(options: &[&str]) -> Self {
-        // `scripts/test` stops what is left over of such names.
+        // `scripts/test` stops leftover brokers whose names start with `test-`.
         let name = unique("node").replace("it-", "test-");
         let output = script(Some(&name), &[&["start"], options].concat());
-        let told = describe(&output);
-        assert!(output.status.success(), "no private broker: {told}");
+        let printed = describe(&output);
+        assert!(output.status.success(), "no private broker: {printed}");
         stop_with_the_tests(&name);
         Self::at(last_line(&output), Some(name))
     }
@@ -89,7 +89,7 @@ impl Broker {
         }
     }
 
-    /// The same broker without TLS.
+    /// A handle for this broker's non-TLS port.
     pub fn plain(&self) -> Self {
         Self::at(last_line(&self.run(&["url"])), self.name.clone())
     }
@@ -117,16 +117,19 @@ impl Broker {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// How many messages are in `queue`, ready or handed out.
+    /// The number of ready and unacknowledged messages in `queue`.
     pub fn messages(&self, queue: &str) -> u32 {
         let name = format!("rabbit_misc:r(<<\"/\">>, queue, <<\"{queue}\">>)");
         let ask = "[{messages, N}] = rabbit_amqqueue:info(Q, [messages]), N.";
         let script = format!("{{ok, Q}} = rabbit_amqqueue:lookup({name}), {ask}");
-        let told = self.ctl(&["eval", &script]);
-        told.trim().parse().unwrap_or_else(|_| panic!("{told}"))
+        let printed = self.ctl(&["eval", &script]);
+        printed
+            .trim()
+            .parse()
+            .unwrap_or_else(|_| panic!("{printed}"))
     }
 
-    /// Makes the broker believe that it is short of memory, or not any more.
+    /// Raises or clears the broker's memory alarm.
     pub fn set_short_of_memory(&self, is_short: bool) {
         let share = if is_short { "0.00001" } else { "0.4" };
         let script = format!("vm_memory_monitor:set_vm_memory_high_watermark({share}).");
@@ -140,7 +143,7 @@ impl Broker {
         self.ctl(&["eval", &script]);
     }
 
-    /// Makes users, all at once: each call of `rabbitmqctl` takes a third of a second and more.
+    /// Creates users in one `rabbitmqctl` call, as each call takes at least a third of a second.
     /// `permissions` are what a user may configure, write and read, as regular expressions.
     pub fn add_users<'a>(&self, users: impl IntoIterator<Item = (&'a str, &'a str, [&'a str; 3])>) {
         let binary = |text: &str| {
@@ -198,14 +201,14 @@ impl Drop for Broker {
     }
 }
 
-/// Has a broker stopped when this process ends, however it ends.
+/// Starts a watchdog that stops the broker when this process exits or is killed.
 fn stop_with_the_tests(name: &str) {
     let mut command = Command::new("sh");
     command.args(["-c", "read -r _; exec \"$0\" stop"]);
     command.arg(root().join("scripts/broker"));
     command.env_remove("AMQP_URL").env("BROKER_NAME", name);
     command.stdout(Stdio::null()).stderr(Stdio::null());
-    // Its stdin is open as long as the tests run. Ctrl+C is not for it.
+    // The watchdog waits for EOF on stdin. Its own process group shields it from Ctrl+C.
     command.process_group(0).stdin(Stdio::piped());
     Box::leak(Box::new(command.spawn().unwrap()));
 }

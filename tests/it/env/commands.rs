@@ -1,9 +1,9 @@
-//! The two commands, as tests call them.
+//! Builds and starts `new_task` and `worker` for tests.
 
 use super::{Broker, Ended, Running, root, spawn};
 use std::process::{Command, Stdio};
 
-/// One of the two commands, without arguments and without the environment's settings.
+/// `new_task` or `worker`, without arguments or inherited settings.
 pub fn command(name: &str) -> Command {
     let program = match name {
         "new_task" => env!("CARGO_BIN_EXE_new_task"),
@@ -27,20 +27,20 @@ pub fn command(name: &str) -> Command {
     ] {
         command.env_remove(name);
     }
-    // To name the lines of a debug build takes a hundred megabytes, and some tests look at memory.
+    // Symbolizing a debug build's backtrace takes 100 MB, and some tests measure memory.
     command.env("RUST_BACKTRACE", "0");
     command.current_dir(root()).stdin(Stdio::null());
     command
 }
 
-/// One of them on a queue of the broker at `url`.
+/// `new_task` or `worker` for `queue` on the broker at `url`.
 pub fn on(name: &str, url: &str, queue: &str) -> Command {
     let mut command = command(name);
     command.args(["--url", url, "--queue", queue]);
     command
 }
 
-/// Runs `new_task` on `queue` to its end.
+/// Runs `new_task` on `queue` to completion.
 pub fn new_task(broker: &Broker, queue: &str, arguments: &[&str]) -> Ended {
     let mut command = on("new_task", &broker.url, queue);
     command.args(arguments);
@@ -54,7 +54,7 @@ pub fn piped(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     spawn(command)
 }
 
-/// Starts `worker` on `queue`, with events as JSON, and waits until it waits for tasks.
+/// Starts `worker` on `queue` with JSON events, and waits until it consumes.
 pub fn worker(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     let mut command = on("worker", &broker.url, queue);
     command.args(["--log-format", "json"]);
@@ -64,7 +64,7 @@ pub fn worker(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     worker
 }
 
-/// The same with a command for the tasks.
+/// Like [`worker`], with `words` as the command to run for each task.
 pub fn worker_with(broker: &Broker, queue: &str, options: &[&str], words: &[String]) -> Running {
     let mut all = options.to_vec();
     all.push("--");
@@ -81,7 +81,7 @@ pub fn asking(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     running
 }
 
-/// The words of a command.
+/// Converts a command line to owned strings.
 pub fn words(words: &[&str]) -> Vec<String> {
     words.iter().map(|&word| word.to_owned()).collect()
 }

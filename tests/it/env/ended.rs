@@ -1,10 +1,10 @@
-//! A command that has ended.
+//! Assertions on a finished process.
 
 use serde_json::Value;
 use std::fmt;
 use std::process::ExitStatus;
 
-/// A command that has ended.
+/// The exit status and output of a finished process.
 pub struct Ended {
     pub(super) line: String,
     pub status: ExitStatus,
@@ -20,7 +20,7 @@ impl Ended {
         self
     }
 
-    /// Fails the test unless stderr says `text`.
+    /// Fails the test unless stderr contains `text`.
     #[track_caller]
     pub fn says(self, text: &str) -> Self {
         assert!(self.stderr.contains(text), "stderr lacks {text:?}\n{self}");

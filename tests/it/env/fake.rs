@@ -1,4 +1,4 @@
-//! A peer that speaks AMQP as a broker does, up to a step at which it turns hostile.
+//! A mock broker that follows AMQP up to a chosen step, then misbehaves.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -11,10 +11,10 @@ pub const CONTENT_HEADER: u8 = 2;
 pub const BODY: u8 = 3;
 pub const HEARTBEAT: u8 = 8;
 
-/// The flag of `queue.declare` that wants no answer.
+/// The no-wait flag of `queue.declare`.
 const NO_WAIT: u8 = 1 << 4;
 
-/// Where a conversation has come to, when it is the broker's turn.
+/// A point in the protocol at which the broker sends next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The connection is accepted, nothing has been read.
@@ -40,8 +40,7 @@ impl Step {
     pub const HANDSHAKE: [Self; 4] = [Self::Accepted, Self::Start, Self::Tune, Self::OpenOk];
 }
 
-/// Listens for one connection, on which `turn` is played at `step`. The next one is refused.
-/// Returns the URL.
+/// Accepts a single connection and runs `turn` on it at `step`. Returns the mock's URL.
 pub fn fake_broker(
     step: Step,
     turn: impl FnOnce(&mut Peer) -> io::Result<()> + Send + 'static,
@@ -55,7 +54,7 @@ pub fn fake_broker(
             socket,
             received: VecDeque::new(),
         };
-        // The client has hung up when this fails, which is what is wanted.
+        // An error means that the client disconnected, as it should.
         let _ = peer.play(step, turn);
     });
     url
@@ -105,7 +104,7 @@ impl Peer {
                 [10, 11] => self.send(&tune(2047, 131_072, 60))?,
                 [10, 40] => self.reply(0, [10, 41], &[0])?,
                 [20, 10] => self.reply(channel, [20, 11], &[0; 4])?,
-                // `new_task` does not wait for it.
+                // `new_task` declares with no-wait, so no reply is due.
                 [50, 10] if payload[7 + usize::from(payload[6])] & NO_WAIT != 0 => {}
                 [50, 10] => self.reply(channel, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?,
                 [60, 10] => self.reply(channel, [60, 11], b"")?,
@@ -134,16 +133,16 @@ impl Peer {
         self.send(&method(channel, id, arguments))
     }
 
-    /// Sends the same until the client hangs up.
+    /// Repeats `bytes` until the client disconnects.
     pub fn send_for_ever(&mut self, bytes: &[u8]) -> io::Result<()> {
-        // In pieces of a size that keeps the client, and not this end, busy.
-        let piece = bytes.repeat((64 << 10) / bytes.len() + 1);
+        // Large chunks make the client the bottleneck.
+        let chunk = bytes.repeat((64 << 10) / bytes.len() + 1);
         loop {
-            self.send(&piece)?;
+            self.send(&chunk)?;
         }
     }
 
-    /// Sends one byte after the other, so slowly that no time-out between bytes notices it.
+    /// Sends single bytes, slowly but often enough to evade an idle timeout.
     pub fn drip(&mut self, bytes: &[u8]) -> io::Result<()> {
         for byte in bytes.iter().cycle() {
             self.send(&[*byte])?;
@@ -152,7 +151,7 @@ impl Peer {
         Ok(())
     }
 
-    /// Says nothing more, until the client hangs up.
+    /// Stays silent until the client disconnects.
     pub fn silence(&mut self) -> io::Result<()> {
         loop {
             self.take(1)?;
@@ -175,11 +174,11 @@ impl Peer {
     }
 
     fn take(&mut self, count: usize) -> io::Result<Vec<u8>> {
-        let mut piece = [0; 4096];
+        let mut chunk = [0; 4096];
         while self.received.len() < count {
-            match self.socket.read(&mut piece)? {
+            match self.socket.read(&mut chunk)? {
                 0 => return Err(io::ErrorKind::UnexpectedEof.into()),
-                read => self.received.extend(&piece[..read]),
+                read => self.received.extend(&chunk[..read]),
             }
         }
         Ok(self.received.drain(..count).collect())
@@ -218,7 +217,7 @@ pub fn short(text: &[u8]) -> Vec<u8> {
 
 /// `connection.start`.
 ///
-/// It is a new one: for older ones we do more.
+/// Announces a recent RabbitMQ version, because clients send extra requests to older ones.
 pub fn start(mechanisms: &[u8]) -> Vec<u8> {
     let version = [&short(b"version")[..], b"S", &long(b"4.3.0")].concat();
     let [version, mechanisms, locales] = [&version, mechanisms, b"en_US"].map(long);

@@ -1,4 +1,4 @@
-//! Commands that go on when the test says so, so that no test depends on how long things take.
+//! Commands that block until the test releases them, so that tests do not depend on timing.
 
 use super::unique;
 use std::path::PathBuf;
@@ -19,12 +19,12 @@ impl Gate {
         ["sh".into(), "-c".into(), format!("{wait}; {script}"), path]
     }
 
-    /// The file that is there when the gate is open.
+    /// The file whose existence opens the gate.
     pub fn path(&self) -> &str {
         self.0.to_str().unwrap()
     }
 
-    /// Lets the command go on, and all that come after it.
+    /// Releases the waiting commands and all later ones.
     pub fn open(&self) {
         std::fs::write(&self.0, "").unwrap();
     }
@@ -32,7 +32,7 @@ impl Gate {
 
 impl Drop for Gate {
     fn drop(&mut self) {
-        // A command that still waits, though its worker is gone, ends as well.
+        // Release commands that have outlived their worker.
         self.open();
         std::thread::sleep(std::time::Duration::from_millis(50));
         let _ = std::fs::remove_file(&self.0);

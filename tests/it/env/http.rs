@@ -1,4 +1,4 @@
-//! A server for HTTP that answers as a test wants.
+//! A mock HTTP server.
 
 use std::io::Read as _;
 use std::net::{TcpListener, TcpStream};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// A server for HTTP. It serves until the tests end.
+/// A mock HTTP server that runs until the test process exits.
 pub struct Http {
     /// `host:port`.
     pub address: String,
@@ -35,13 +35,13 @@ impl Http {
         Self { address, requests }
     }
 
-    /// What came so far: the head of each request.
+    /// The head of each request received so far.
     pub fn requests(&self) -> Vec<String> {
         self.requests.lock().unwrap().clone()
     }
 }
 
-/// The head of a request, or as much of it as comes.
+/// Reads a request's head, which may be incomplete at EOF.
 fn head(socket: &mut TcpStream) -> String {
     let (mut head, mut byte) = (Vec::new(), [0]);
     while !head.ends_with(b"\r\n\r\n") && socket.read(&mut byte).is_ok_and(|count| count > 0) {

@@ -34,7 +34,7 @@ impl Lines {
         self.next_by(Instant::now() + DEADLINE)
     }
 
-    /// The same, waiting until then at most.
+    /// Waits for the next line until `deadline`.
     pub(super) fn next_by(&mut self, deadline: Instant) -> Result<String, RecvTimeoutError> {
         let line = self.receiver.recv_deadline(deadline)?;
         self.seen.push_str(&line);
@@ -44,7 +44,7 @@ impl Lines {
 
     /// All lines, those already seen included, until the stream ends.
     pub(super) fn rest(&mut self) -> String {
-        // What a command has left behind may keep the stream open.
+        // A background child of the command may keep the stream open.
         while let Ok(line) = self.receiver.recv_timeout(Duration::from_secs(1)) {
             self.seen.push_str(&line);
             self.seen.push('\n');

@@ -1,4 +1,4 @@
-//! A link to a broker that takes its time, and counts how often a client waits for an answer.
+//! A proxy that adds latency and counts round trips.
 
 use super::Broker;
 use std::io::{Read, Write};
@@ -9,9 +9,9 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A TCP proxy over which every byte takes the same time each way, however many there are.
+/// A TCP proxy with a fixed delay in each direction and unlimited bandwidth.
 pub struct LongWay {
-    /// The broker's URL, the long way round.
+    /// The broker's URL through the proxy.
     pub url: String,
     trips: Arc<Trips>,
 }
@@ -19,12 +19,12 @@ pub struct LongWay {
 #[derive(Default)]
 struct Trips {
     count: AtomicU32,
-    /// The client has said something since it last heard something.
+    /// Whether the client has sent data since it last received any.
     asked: AtomicBool,
 }
 
 impl LongWay {
-    /// A link to `broker` that takes `each_way`.
+    /// Starts a proxy to `broker` with a one-way delay of `each_way`.
     pub fn to(broker: &Broker, each_way: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("amqp://guest:guest@{}", listener.local_addr().unwrap());
@@ -39,10 +39,10 @@ impl LongWay {
                 end.set_nodelay(true).unwrap();
             }
             let (to_client, to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
-            carry(client, to_server, each_way, move || {
+            forward(client, to_server, each_way, move || {
                 asking.asked.store(true, Ordering::SeqCst);
             });
-            carry(server, to_client, each_way, move || {
+            forward(server, to_client, each_way, move || {
                 if answering.asked.swap(false, Ordering::SeqCst) {
                     answering.count.fetch_add(1, Ordering::SeqCst);
                 }
@@ -51,20 +51,25 @@ impl LongWay {
         Self { url, trips }
     }
 
-    /// How often the client has waited for an answer: it said something, and then heard something.
+    /// The number of times that the client sent data and then received data.
     pub fn round_trips(&self) -> u32 {
         self.trips.count.load(Ordering::SeqCst)
     }
 }
 
-/// Carries bytes; `arrived` is told before they arrive.
-fn carry(mut from: TcpStream, to: TcpStream, time: Duration, arrived: impl Fn() + Send + 'static) {
+/// Forwards bytes after a delay, calling `arrived` just before each delivery.
+fn forward(
+    mut from: TcpStream,
+    to: TcpStream,
+    time: Duration,
+    arrived: impl Fn() + Send + 'static,
+) {
     let (sender, pieces) = channel();
     thread::spawn(move || {
-        let mut piece = vec![0; 64 * 1024];
-        while let Ok(count @ 1..) = from.read(&mut piece) {
+        let mut chunk = vec![0; 64 * 1024];
+        while let Ok(count @ 1..) = from.read(&mut chunk) {
             let due = Instant::now() + time;
-            if sender.send((due, piece[..count].to_vec())).is_err() {
+            if sender.send((due, chunk[..count].to_vec())).is_err() {
                 return;
             }
         }
@@ -73,10 +78,10 @@ fn carry(mut from: TcpStream, to: TcpStream, time: Duration, arrived: impl Fn() 
 }
 
 fn deliver(pieces: &Receiver<(Instant, Vec<u8>)>, mut to: TcpStream, arrived: &impl Fn()) {
-    for (due, piece) in pieces {
+    for (due, chunk) in pieces {
         thread::sleep(due.saturating_duration_since(Instant::now()));
         arrived();
-        if to.write_all(&piece).is_err() {
+        if to.write_all(&chunk).is_err() {
             break;
         }
     }

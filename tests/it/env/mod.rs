@@ -1,4 +1,4 @@
-//! What every test needs: a broker, a queue of its own, and the two commands under watch.
+//! Test support: brokers, unique queues, and the two commands with captured output.
 
 mod admin;
 mod asked;
@@ -41,7 +41,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long anything may take that should happen soon. Generous: only a failing test waits it out.
+/// The timeout for every wait. It is generous, as only a failing test reaches it.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A queue name that no other test, and no other run, uses.
@@ -51,13 +51,13 @@ pub fn unique(what: &str) -> String {
     format!("it-{what}-{}-{number}", std::process::id())
 }
 
-/// The numbers from 1 on, a line each.
+/// The numbers from 1 to `count`, one per line.
 pub fn numbered(count: u32) -> String {
     let numbers: Vec<String> = (1..=count).map(|number| number.to_string()).collect();
     numbers.join("\n") + "\n"
 }
 
-/// A file of the test's own, which goes with it.
+/// A temporary file, deleted on drop.
 pub struct Scratch(PathBuf);
 
 impl Scratch {
@@ -73,12 +73,12 @@ impl Scratch {
         scratch
     }
 
-    /// Its path.
+    /// The file's path.
     pub fn as_str(&self) -> &str {
         self.0.to_str().unwrap()
     }
 
-    /// What is in it.
+    /// The file's content.
     pub fn read(&self) -> Vec<u8> {
         std::fs::read(&self.0).unwrap()
     }
@@ -90,7 +90,7 @@ impl Drop for Scratch {
     }
 }
 
-/// Fails the test where large contents differ, without printing them.
+/// Compares large contents without printing them on failure.
 #[track_caller]
 pub fn assert_same(found: &[u8], expected: impl AsRef<[u8]>) {
     let expected = expected.as_ref();
@@ -99,12 +99,12 @@ pub fn assert_same(found: &[u8], expected: impl AsRef<[u8]>) {
     assert_eq!(found.len(), expected.len(), "bytes");
 }
 
-/// Asks again and again until `check` gives something.
+/// Polls until `check` returns a value.
 pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     wait_until(what, || check().ok_or("nothing"))
 }
 
-/// Asks again and again until `check` gives something. An error is what it found instead.
+/// Polls until `check` succeeds. On timeout, the failure shows its last error.
 pub fn wait_until<T, E: Display>(what: &str, mut check: impl FnMut() -> Result<T, E>) -> T {
     let deadline = Instant::now() + DEADLINE;
     loop {
@@ -112,7 +112,7 @@ pub fn wait_until<T, E: Display>(what: &str, mut check: impl FnMut() -> Result<T
             Ok(found) => return found,
             Err(found) => assert!(
                 Instant::now() < deadline,
-                "waited {DEADLINE:?} in vain: {what}; found {found}"
+                "timed out after {DEADLINE:?} waiting for {what}; found {found}"
             ),
         }
         thread::sleep(Duration::from_millis(10));

@@ -1,4 +1,4 @@
-//! A TCP proxy before a broker: it can hold back, slow down, stall and cut what passes.
+//! A TCP proxy that can hold, throttle, stall and cut connections to a broker.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How often a held or stalled connection looks whether it may go on.
-const LOOK: Duration = Duration::from_millis(5);
+/// How often a held or stalled connection checks whether it may continue.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Passes connections on to a broker.
+/// Forwards connections to a broker.
 pub struct Proxy {
     /// The broker's URL, through the proxy.
     pub url: String,
@@ -19,33 +19,33 @@ pub struct Proxy {
 
 #[derive(Default)]
 struct State {
-    /// All there have been; those that are over are gone.
+    /// Every connection so far. Closed ones can no longer be upgraded.
     connections: Mutex<Vec<Weak<Connection>>>,
-    /// Nothing passes.
+    /// Whether forwarding is suspended in both directions.
     stalled: AtomicBool,
-    /// So long nothing is taken from the client after each piece.
+    /// The delay after each chunk read from the client.
     pause: Duration,
 }
 
 struct Connection {
     client: TcpStream,
     server: TcpStream,
-    /// Nothing that the client sends arrives.
+    /// Whether the client's data is held back.
     held: AtomicBool,
 }
 
 impl Proxy {
-    /// Starts a proxy before the broker at `broker_url`.
+    /// Starts a proxy to the broker at `broker_url`.
     pub fn start(broker_url: &str) -> Self {
         Self::with_pause(broker_url, Duration::ZERO)
     }
 
-    /// Starts one that takes 8 MB a second at most from the client.
+    /// Starts a proxy that limits the client's uploads to 8 MB/s.
     pub fn slow(broker_url: &str) -> Self {
         Self::with_pause(broker_url, Duration::from_millis(2))
     }
 
-    /// Starts one that takes 300 kB a second at most from the client.
+    /// Starts a proxy that limits the client's uploads to 300 kB/s.
     pub fn crawl(broker_url: &str) -> Self {
         Self::with_pause(broker_url, Duration::from_millis(50))
     }
@@ -72,7 +72,7 @@ impl Proxy {
         Self { url, state }
     }
 
-    /// From now on nothing that the client sends over its connection number `index` arrives.
+    /// Holds back everything that the client sends on its connection number `index`.
     pub fn hold(&self, index: usize) {
         let connection = self.state.connections.lock().unwrap()[index].upgrade();
         connection.unwrap().held.store(true, Ordering::SeqCst);
@@ -83,7 +83,7 @@ impl Proxy {
         self.state.connections.lock().unwrap().len()
     }
 
-    /// Cuts all connections. New ones are taken.
+    /// Cuts all connections. New ones are still accepted.
     pub fn cut(&self) {
         let connections = self.state.connections.lock().unwrap();
         for connection in connections.iter().filter_map(Weak::upgrade) {
@@ -91,12 +91,12 @@ impl Proxy {
         }
     }
 
-    /// From now on nothing passes, not even the end of a connection.
+    /// Suspends all forwarding, including EOF.
     pub fn stall(&self) {
         self.state.stalled.store(true, Ordering::SeqCst);
     }
 
-    /// What was stalled passes again.
+    /// Resumes forwarding after a stall.
     pub fn restore(&self) {
         self.state.stalled.store(false, Ordering::SeqCst);
     }
@@ -123,33 +123,33 @@ impl State {
         }
     }
 
-    /// Passes on what one side sends, until either side ends.
+    /// Forwards one direction until either side closes.
     fn pump(&self, connection: &Connection, from_client: bool) -> std::io::Result<()> {
         let (mut from, mut to) = if from_client {
             (&connection.client, &connection.server)
         } else {
             (&connection.server, &connection.client)
         };
-        let mut piece = [0; 16 * 1024];
+        let mut chunk = [0; 16 * 1024];
         let mut due = Instant::now();
         loop {
-            let count = from.read(&mut piece)?;
+            let count = from.read(&mut chunk)?;
             while self.stalled.load(Ordering::SeqCst) {
-                thread::sleep(LOOK);
+                thread::sleep(POLL_INTERVAL);
             }
             while from_client && connection.held.load(Ordering::SeqCst) {
-                // The end of the client must still end the connection.
+                // A held connection must still close when the client disconnects.
                 if from.peek(&mut [0])? == 0 {
                     return Ok(());
                 }
-                thread::sleep(LOOK);
+                thread::sleep(POLL_INTERVAL);
             }
             if count == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
-            to.write_all(&piece[..count])?;
+            to.write_all(&chunk[..count])?;
             if from_client {
-                // Sleeps that take too long are made up for, but no longer ones.
+                // Catch up after oversleeping, but not after longer gaps.
                 let now = Instant::now();
                 due += self.pause;
                 thread::sleep(due.saturating_duration_since(now));

@@ -1,4 +1,4 @@
-//! A command under watch.
+//! A running process with captured output.
 
 use super::DEADLINE;
 use super::ended::Ended;
@@ -10,7 +10,7 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Starts any command under watch.
+/// Starts a command and captures its stdout and stderr.
 pub fn spawn(mut command: Command) -> Running {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let line = format!("{command:?}");
@@ -28,7 +28,7 @@ pub fn spawn(mut command: Command) -> Running {
     }
 }
 
-/// A command that runs. It is killed when dropped.
+/// A running process, killed on drop.
 pub struct Running {
     line: String,
     child: Child,
@@ -59,7 +59,7 @@ impl Running {
         }
     }
 
-    /// Waits for an event of this name, past others.
+    /// Waits for an event of this name, skipping others.
     pub fn event(&mut self, name: &str) -> Value {
         self.event_where(name, |_| true)
     }
@@ -69,8 +69,8 @@ impl Running {
         self.event_where(name, |event| event["body"] == body)
     }
 
-    /// One deadline for all: a command that tells something else again and again is not waited for.
-    fn event_where(&mut self, name: &str, is_it: impl Fn(&Value) -> bool) -> Value {
+    /// Uses one overall deadline, so that a stream of other events cannot extend the wait.
+    fn event_where(&mut self, name: &str, matches: impl Fn(&Value) -> bool) -> Value {
         let deadline = Instant::now() + DEADLINE;
         loop {
             let event = match self.stdout.next_by(deadline) {
@@ -78,7 +78,7 @@ impl Running {
                     .unwrap_or_else(|error| self.fail(&format!("{line}: {error}"))),
                 Err(why) => self.fail(&format!("no event {name}: {why:?}")),
             };
-            if event["event"] == name && is_it(&event) {
+            if event["event"] == name && matches(&event) {
                 return event;
             }
         }
@@ -89,17 +89,17 @@ impl Running {
         self.child.id()
     }
 
-    /// What the command reads as its stdin, where that was piped. It ends when this is dropped.
+    /// Takes the piped stdin. Dropping it sends EOF.
     pub fn stdin(&mut self) -> ChildStdin {
         self.child.stdin.take().unwrap()
     }
 
-    /// Sends a signal, as a person would: not twice in the same moment. The command counts from when
-    /// it has handled the last one, which it may do late.
+    /// Sends a signal, pausing first if one was sent before. The command merges signals that arrive soon after
+    /// it handled the previous one, and it may handle that one late.
     pub fn signal(&self, signal: Signal) {
-        const ALIKE: Duration = Duration::from_millis(150);
+        const SIGNAL_GAP: Duration = Duration::from_millis(150);
         if self.signalled.replace(true) {
-            thread::sleep(ALIKE);
+            thread::sleep(SIGNAL_GAP);
         }
         let pid = Pid::from_child(&self.child);
         kill_process(pid, signal).unwrap();
@@ -111,17 +111,17 @@ impl Running {
         self.child.wait().unwrap();
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     pub fn ended(self) -> Ended {
         self.ended_while(|_| {})
     }
 
-    /// Waits for the end, and tells the most memory that the command had at once, in KiB. Pages of
-    /// files do not count: a debug build's own file is large.
+    /// Waits for the process to exit, and also returns its peak memory in KiB. File-backed pages are excluded,
+    /// because a debug binary is large.
     pub fn ended_with_peak(self) -> (Ended, u64) {
         let mut peak = 0;
         let ended = self.ended_while(|pid| {
-            // For a moment after its start it still shares the memory of this process.
+            // Until it calls exec, the child shares this process's memory.
             let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
             if !["new_task", "worker"].contains(&name.trim_end()) {
                 return;
@@ -138,10 +138,10 @@ impl Running {
         (ended, peak)
     }
 
-    fn ended_while(mut self, mut look: impl FnMut(u32)) -> Ended {
+    fn ended_while(mut self, mut sample: impl FnMut(u32)) -> Ended {
         let deadline = Instant::now() + DEADLINE;
         let status = loop {
-            look(self.child.id());
+            sample(self.child.id());
             match self.child.try_wait().unwrap() {
                 Some(status) => break status,
                 None if Instant::now() > deadline => self.fail("it does not end"),
@@ -157,7 +157,7 @@ impl Running {
         }
     }
 
-    /// Sends SIGTERM and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub fn stopped(self) -> Ended {
         self.signal(Signal::TERM);
         self.ended()

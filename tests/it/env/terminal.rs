@@ -1,4 +1,4 @@
-//! A terminal in which a command runs, and what stands on its screen.
+//! Runs a command in a pseudo-terminal and reads the screen.
 
 use super::DEADLINE;
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use vt100::Parser;
 
-/// A terminal of some size.
+/// An emulated terminal with a running command.
 pub struct Terminal {
     parser: Arc<Mutex<Parser>>,
     master: Box<dyn MasterPty + Send>,
@@ -27,10 +27,10 @@ impl Terminal {
         let mut output = master.try_clone_reader().unwrap();
         let shown = Arc::clone(&parser);
         let reader = thread::spawn(move || {
-            let mut piece = [0; 4096];
-            // The end of a terminal is an error on Linux.
-            while let Ok(count @ 1..) = output.read(&mut piece) {
-                shown.lock().unwrap().process(&piece[..count]);
+            let mut chunk = [0; 4096];
+            // On Linux, reading a closed terminal returns an error instead of EOF.
+            while let Ok(count @ 1..) = output.read(&mut chunk) {
+                shown.lock().unwrap().process(&chunk[..count]);
             }
         });
         Self {
@@ -42,12 +42,12 @@ impl Terminal {
         }
     }
 
-    /// What stands on the screen, a line for each row.
+    /// The screen's text, one line per row.
     pub fn screen(&self) -> String {
         text(&self.parser)
     }
 
-    /// Waits until that stands on the screen, and returns all of it.
+    /// Waits until the screen contains `text`, and returns the whole screen.
     pub fn shows(&self, text: &str) -> String {
         let is_shown = || self.screen().contains(text);
         let shown = wait_until(is_shown);
@@ -56,20 +56,20 @@ impl Terminal {
         screen
     }
 
-    /// Types this.
+    /// Types `keys`.
     pub fn press(&mut self, keys: &str) {
         self.keys.write_all(keys.as_bytes()).unwrap();
         self.keys.flush().unwrap();
     }
 
-    /// Presses Ctrl+C between two drawings: the system throws away what was drawn and not yet read.
+    /// Presses Ctrl+C between two redraws, because the terminal then discards unread output.
     pub fn interrupt(&mut self) {
         let is_drawn = || self.parser.lock().unwrap().screen().cursor_position().1 == 0;
         assert!(wait_until(is_drawn), "the cursor does not rest");
         self.press("\x03");
     }
 
-    /// Waits for the command's end: its exit code, and what it leaves on the screen.
+    /// Waits for the command to exit, and returns its exit code and the final screen.
     pub fn ended(mut self) -> (u32, String) {
         let mut code = None;
         let is_over = wait_until(|| {
@@ -87,7 +87,7 @@ impl Terminal {
     }
 }
 
-/// Runs `command` in a terminal that nobody looks at. It goes when the first of the two is dropped.
+/// Runs `command` in a terminal whose output is not read. Dropping the returned master closes the terminal.
 pub fn in_terminal(
     command: &Command,
     columns: u16,
@@ -109,7 +109,7 @@ pub fn in_terminal(
     (pair.master, child)
 }
 
-/// Row by row: what a row ends with may have been written as one with the next.
+/// Reads the screen row by row, so that wrapped rows stay separate.
 fn text(parser: &Mutex<Parser>) -> String {
     let parser = parser.lock().unwrap();
     let (_, columns) = parser.screen().size();
@@ -118,10 +118,10 @@ fn text(parser: &Mutex<Parser>) -> String {
     rows.join("\n").trim_end().to_owned()
 }
 
-/// Whether it becomes so in time.
-fn wait_until(mut is_so: impl FnMut() -> bool) -> bool {
+/// Polls a condition, and returns whether it held before the deadline.
+fn wait_until(mut condition: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + DEADLINE;
-    while !is_so() {
+    while !condition() {
         if Instant::now() >= deadline {
             return false;
         }

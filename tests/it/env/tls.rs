@@ -1,15 +1,15 @@
-//! A broker that speaks TLS, with as many further listeners as a test has certificates to try.
+//! A TLS broker to which tests add a listener for each certificate.
 
 use super::{Broker, root, unique};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-/// What `scripts/certificates` makes.
+/// The files that `scripts/certificates` generates.
 pub struct Certificates(PathBuf);
 
 impl Certificates {
-    /// A set of its own, in a directory that goes with it.
+    /// Generates a new set in a directory that is deleted on drop.
     pub fn new() -> Self {
         let directory = std::env::temp_dir().join(unique("certificates"));
         let mut command = Command::new(root().join("scripts/certificates"));
@@ -17,7 +17,7 @@ impl Certificates {
         Self(directory)
     }
 
-    /// The path of one of them.
+    /// The path of a certificate or key.
     pub fn path(&self, name: &str) -> String {
         path(&self.0, name)
     }
@@ -37,7 +37,7 @@ fn path(directory: &Path, name: &str) -> String {
 pub struct Tls(pub Broker);
 
 impl Tls {
-    /// The one that tests share.
+    /// The TLS broker that tests share.
     pub fn shared() -> &'static Self {
         static SHARED: OnceLock<Tls> = OnceLock::new();
         SHARED.get_or_init(|| Self(Broker::with_tls()))
@@ -62,7 +62,7 @@ impl Tls {
                 )
             })
             .collect();
-        // A port that was free may be taken a moment later: then the next one.
+        // Another process may take a free port first; then try the next.
         let eval = format!(
             r"Open = fun Open({{Address, Options}}, Tries) ->
                 {{ok, Ip}} = inet:parse_address(Address),

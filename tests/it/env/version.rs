@@ -1,4 +1,4 @@
-//! What differs between versions of RabbitMQ, and how a test says so.
+//! Broker versions, and notices for tests that do not apply to a broker or machine.
 
 use super::Broker;
 use amiquip::{AmqpValue, Connection};
@@ -29,20 +29,20 @@ impl fmt::Display for Version {
 }
 
 impl Broker {
-    /// The version that the broker tells each client.
+    /// The version that the broker announces to clients.
     pub fn version(&self) -> Version {
         let connection = Connection::insecure_open(&self.url).unwrap();
-        let told = connection.server_properties().get("version").cloned();
+        let printed = connection.server_properties().get("version").cloned();
         connection.close().unwrap();
-        match told {
+        match printed {
             Some(AmqpValue::LongString(ref text)) => Version::parse(text),
             _ => None,
         }
-        .unwrap_or_else(|| panic!("the broker told no version: {told:?}"))
+        .unwrap_or_else(|| panic!("the broker told no version: {printed:?}"))
     }
 }
 
-/// Says on the test's own output, also where the test passes, which part of it was left out and why.
+/// Prints why part of a test is skipped on this broker, even if the test passes.
 pub fn left_out(version: Version, why: &str) {
     let why: Vec<&str> = why.lines().map(str::trim).collect();
     tell(&format!(
@@ -51,8 +51,7 @@ pub fn left_out(version: Version, why: &str) {
     ));
 }
 
-/// Whether this machine has the program. Says on the test's own output that the test was left out
-/// where it has not.
+/// Whether the program is installed. If not, prints that the test is skipped.
 pub fn has_program(name: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = std::env::split_paths(&path).any(|directory| directory.join(name).is_file());
@@ -62,7 +61,7 @@ pub fn has_program(name: &str) -> bool {
     found
 }
 
-/// Whether this user may make namespaces, by `unshare` with these arguments, in which `true` is run.
+/// Whether this user may run `unshare` with these arguments.
 pub fn may_unshare(arguments: &[&str]) -> bool {
     if !has_program("unshare") {
         return false;
@@ -75,7 +74,7 @@ pub fn may_unshare(arguments: &[&str]) -> bool {
     may
 }
 
-/// The same, where the machine is why.
+/// Prints why a test is skipped on this machine.
 fn left_out_here(why: &str) {
     tell(&format!("left out: {why}"));
 }
@@ -83,6 +82,6 @@ fn left_out_here(why: &str) {
 fn tell(what: &str) {
     let test = std::thread::current();
     let line = format!("{}: {what}\n", test.name().unwrap_or("a test"));
-    // Not by a macro: the test runner would keep that from view.
+    // The test runner would capture `eprintln!`.
     std::io::stderr().write_all(line.as_bytes()).unwrap();
 }

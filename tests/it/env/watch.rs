@@ -1,4 +1,4 @@
-//! What a worker serves with `--metrics`, as those see it who watch it.
+//! An HTTP client for `worker --metrics`.
 
 use super::{Running, wait_for};
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-/// An answer over HTTP.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct HttpAnswer {
     pub status: u16,
@@ -15,33 +15,33 @@ pub struct HttpAnswer {
     pub body: String,
 }
 
-/// The address at which this worker says that it serves.
+/// Reads the metrics address from the worker's stderr.
 pub fn served_at(worker: &mut Running) -> String {
     let line = worker.message("metrics are at http://");
     let (_, rest) = line.split_once("http://").unwrap();
     rest.trim_end_matches("/metrics").to_owned()
 }
 
-/// What a server answers to `request`, which is sent as it is.
+/// Sends `request` verbatim and returns the response.
 pub fn ask(address: &str, request: &str) -> HttpAnswer {
     let mut socket = TcpStream::connect(address).unwrap();
     socket.write_all(request.as_bytes()).unwrap();
     answer(&mut socket)
 }
 
-/// The answer to GET.
+/// Sends a GET request over TCP.
 pub fn get(address: &str, path: &str) -> HttpAnswer {
     ask(address, &format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n"))
 }
 
-/// The same over a Unix socket.
+/// Sends a GET request over a Unix socket.
 pub fn get_from_file(socket: &Path, path: &str) -> HttpAnswer {
     let mut socket = UnixStream::connect(socket).unwrap();
     write!(socket, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
     answer(&mut socket)
 }
 
-/// Reads an answer to its end.
+/// Reads a response until EOF.
 pub fn answer(socket: &mut impl Read) -> HttpAnswer {
     let mut text = String::new();
     socket.read_to_string(&mut text).unwrap();
@@ -54,7 +54,7 @@ pub fn answer(socket: &mut impl Read) -> HttpAnswer {
     }
 }
 
-/// Waits until `/readyz` answers so.
+/// Waits until `/readyz` returns `status` with `text` in its body.
 pub fn becomes(address: &str, status: u16, text: &str) {
     wait_for(&format!("/readyz: {status} {text}"), || {
         let answer = get(address, "/readyz");
@@ -62,7 +62,7 @@ pub fn becomes(address: &str, status: u16, text: &str) {
     });
 }
 
-/// The numbers of a worker, each under its name and labels in their order.
+/// A worker's samples, keyed by metric name and sorted labels.
 pub fn numbers(address: &str) -> BTreeMap<String, f64> {
     let answer = get(address, "/metrics");
     assert_eq!(answer.status, 200, "{answer:?}");
@@ -75,7 +75,7 @@ pub fn numbers(address: &str) -> BTreeMap<String, f64> {
         .collect()
 }
 
-/// A series with its labels in the order of their names.
+/// Sorts the labels of a series by name.
 fn ordered(series: &str) -> String {
     let Some((name, labels)) = series.trim_end_matches('}').split_once('{') else {
         return series.to_owned();
