@@ -61,7 +61,8 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
         // First of all: files that cannot be used are told even where no broker answers. They may lie
         // where reading hangs.
         Scheme::Tls => {
-            let peer = Peer::new(endpoint, &endpoint.host, &options.tls);
+            let server_name = endpoint.server_name.as_ref().unwrap_or(&endpoint.host);
+            let peer = Peer::new(endpoint, server_name, &options.tls);
             let what = "the certificates could not be read";
             Some(attempt.in_background(what, move |_| Ok((peer.session()?, peer)))?)
         }
@@ -154,7 +155,7 @@ impl Attempt<'_> {
         let (watched, observed) = (socket.as_raw_fd(), &watchdog.observed);
         let transport: Box<dyn Transport> = match tls {
             None => Box::new(socket),
-            Some(session) => Box::new(TlsStream::shake_hands(session, socket, observed)?),
+            Some(session) => Box::new(TlsStream::handshake(session, socket, observed)?),
         };
         let is_set = watchdog.socket.set_nonblocking(true);
         is_set.map_err(|error| self.failed(&error))?;

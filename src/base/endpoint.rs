@@ -1,22 +1,26 @@
-//! Where a broker is, and who we are to it, as users write it into a URL or a file.
+//! Parses broker URLs into address, vhost, credentials and connection options.
 
 #[cfg(test)]
 mod fuzz;
+mod query;
+
+pub use query::UrlOptions;
 
 use super::fault::{Fault, Kind};
-use super::text::{is_harmful, without_mark};
+use super::password::Password;
+use super::text::is_harmful;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use query::Query;
 use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
-use std::path::Path;
 use url::Url;
 
-/// The ports of `amqp://` and `amqps://` without one (registered with IANA).
+/// The default ports of `amqp://` and `amqps://`, as registered with IANA.
 const AMQP_PORT: u16 = 5672;
 const AMQPS_PORT: u16 = 5671;
 
-/// How a connection is carried.
+/// The transport of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
     /// `amqp://`: plain TCP.
@@ -25,21 +29,21 @@ pub enum Scheme {
     Tls,
 }
 
-/// How we show who we are.
+/// The SASL authentication mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogIn {
-    /// By user name and password (SASL's PLAIN).
+    /// PLAIN: user name and password.
     Password,
-    /// By the certificate that TLS has shown (SASL's EXTERNAL).
+    /// EXTERNAL: the TLS client certificate.
     Certificate,
 }
 
 /// One node of a broker, with the vhost and the credentials to use there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// How the connection is carried.
+    /// Plain TCP or TLS.
     pub scheme: Scheme,
-    /// How we show who we are.
+    /// The authentication mechanism.
     pub log_in: LogIn,
     /// Host name or IP address, without brackets.
     pub host: String,
@@ -51,57 +55,77 @@ pub struct Endpoint {
     pub user: String,
     /// Password, decoded.
     pub password: Password,
+    /// The name to request and verify in the TLS handshake, if it differs from the host.
+    pub server_name: Option<String>,
+    /// Connection options from the query.
+    pub options: UrlOptions,
 }
 
 impl Endpoint {
     /// Parses an `amqp://` or `amqps://` URL.
     ///
-    /// No user means `guest` with the password `guest`, no host `localhost`, no port 5672 or, with
-    /// TLS, 5671. No path and `/` both mean the vhost `/`; other vhosts are percent-encoded.
-    /// `?auth_mechanism=external` logs in by certificate.
+    /// The defaults are user `guest`, password `guest`, host `localhost` and port 5672, or 5671
+    /// with TLS. An empty path, `/` and Celery's `//` all mean the vhost `/`; other vhosts are
+    /// percent-encoded. The query may contain RabbitMQ's URI parameters.
     ///
     /// # Errors
-    /// [`Kind::SetUp`]. The message never quotes the URL, which may hold a password.
+    /// [`Kind::SetUp`]. The message never quotes the URL, which may contain a password.
     pub fn parse(text: &str) -> Result<Self, Fault> {
-        let url = Url::parse(text).map_err(|error| unusable(&syntax_hint(text, error)))?;
+        if has_stray_comma(text) {
+            return Err(invalid_url(
+                "a comma is not followed by amqp:// or amqps://; write each node as a complete \
+                 URL, and %2C for a comma within one",
+            ));
+        }
+        let url = Url::parse(text).map_err(|error| invalid_url(&syntax_hint(text, error)))?;
         let (scheme, port) = match url.scheme() {
             "amqp" => (Scheme::Tcp, AMQP_PORT),
             "amqps" => (Scheme::Tls, AMQPS_PORT),
             // `localhost:5672` has the scheme `localhost`.
             _ => {
-                return Err(unusable(
+                return Err(invalid_url(
                     "it should look like amqp://user:password@host:5672/vhost, or begin with \
                      amqps:// for TLS",
                 ));
             }
         };
         if url.fragment().is_some() {
-            return Err(unusable(
+            return Err(invalid_url(
                 "it contains a `#`; write %23 for a `#` in a password, or use --password-file",
             ));
         }
-        // The parser has resolved these by now, and another vhost would be taken.
-        let path = text.to_ascii_lowercase().replace("%2e", ".");
+        // The URL parser resolves dot segments, which would silently select another vhost.
+        let before_query = text.split('?').next().unwrap_or_default();
+        let path = before_query.to_ascii_lowercase().replace("%2e", ".");
         if path
-            .split(['/', '?'])
+            .split('/')
             .skip(3)
             .any(|part| [".", ".."].contains(&part))
         {
-            return Err(unusable("a vhost named `.` or `..` cannot stand in a URL"));
+            return Err(invalid_url(
+                "a vhost named `.` or `..` cannot stand in a URL",
+            ));
         }
         let user = match url.username() {
             "" => "guest",
             user => user,
         };
         let password = url.password().unwrap_or("guest");
+        let query = url
+            .query()
+            .map(Query::parse)
+            .transpose()?
+            .unwrap_or_default();
         Ok(Self {
             scheme,
-            log_in: log_in(&url)?,
+            log_in: query.log_in.unwrap_or(LogIn::Password),
             host: host(&url)?,
             port: url.port().unwrap_or(port),
             vhost: vhost(url.path())?,
             user: decode(user, "user name")?,
             password: Password::new(decode(password, "password")?),
+            server_name: query.server_name,
+            options: query.options,
         })
     }
 
@@ -121,7 +145,7 @@ impl Endpoint {
     }
 }
 
-/// The URL without the password.
+/// Formats the URL without the password and the query.
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.scheme {
@@ -129,18 +153,18 @@ impl fmt::Display for Endpoint {
             Scheme::Tls => "amqps://",
         })?;
         if self.log_in == LogIn::Password {
-            write!(f, "{}@", utf8_percent_encode(&self.user, UNSAFE))?;
+            write!(f, "{}@", utf8_percent_encode(&self.user, RESERVED))?;
         }
         f.write_str(&self.address())?;
         match self.vhost.as_str() {
             "/" => Ok(()),
-            vhost => write!(f, "/{}", utf8_percent_encode(vhost, UNSAFE)),
+            vhost => write!(f, "/{}", utf8_percent_encode(vhost, RESERVED)),
         }
     }
 }
 
-/// What does not stand as it is in the user and vhost parts of a URL.
-const UNSAFE: &AsciiSet = &NON_ALPHANUMERIC
+/// The characters to percent-encode in the user name and vhost.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
@@ -150,54 +174,71 @@ fn host(url: &Url) -> Result<String, Fault> {
     let host = url.host_str().unwrap_or_default();
     match decode(host.trim_matches(['[', ']']), "host")? {
         host if host.is_empty() => Ok("localhost".to_owned()),
-        // It is shown in messages and events, and no host is called so.
-        host if host.contains(is_harmful) => Err(unusable("its host contains control characters")),
+        // The host is printed in messages and events, and no valid name has such characters.
+        host if host.contains(is_harmful) => {
+            Err(invalid_url("its host contains control characters"))
+        }
         host => Ok(host),
     }
 }
 
-/// The one thing that may be asked for behind a `?`, in RabbitMQ's own spelling. Anything else may
-/// be part of a password.
-fn log_in(url: &Url) -> Result<LogIn, Fault> {
-    match url.query().map(str::to_ascii_lowercase).as_deref() {
-        None | Some("auth_mechanism=plain") => Ok(LogIn::Password),
-        Some("auth_mechanism=external") => Ok(LogIn::Certificate),
-        Some(_) => Err(unusable(
-            "it holds a `?`, behind which only auth_mechanism=external may stand; heartbeat, \
-             time-outs and certificates are options of the command, and a `?` in a password is \
-             written %3F",
-        )),
+/// Whether `url` has a comma outside its credentials. Such a comma separates list entries, and the
+/// entry after it lacks a scheme.
+fn has_stray_comma(url: &str) -> bool {
+    let after_credentials = url.split_once('@').map_or(url, |(_, rest)| rest);
+    after_credentials.contains(',')
+}
+
+/// Splits a comma-separated list of URLs. Only a comma that precedes a scheme is a separator, so a
+/// password may contain commas.
+pub fn split_urls(list: &str) -> Vec<&str> {
+    let mut urls = Vec::new();
+    let mut start = 0;
+    for (comma, _) in list.match_indices(',') {
+        if starts_with_scheme(list[comma + 1..].trim_start()) {
+            urls.push(list[start..comma].trim());
+            start = comma + 1;
+        }
     }
+    urls.push(list[start..].trim());
+    urls
+}
+
+fn starts_with_scheme(text: &str) -> bool {
+    ["amqp:", "amqps:"].iter().any(|scheme| {
+        let prefix = text.get(..scheme.len());
+        prefix.is_some_and(|prefix| prefix.eq_ignore_ascii_case(scheme))
+    })
 }
 
 fn vhost(path: &str) -> Result<String, Fault> {
     match path.strip_prefix('/').unwrap_or(path) {
-        "" => Ok("/".to_owned()),
-        path if path.contains('@') => Err(unusable(
+        "" | "/" => Ok("/".to_owned()),
+        path if path.contains('@') => Err(invalid_url(
             "there is an `@` in its path; write %2F for a `/` in a password, %40 for an `@` in a \
              vhost, or use --password-file",
         )),
-        path if path.contains('/') => Err(unusable(
+        path if path.contains('/') => Err(invalid_url(
             "its path has several parts, but a vhost is one part; write %2F for a `/` in it",
         )),
         path => {
             let vhost = decode(path, "vhost")?;
             if vhost.len() > 255 {
-                return Err(unusable("its vhost is longer than 255 bytes"));
+                return Err(invalid_url("its vhost is longer than 255 bytes"));
             }
             Ok(vhost)
         }
     }
 }
 
-fn decode(part: &str, what: &str) -> Result<String, Fault> {
+fn decode(part: &str, name: &str) -> Result<String, Fault> {
     let text = percent_decode_str(part).decode_utf8();
-    let why = |_| unusable(&format!("its {what} is not UTF-8 after percent-decoding"));
-    text.map(Cow::into_owned).map_err(why)
+    let to_fault = |_| invalid_url(&format!("its {name} is not UTF-8 after percent-decoding"));
+    text.map(Cow::into_owned).map_err(to_fault)
 }
 
-/// What is wrong with a URL that does not parse. A password with a bare special character is the
-/// usual cause: `amqp://me:a#b@host` ends the address at the `#`.
+/// Explains why a URL does not parse. The usual cause is an unencoded special character in the
+/// password: in `amqp://me:a#b@host`, the `#` ends the authority.
 fn syntax_hint(text: &str, error: url::ParseError) -> String {
     if text.is_empty() {
         return "it is empty".to_owned();
@@ -227,58 +268,15 @@ fn syntax_hint(text: &str, error: url::ParseError) -> String {
     error.to_string()
 }
 
-fn unusable(why: &str) -> Fault {
+fn invalid_url(reason: &str) -> Fault {
     Fault::new(
         Kind::SetUp,
-        format!("the broker's URL cannot be used: {why}"),
+        format!("the broker's URL cannot be used: {reason}"),
     )
 }
 
-/// A password. It cannot be printed: `Debug` shows stars and there is no `Display`.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Password(String);
-
-impl Password {
-    /// Wraps `text`.
-    pub fn new(text: String) -> Self {
-        Self(text)
-    }
-
-    /// The password in a file.
-    pub fn read(path: &Path) -> Result<Self, Fault> {
-        let unusable = |why: String| {
-            let text = format!("cannot read the password file {}: {why}", path.display());
-            Fault::new(Kind::SetUp, text)
-        };
-        let bytes = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
-        let text = without_mark(&bytes).map_err(unusable)?;
-        let text = std::str::from_utf8(text).map_err(|_| unusable("it is not UTF-8".into()))?;
-        let password = match text.strip_suffix('\n') {
-            Some(line) => line.strip_suffix('\r').unwrap_or(line),
-            None => text,
-        };
-        let why = match password {
-            _ if password.contains('\0') => "it contains a NUL byte",
-            "" => "it is empty, or its first line is",
-            _ if password.ends_with('\n') => "there is a blank line behind the password",
-            _ => return Ok(Self(password.to_owned())),
-        };
-        Err(unusable(why.to_owned()))
-    }
-
-    /// The text itself, for the handshake alone.
-    pub(crate) fn reveal(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for Password {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("***")
-    }
-}
-
-/// The same URL with this password, for a command that is to use it. One that cannot be read stays as it is.
+/// Returns `url` with `password` inserted, for passing to a command. An invalid URL is returned
+/// unchanged.
 pub fn with_password(url: &str, password: &Password) -> String {
     let Ok(mut url) = Url::parse(url) else {
         return url.to_owned();
@@ -286,7 +284,7 @@ pub fn with_password(url: &str, password: &Password) -> String {
     if url.username().is_empty() {
         let _ = url.set_username("guest");
     }
-    // Also a comma, which stands between URLs.
+    // Commas are encoded too, because they separate URLs.
     let password = utf8_percent_encode(password.reveal(), NON_ALPHANUMERIC).to_string();
     let _ = url.set_password(Some(&password));
     url.into()

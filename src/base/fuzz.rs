@@ -1,15 +1,15 @@
-//! Runs property tests of whatever reads what others wrote: each for a moment with the other tests,
-//! and for minutes with `scripts/fuzz`.
+//! Runs the property tests of parsers: briefly in the test suite, and for minutes with
+//! `scripts/fuzz`.
 
 use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, TestCaseError, TestRunner};
 use std::time::{Duration, Instant};
 
-/// Cases in an ordinary run of the tests: all properties together take a few seconds.
+/// Cases per property in a normal test run. All properties together take a few seconds.
 const CASES: u32 = 256;
 
-/// Checks that `test` holds for whatever `strategy` comes up with: for [`CASES`] cases, and then
-/// until `FUZZ_SECONDS` have passed, where that is set. A case that fails is shrunk and printed.
+/// Checks `test` against [`CASES`] values from `strategy`, and continues until `FUZZ_SECONDS` have
+/// elapsed if that variable is set. A failing case is shrunk and printed.
 pub(crate) fn check<S: Strategy>(
     strategy: &S,
     test: impl Fn(S::Value) -> Result<(), TestCaseError>,
@@ -19,15 +19,15 @@ pub(crate) fn check<S: Strategy>(
     let limit = Duration::from_secs(limit.unwrap_or(0));
     let config = Config {
         cases: CASES,
-        // Nothing is written into the source tree: a case that fails becomes an ordinary test.
+        // Keep the source tree clean. Turn a failing case into a regular test instead.
         failure_persistence: None,
         ..Config::default()
     };
     let started = Instant::now();
     let mut cases = 0_u64;
     loop {
-        // A runner counts its cases, and runs no more once it has had enough; each has a seed of
-        // its own.
+        // A runner stops after its configured cases, so each round needs a new one, with a new
+        // seed.
         if let Err(error) = TestRunner::new(config.clone()).run(strategy, &test) {
             panic!("{error}");
         }
@@ -39,7 +39,7 @@ pub(crate) fn check<S: Strategy>(
     if !limit.is_zero() {
         let name = std::thread::current().name().unwrap_or("?").to_owned();
         let seconds = started.elapsed().as_secs();
-        #[allow(clippy::print_stdout, reason = "it is what the run is for")]
+        #[allow(clippy::print_stdout, reason = "the case count is the run's result")]
         {
             println!("fuzz: {name}: {cases} cases in {seconds} s");
         }

@@ -1,21 +1,28 @@
-//! Small things that all else rests on. They know nothing of AMQP's library, and not of each
-//! other, but for faults and what is shown of bytes.
+//! Shared foundations: faults, broker URLs, signals, threads, text and time. Nothing here depends
+//! on the AMQP client library or on any other module of the crate.
 
 mod endpoint;
 mod fault;
+mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod init;
+mod password;
 pub mod refusal;
 mod signals;
 mod text;
+mod threads;
 mod time;
 
-pub use endpoint::{Endpoint, LogIn, Password, Scheme, with_password};
+pub use endpoint::{Endpoint, LogIn, Scheme, UrlOptions, split_urls, with_password};
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
-pub use signals::{
-    Cancellation, EndsAt, WhenCancelled, cancellation, interruptible, is_cancelled,
-    is_first_process, on_signal, spawn, supervise, within,
-};
+pub use file::read_bounded;
+pub use init::{is_first_process, supervise};
+pub use password::Password;
+pub use signals::{EndsAt, on_signal};
 pub(crate) use text::is_harmful;
 pub use text::{MARK, conceal, counted, escape, quoted, without_mark};
+pub use threads::{
+    Cancellation, WhenCancelled, cancellation, interruptible, is_cancelled, spawn, within,
+};
 pub use time::{Backoff, duration, duration_in, jittered, milliseconds, rounded};

@@ -1,14 +1,13 @@
-//! Text: made harmless for a terminal, quoted for a shell, counted, and as editors save it.
+//! Text helpers: terminal escaping, shell quoting, plurals and byte order marks.
 
 use std::fmt::Write as _;
 
-/// `bytes` as one line of text without control characters.
+/// Converts `bytes` to one line of text without control characters.
 ///
-/// Tab, newline and carriage return become `\t`, `\n`, `\r`; other control characters and bytes
-/// that are not UTF-8 become `\xNN` or `\u{NNNN}`. Among the control characters are the ones
-/// that turn the direction of writing (Unicode's bidirectional controls), as they can make a
-/// line read as something else. A backslash stays as it is: the text is for people to read, and
-/// JSON events have the exact bytes.
+/// Tab, newline and carriage return become `\t`, `\n` and `\r`. Other control characters and
+/// invalid UTF-8 become `\xNN` or `\u{NNNN}`. Unicode's bidirectional controls are escaped too,
+/// because they can disguise a line's content. Backslashes are left alone: the result is for
+/// display, and JSON events carry the exact bytes.
 pub fn escape(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
@@ -25,9 +24,10 @@ pub fn escape(bytes: &[u8]) -> String {
     out
 }
 
-/// `text` with the second of each two in the place of the first.
+/// Redacts `text` by applying each `(secret, replacement)` pair.
 pub fn conceal(text: String, secrets: &[(String, String)]) -> String {
-    let replace = |text: String, (secret, shown): &(String, String)| text.replace(secret, shown);
+    let replace =
+        |text: String, (secret, replacement): &(String, String)| text.replace(secret, replacement);
     secrets.iter().fold(text, replace)
 }
 
@@ -46,24 +46,24 @@ fn push_escaped(out: &mut String, c: char) {
     }
 }
 
-/// Whether a terminal would obey this character instead of showing it.
+/// Whether a terminal would interpret `c` instead of displaying it.
 pub(crate) fn is_harmful(c: char) -> bool {
-    c.is_control() || turns_text(c)
+    c.is_control() || is_layout_control(c)
 }
 
-/// Line and paragraph separators and the bidirectional controls of Unicode Annex 9.
-fn turns_text(c: char) -> bool {
+/// Whether `c` is a line or paragraph separator, or a bidirectional control (Unicode Annex 9).
+fn is_layout_control(c: char) -> bool {
     matches!(
         c,
         '\u{061c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
     )
 }
 
-/// `word` as a shell reads it, on one line without control characters. These, and bytes that are not UTF-8,
-/// take a `$'…'`, which dash does not know.
+/// Quotes `word` for a shell, on one line. Control characters and invalid UTF-8 require the `$'…'`
+/// syntax, which dash does not support.
 pub fn quoted(word: &[u8]) -> String {
-    let shown = escape(word);
-    if shown.as_bytes() != word {
+    let escaped = escape(word);
+    if escaped.as_bytes() != word {
         let bytes = word.iter().map(|byte| match byte {
             b' '..=b'~' if !b"\\'".contains(byte) => char::from(*byte).to_string(),
             _ => format!("\\{byte:03o}"),
@@ -72,12 +72,12 @@ pub fn quoted(word: &[u8]) -> String {
     }
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"%+,-./:=@_".contains(byte);
     if !word.is_empty() && word.iter().all(is_plain) {
-        return shown;
+        return escaped;
     }
-    format!("'{}'", shown.replace('\'', r"'\''"))
+    format!("'{}'", escaped.replace('\'', r"'\''"))
 }
 
-/// `1 task`, `2 tasks`: any noun whose plural ends in `s`.
+/// Formats a count with a noun whose plural ends in `s`: `1 task`, `2 tasks`.
 pub fn counted(count: u64, noun: &str) -> String {
     match count {
         1 => format!("1 {noun}"),
@@ -85,13 +85,13 @@ pub fn counted(count: u64, noun: &str) -> String {
     }
 }
 
-/// UTF-8's byte order mark (U+FEFF), which some editors put in front of a text.
+/// The UTF-8 byte order mark (U+FEFF), which some editors write at the start of a file.
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// `text` without the mark in front of it.
+/// Strips a leading UTF-8 byte order mark.
 ///
 /// # Errors
-/// It is UTF-16, which nothing here reads; with the way out.
+/// Fails with conversion advice if `text` starts with a UTF-16 byte order mark.
 pub fn without_mark(text: &[u8]) -> Result<&[u8], String> {
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err("it is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8 FILE`".to_owned());
@@ -106,14 +106,14 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn plain_text_stays_as_it_is() {
+    fn plain_text_is_unchanged() {
         assert_eq!(escape(b"resize photo.jpg..."), "resize photo.jpg...");
         assert_eq!(escape("Grüße, 世界".as_bytes()), "Grüße, 世界");
         assert_eq!(escape(br"C:\new"), r"C:\new");
     }
 
     #[test]
-    fn terminal_controls_are_shown_not_obeyed() {
+    fn escapes_terminal_controls() {
         assert_eq!(escape(b"\x1b[31mred\x07"), r"\x1b[31mred\x07");
         assert_eq!(escape("\u{9b}2J".as_bytes()), r"\u{9b}2J");
         assert_eq!(escape(b"a\tb\nc\rd\0e\x7f"), r"a\tb\nc\rd\x00e\x7f");
@@ -121,12 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_shown_in_hexadecimal() {
+    fn escapes_invalid_utf8_as_hex() {
         assert_eq!(escape(b"ok\xff\xfe."), r"ok\xff\xfe.");
     }
 
     #[test]
-    fn a_shell_reads_a_quoted_word_as_it_was() {
+    fn quoted_words_round_trip_through_a_shell() {
         let words = [
             "a-b.jpg", "", "a b", "it's", "$x`y`", "~", "ä", "\t'\\9", "\u{202e}",
         ];
@@ -143,21 +143,21 @@ mod tests {
     #[test]
     fn fuzz_escapes() {
         fuzz::check(&proptest::collection::vec(any::<u8>(), 0..60), |bytes| {
-            let shown = escape(&bytes);
-            prop_assert_eq!(&shown, &escape(shown.as_bytes()));
-            prop_assert!(!shown.chars().any(char::is_control));
+            let escaped = escape(&bytes);
+            prop_assert_eq!(&escaped, &escape(escaped.as_bytes()));
+            prop_assert!(!escaped.chars().any(char::is_control));
             Ok(())
         });
     }
 
     #[test]
-    fn one_is_no_plural() {
+    fn pluralizes_all_counts_but_one() {
         let all = [0, 1, 2].map(|count| counted(count, "task"));
         assert_eq!(all, ["0 tasks", "1 task", "2 tasks"]);
     }
 
     #[test]
-    fn a_mark_is_no_text_and_utf_16_is_refused() {
+    fn strips_utf8_bom_and_rejects_utf16() {
         assert_eq!(without_mark("\u{feff}ä".as_bytes()), Ok("ä".as_bytes()));
         assert_eq!(without_mark(b"a"), Ok(&b"a"[..]));
         assert_eq!(without_mark(b""), Ok(&b""[..]));

@@ -1,34 +1,36 @@
-//! Time: durations as users write them, and how long to wait before trying again.
+//! Duration parsing and formatting, and exponential backoff.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// How to write one.
-const FORMS: &str = "write it as `90` (seconds), `1.5s`, `10m`, `1h 30m` or `500ms`";
+/// The error message for a malformed duration.
+const SYNTAX_HINT: &str = "write it as `90` (seconds), `1.5s`, `10m`, `1h 30m` or `500ms`";
 
-/// Bounded by far more than anyone waits, and far less than clocks can tell.
+/// Parses a duration of at most a year: longer than any real wait, yet too short to overflow a
+/// clock.
 pub fn duration(text: &str) -> Result<Duration, String> {
     const MAX: Duration = Duration::from_secs(366 * 24 * 60 * 60);
     duration_in(text, Duration::ZERO..=MAX, "it must be at most a year")
 }
 
-/// A duration in this range; `else_say` is told of others.
+/// Parses a duration within `range`, failing with `range_error` outside it.
 pub fn duration_in(
     text: &str,
     range: RangeInclusive<Duration>,
-    else_say: &str,
+    range_error: &str,
 ) -> Result<Duration, String> {
-    let duration = parse(text).ok_or(FORMS)?;
+    let duration = parse(text).ok_or(SYNTAX_HINT)?;
     if range.contains(&duration) {
         Ok(duration)
     } else {
-        Err(else_say.to_owned())
+        Err(range_error.to_owned())
     }
 }
 
-/// As `sleep` and `timeout` take it, one number with or without a unit; or several with theirs.
+/// Parses one number with an optional unit, as `sleep` and `timeout` do, or several numbers with a
+/// unit each.
 fn parse(text: &str) -> Option<Duration> {
     let text = text.trim();
     let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.'));
@@ -46,23 +48,23 @@ fn parse(text: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(number.parse::<f64>().ok()? * unit.as_secs_f64()).ok()
 }
 
-/// In whole milliseconds.
+/// Converts `duration` to whole milliseconds, saturating on overflow.
 pub fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// In whole seconds, from the first on.
-pub fn rounded(passed: Duration) -> humantime::FormattedDuration {
-    let unit = if passed < Duration::from_secs(1) {
+/// Formats `elapsed` in whole seconds, or in milliseconds if below one second.
+pub fn rounded(elapsed: Duration) -> humantime::FormattedDuration {
+    let unit = if elapsed < Duration::from_secs(1) {
         Duration::from_millis(1)
     } else {
         Duration::from_secs(1)
     };
-    let units = passed.as_millis() / unit.as_millis();
+    let units = elapsed.as_millis() / unit.as_millis();
     humantime::format_duration(unit * u32::try_from(units).unwrap_or(u32::MAX))
 }
 
-/// Waits that double, without jitter: who sends over a network adds it ([`jittered`]).
+/// Exponential backoff without jitter. Network clients add it with [`jittered`].
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -71,15 +73,15 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The first wait after a lost connection. A broker that was only restarted answers again
-    /// within seconds (measured: 1.3 s for `stop_app` and `start_app`), and work should go on
-    /// less than a second after that.
+    /// The initial delay after a lost connection. A restarted broker is back within seconds
+    /// (measured: 1.3 s for `stop_app` and `start_app`), and work should resume less than a second
+    /// later.
     pub const FIRST: Duration = Duration::from_millis(100);
 
-    /// The longest wait between two tries. Each costs the broker one connection attempt.
+    /// The maximum delay between retries, each of which costs the broker a connection attempt.
     pub const MAX: Duration = Duration::from_millis(800);
 
-    /// Waits that double from `first` to `max`.
+    /// Creates a backoff that doubles from `first` to `max`.
     pub fn new(first: Duration, max: Duration) -> Self {
         Self {
             first,
@@ -88,14 +90,14 @@ impl Backoff {
         }
     }
 
-    /// The next wait.
+    /// Returns the current delay and doubles the next one.
     pub fn step(&mut self) -> Duration {
         let step = self.next;
         self.next = step.saturating_mul(2).min(self.max);
         step
     }
 
-    /// All went well: the next wait is the first.
+    /// Restores the initial delay after a success.
     pub fn reset(&mut self) {
         self.next = self.first;
     }
@@ -107,9 +109,9 @@ impl Default for Backoff {
     }
 }
 
-/// Between a half and the whole of it, so that many clients do not return at once.
-pub fn jittered(wait: Duration) -> Duration {
-    wait.mul_f64(0.5 + random_fraction() / 2.0)
+/// Returns a random 50 to 100 % of `delay`, so that clients do not all reconnect at once.
+pub fn jittered(delay: Duration) -> Duration {
+    delay.mul_f64(0.5 + random_fraction() / 2.0)
 }
 
 /// A number in 0..1 that differs between processes and calls. The standard library seeds each
@@ -124,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_taken_as_people_type_them() {
+    fn parses_common_duration_formats() {
         for (text, milliseconds) in [
             ("5", 5000),
             ("0.5", 500),
@@ -134,7 +136,7 @@ mod tests {
             ("2h30m", 9_000_000),
             ("500ms", 500),
             ("0s", 0),
-            // A month, as ever.
+            // `M` means a month.
             ("1M", 2_630_016_000),
         ] {
             assert_eq!(
@@ -146,36 +148,36 @@ mod tests {
         for text in [
             "", "1,5s", "1:30", "1h30", "-1", ".", "s", "1.2.3", "1e3", "inf", "5 x",
         ] {
-            assert_eq!(duration(text), Err(FORMS.to_owned()), "{text}");
+            assert_eq!(duration(text), Err(SYNTAX_HINT.to_owned()), "{text}");
         }
         assert!(duration("9999999999999999999999").is_err());
         assert!(duration("400d").unwrap_err().contains("a year"));
     }
 
     #[test]
-    fn waits_double_and_begin_anew() {
+    fn backoff_doubles_and_resets() {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(350));
-        let mut four = || {
+        let mut next_four = || {
             (0..4)
                 .map(|_| backoff.step().as_millis())
                 .collect::<Vec<_>>()
         };
-        assert_eq!(four(), [100, 200, 350, 350]);
+        assert_eq!(next_four(), [100, 200, 350, 350]);
         backoff.reset();
         assert_eq!(backoff.step().as_millis(), 100);
     }
 
     #[test]
-    fn jitter_takes_at_most_half_away() {
+    fn jitter_subtracts_at_most_half() {
         for _ in 0..1000 {
-            let wait = jittered(Backoff::FIRST);
+            let delay = jittered(Backoff::FIRST);
             let range = Backoff::FIRST / 2..=Backoff::FIRST;
-            assert!(range.contains(&wait), "{wait:?}");
+            assert!(range.contains(&delay), "{delay:?}");
         }
     }
 
     #[test]
-    fn jitter_differs() {
+    fn jitter_varies() {
         let first = random_fraction();
         assert!((0..100).any(|_| (random_fraction() - first).abs() > 0.01));
     }

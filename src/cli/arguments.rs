@@ -1,9 +1,9 @@
-//! The command line as it was given, and as others may see it.
+//! Hides passwords in the command line from other users.
 //!
-//! Any user of a machine can read the arguments of any process (`ps`, `/proc/PID/cmdline`). So a
-//! command that finds a password in one of its arguments starts itself anew, in the same process,
-//! with stars in its place. The arguments as they were go along in the environment; commands that a
-//! worker runs do not get it ([`CONCEALED`]), and on Linux nobody else can read it.
+//! Any local user can read a process's arguments (`ps`, `/proc/PID/cmdline`). A command that finds
+//! a password in an argument therefore re-executes itself with the password masked. The original
+//! arguments travel in the environment variable [`CONCEALED`], which a worker does not pass to its
+//! commands and which, on Linux, other processes cannot read.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -11,65 +11,69 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command};
 
-/// The environment variable with the arguments that hold passwords, for this process alone.
+/// The environment variable that carries arguments with passwords across the re-execution.
 pub const CONCEALED: &str = "WORK_QUEUE_CONCEALED";
 
-/// The default credentials are no secret, and not worth the millisecond.
-const NO_SECRET: &str = "guest:guest";
+/// The default credentials are public, so hiding them is not worth the millisecond of an `exec`.
+const DEFAULT_CREDENTIALS: &str = "guest:guest";
 
-const STARS: &str = "***";
+const MASK: &str = "***";
 
-/// The URLs of a broker and of its management API.
+/// The URL schemes of a broker and of its management API.
 const SCHEMES: [&str; 4] = ["amqp://", "amqps://", "http://", "https://"];
 
-/// The arguments as they were given. Does not return where there is something to conceal: the
-/// process begins anew.
+/// Returns the original arguments, first re-executing the process if they contain a password.
 ///
-/// To be called before anything else happens, and above all before a thread is started.
+/// Call this first in `main`, before any thread is started.
 pub fn take() -> Vec<OsString> {
-    keep_to_ourselves();
-    let shown: Vec<OsString> = env::args_os().collect();
+    disable_process_inspection();
+    let masked: Vec<OsString> = env::args_os().collect();
     let concealed = env::var(CONCEALED).ok();
-    if let Some(given) = concealed.and_then(|text| restored(&shown, &text, process::id())) {
-        return given;
+    if let Some(original) = concealed.and_then(|text| restore(&masked, &text, process::id())) {
+        return original;
     }
-    begin_anew(&shown);
-    shown
+    reexec_masked(&masked);
+    masked
 }
 
-/// Keeps others of the same user from this process's memory and environment, where passwords are: above
-/// all the commands that a worker runs, which begin anew without this.
-fn keep_to_ourselves() {
+/// Prevents other processes of the same user, especially a worker's commands, from reading
+/// passwords in this process's memory and environment. `exec` resets the flag for those commands.
+fn disable_process_inspection() {
     #[cfg(target_os = "linux")]
-    // Nothing depends on it, and it does not fail.
+    // The call cannot fail with these arguments, and nothing depends on its result.
     let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
 }
 
-/// Begins the process anew if there is something to conceal. Where that is not possible it goes
-/// on as it is: the work matters more.
-fn begin_anew(arguments: &[OsString]) {
+/// Re-executes the process with masked arguments if any contains a password. On failure the process
+/// continues unmasked, because doing the work matters more.
+fn reexec_masked(arguments: &[OsString]) {
     let mut concealed = BTreeMap::new();
-    let shown: Vec<OsString> = arguments
+    let masked: Vec<OsString> = arguments
         .iter()
         .enumerate()
-        .map(|(at, argument)| {
+        .map(|(index, argument)| {
             let text = argument.to_str().unwrap_or_default();
-            let shown = conceal(text);
-            if shown == text {
+            let masked = mask_urls(text);
+            if masked == text {
                 return argument.clone();
             }
-            concealed.insert(at, text);
-            shown.into()
+            concealed.insert(index, text);
+            masked.into()
         })
         .collect();
-    let (Some((name, rest)), Ok(program)) = (shown.split_first(), env::current_exe()) else {
+    if concealed.is_empty() {
+        return;
+    }
+    let Some((name, rest)) = masked.split_first() else {
         return;
     };
-    let text = serde_json::to_string(&(process::id(), &concealed));
-    let (false, Ok(concealed)) = (concealed.is_empty(), text) else {
+    let Ok(program) = env::current_exe() else {
         return;
     };
-    // Returns only if it has failed.
+    let Ok(concealed) = serde_json::to_string(&(process::id(), &concealed)) else {
+        return;
+    };
+    // `exec` returns only on failure.
     let _ = Command::new(program)
         .arg0(name)
         .args(rest)
@@ -77,59 +81,60 @@ fn begin_anew(arguments: &[OsString]) {
         .exec();
 }
 
-/// `shown` with what `concealed` holds for the process `pid`. What came from another process is of
-/// no meaning here.
-fn restored(shown: &[OsString], concealed: &str, pid: u32) -> Option<Vec<OsString>> {
-    let (of, concealed): (u32, BTreeMap<usize, String>) = serde_json::from_str(concealed).ok()?;
-    if of != pid {
+/// Restores the original arguments from the value of [`CONCEALED`]. Returns `None` if the value is
+/// malformed or was inherited from a process other than `pid`.
+fn restore(masked: &[OsString], concealed: &str, pid: u32) -> Option<Vec<OsString>> {
+    let (owner, concealed): (u32, BTreeMap<usize, String>) =
+        serde_json::from_str(concealed).ok()?;
+    if owner != pid {
         return None;
     }
-    let mut given = shown.to_vec();
-    for (at, argument) in concealed {
-        *given.get_mut(at)? = argument.into();
+    let mut original = masked.to_vec();
+    for (index, argument) in concealed {
+        *original.get_mut(index)? = argument.into();
     }
-    Some(given)
+    Some(original)
 }
 
-/// `text` with stars for the passwords of the URLs in it. Each reaches to the next: a comma may stand
-/// between two, or in a password that should not hold it.
-fn conceal(text: &str) -> String {
+/// Masks the password of every URL in `text`. Each URL extends to the next scheme, because a comma
+/// can be a separator or part of a password.
+fn mask_urls(text: &str) -> String {
     let lower = text.to_ascii_lowercase();
-    let mut begins: Vec<usize> = SCHEMES
+    let mut starts: Vec<usize> = SCHEMES
         .iter()
-        .flat_map(|scheme| lower.match_indices(scheme).map(|(at, _)| at))
+        .flat_map(|scheme| lower.match_indices(scheme).map(|(index, _)| index))
         .collect();
-    begins.sort_unstable();
-    let mut shown = text[..begins.first().copied().unwrap_or(text.len())].to_owned();
-    for (number, begin) in begins.iter().enumerate() {
-        let end = begins.get(number + 1).copied().unwrap_or(text.len());
-        shown.push_str(&without_password(&text[*begin..end]));
+    starts.sort_unstable();
+    let mut masked = text[..starts.first().copied().unwrap_or(text.len())].to_owned();
+    for (number, start) in starts.iter().enumerate() {
+        let end = starts.get(number + 1).copied().unwrap_or(text.len());
+        masked.push_str(&without_password(&text[*start..end]));
     }
-    shown
+    masked
 }
 
-/// `url` with stars for its password. What makes a URL unusable, such as a bare `@` or `#` in the
-/// password, is concealed with it: all that may belong to the password.
+/// Masks everything in `url` that could belong to the password, even if an unencoded `@` or `#`
+/// makes the URL invalid.
 pub fn without_password(url: &str) -> String {
     let parts = url.split_once("://").and_then(|(scheme, rest)| {
         let (credentials, address) = rest.rsplit_once('@')?;
         let (user, _) = credentials.split_once(':')?;
-        (credentials != NO_SECRET).then_some((scheme, user, address))
+        (credentials != DEFAULT_CREDENTIALS).then_some((scheme, user, address))
     });
     match parts {
-        Some((scheme, user, address)) => format!("{scheme}://{user}:{STARS}@{address}"),
+        Some((scheme, user, address)) => format!("{scheme}://{user}:{MASK}@{address}"),
         None => url.to_owned(),
     }
 }
 
-/// What shows a password in these arguments, and what to show instead. An argument may stand where no
-/// URL is expected, and be quoted in a complaint: whole, or without the option before it.
+/// Returns a `(secret, replacement)` pair for each argument with a password. An error message may
+/// quote a misplaced URL, with or without the option name before it.
 pub(super) fn secrets(arguments: &[OsString]) -> Vec<(String, String)> {
     let texts = arguments.iter().filter_map(|argument| argument.to_str());
     let found = texts.filter_map(|text| {
-        let shown = without_password(text);
-        let begin = text.find("://")? + 3;
-        (shown != text).then(|| (text[begin..].to_owned(), shown[begin..].to_owned()))
+        let masked = without_password(text);
+        let start = text.find("://")? + 3;
+        (masked != text).then(|| (text[start..].to_owned(), masked[start..].to_owned()))
     });
     found.collect()
 }
@@ -139,8 +144,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passwords_are_concealed_wherever_urls_stand() {
-        for (given, shown) in [
+    fn masks_passwords_in_any_position() {
+        for (original, masked) in [
             ("amqp://me:secret@h/v", "amqp://me:***@h/v"),
             ("--url=amqps://me:s@e:c#r/e?t@h", "--url=amqps://me:***@h"),
             ("-uamqp://:secret@h", "-uamqp://:***@h"),
@@ -149,12 +154,12 @@ mod tests {
             ("amqp://h,amqp://me:p@h", "amqp://h,amqp://me:***@h"),
             ("--management=http://me:p@h", "--management=http://me:***@h"),
         ] {
-            assert_eq!(conceal(given), shown);
+            assert_eq!(mask_urls(original), masked);
         }
     }
 
     #[test]
-    fn what_holds_no_password_stays() {
+    fn text_without_a_password_is_unchanged() {
         for text in [
             "amqp://guest:guest@h",
             "amqp://me@h",
@@ -162,19 +167,19 @@ mod tests {
             "a,b:c@d",
             "",
         ] {
-            assert_eq!(conceal(text), text);
+            assert_eq!(mask_urls(text), text);
         }
     }
 
     #[test]
-    fn only_what_was_meant_for_this_process_is_restored() {
-        let shown = ["x", "amqp://me:***@h"].map(OsString::from);
+    fn restores_only_this_process_arguments() {
+        let masked = ["x", "amqp://me:***@h"].map(OsString::from);
         let concealed = r#"[7,{"1":"amqp://me:secret@h"}]"#;
-        let given = restored(&shown, concealed, 7).unwrap();
-        assert_eq!(given, ["x", "amqp://me:secret@h"]);
-        assert_eq!(restored(&shown, concealed, 8), None);
-        for nonsense in ["", "[7]", "[7,{\"1\":2}]", "[7,{\"9\":\"x\"}]", "{}"] {
-            assert_eq!(restored(&shown, nonsense, 7), None);
+        let original = restore(&masked, concealed, 7).unwrap();
+        assert_eq!(original, ["x", "amqp://me:secret@h"]);
+        assert_eq!(restore(&masked, concealed, 8), None);
+        for malformed in ["", "[7]", "[7,{\"1\":2}]", "[7,{\"9\":\"x\"}]", "{}"] {
+            assert_eq!(restore(&masked, malformed, 7), None);
         }
     }
 }

@@ -1,11 +1,11 @@
-//! What both commands take.
+//! The options shared by both commands.
 
 use super::Generate;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{OpenOptions, Tls};
 use crate::base::{
-    Endpoint, Fault, Kind, Password, Scheme, WhenCancelled, duration, duration_in, interruptible,
-    with_password,
+    Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenCancelled, duration, duration_in,
+    interruptible, split_urls, with_password,
 };
 use crate::output::{Color, LogFormat, Report, Verbosity};
 use crate::queues::{DEFAULT_QUEUE, Declare, QueueName, QueueType, WorkQueue};
@@ -13,10 +13,12 @@ use clap::{ArgAction, Args, ValueHint};
 use std::num::{IntErrorKind, ParseIntError};
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 const DEFAULT_URL: &str = "amqp://guest:guest@localhost:5672";
+const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// The options of both commands.
 #[derive(Args, Debug)]
@@ -25,21 +27,21 @@ pub struct Common {
     /// `amqp://guest:guest@localhost:5672`]
     ///
     /// amqp://USER:PASSWORD@HOST:PORT/VHOST, or amqps:// for TLS. The nodes of a cluster are tried
-    /// in turn.
+    /// in turn. RabbitMQ's query parameters, such as ?heartbeat=30, are accepted; options override
+    /// them.
     #[arg(
         short,
         long,
         value_name = "URL",
         env = "AMQP_URL",
-        hide_env_values = true,
-        value_delimiter = ','
+        hide_env_values = true
     )]
     url: Option<Vec<String>>,
 
     /// Read the password from FILE
     ///
-    /// This keeps it out of the arguments and the environment. A newline at the end of FILE does
-    /// not belong to the password.
+    /// This keeps it out of the arguments and the environment. A trailing newline is ignored. FILE
+    /// may be up to 64 KiB.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     password_file: Option<PathBuf>,
 
@@ -55,13 +57,13 @@ pub struct Common {
     #[arg(long, value_name = "PEM", value_hint = ValueHint::FilePath, requires = "cert")]
     key: Option<PathBuf>,
 
-    /// Give up a connection attempt after DUR, handshakes included
-    #[arg(value_parser = duration, long, value_name = "DUR", default_value = "10s")]
-    connect_timeout: Duration,
+    /// Time out a connection attempt after DUR, handshakes included [default: 10s]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    connect_timeout: Option<Duration>,
 
-    /// Give up a connection that is silent for twice DUR
-    #[arg(long, value_name = "DUR", default_value = "20s", value_parser = heartbeat)]
-    heartbeat: Duration,
+    /// Heartbeat interval; a connection that is silent for twice DUR is closed [default: 20s]
+    #[arg(long, value_name = "DUR", value_parser = heartbeat)]
+    heartbeat: Option<Duration>,
 
     /// Name of the work queue
     #[arg(short, long, value_name = "NAME", env = "TASK_QUEUE", hide_env_values = true, default_value = DEFAULT_QUEUE, help_heading = "Queue")]
@@ -80,11 +82,11 @@ pub struct Common {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..), help_heading = "Queue")]
     max_priority: Option<u8>,
 
-    /// Use the queue as it is; needs no permission to declare it
+    /// Use the existing queue without declaring it; needs no configure permission
     #[arg(long, conflicts_with_all = ["queue_type", "max_priority"], help_heading = "Queue")]
     no_declare: bool,
 
-    /// Print events as lines for people or as JSON objects, one per line
+    /// Print events as text or as JSON objects, one per line
     #[arg(
         long,
         value_name = "FORMAT",
@@ -97,7 +99,7 @@ pub struct Common {
     #[arg(long, value_name = "WHAT", help_heading = "Output")]
     pub generate: Option<Generate>,
 
-    /// Write all of them to their places under DIR, such as ~/.local, then exit
+    /// Install all completions and manual pages under DIR, such as ~/.local, then exit
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, conflicts_with = "generate", help_heading = "Output")]
     pub generate_to: Option<PathBuf>,
 
@@ -105,7 +107,7 @@ pub struct Common {
     #[arg(long, conflicts_with = "verbose", help_heading = "Output")]
     pub quiet: bool,
 
-    /// Print more
+    /// Print more detail
     #[arg(short, long, action = ArgAction::Count, help_heading = "Output")]
     pub verbose: u8,
 
@@ -117,6 +119,10 @@ pub struct Common {
         help_heading = "Output"
     )]
     pub color: Color,
+
+    /// Caches [`Common::connection_options`].
+    #[arg(skip)]
+    connection_options: OnceLock<Result<UrlOptions, Fault>>,
 }
 
 impl Common {
@@ -134,23 +140,47 @@ impl Common {
         }
     }
 
-    /// The files that are read, by their options.
+    /// The credential files that are read, each with the name of its option.
     pub fn files(&self) -> [(&'static str, &Option<PathBuf>); 4] {
+        let (cacert, cert, key) = match self.connection_options() {
+            Ok(options) => (&options.cacert, &options.cert, &options.key),
+            // `connector` reports the invalid URL.
+            Err(_) => (&self.cacert, &self.cert, &self.key),
+        };
         [
             ("--password-file", &self.password_file),
-            ("--cacert", &self.cacert),
-            ("--cert", &self.cert),
-            ("--key", &self.key),
+            ("--cacert", cacert),
+            ("--cert", cert),
+            ("--key", key),
         ]
     }
 
-    /// The broker's URL, or URLs, as they are given.
+    /// The connection options from the command line, completed by the URLs' query parameters.
+    fn connection_options(&self) -> Result<&UrlOptions, Fault> {
+        let resolved = self.connection_options.get_or_init(|| {
+            let explicit = UrlOptions {
+                heartbeat: self.heartbeat,
+                connect_timeout: self.connect_timeout,
+                cacert: self.cacert.clone(),
+                cert: self.cert.clone(),
+                key: self.key.clone(),
+            };
+            explicit.or_from_urls(&self.endpoints()?)
+        });
+        resolved.as_ref().map_err(Fault::clone)
+    }
+
+    fn endpoints(&self) -> Result<Vec<Endpoint>, Fault> {
+        self.urls()?.into_iter().map(Endpoint::parse).collect()
+    }
+
+    /// The comma-separated broker URLs, as given.
     pub fn url(&self) -> String {
         let given = self.url.as_ref().map(|urls| urls.join(","));
         given.unwrap_or_else(|| DEFAULT_URL.to_owned())
     }
 
-    /// The same for a command that is to use it: with the password, also where that is in a file.
+    /// The broker URLs to pass to a command, including the password from `--password-file`.
     pub fn url_with_password(&self) -> Result<String, Fault> {
         let Some(path) = &self.password_file else {
             return Ok(self.url());
@@ -161,10 +191,11 @@ impl Common {
         Ok(urls.join(","))
     }
 
-    /// The URLs of the broker. A task that sends tasks must not reach another broker than its worker.
+    /// The individual broker URLs. There is no default inside a task's command, which must not
+    /// publish to a different broker than its worker uses.
     fn urls(&self) -> Result<Vec<&str>, Fault> {
         match &self.url {
-            Some(urls) => Ok(urls.iter().map(|url| url.trim()).collect()),
+            Some(urls) => Ok(urls.iter().flat_map(|list| split_urls(list)).collect()),
             None if std::env::var_os("WORKER_SLOT").is_none() => Ok(vec![DEFAULT_URL]),
             None => {
                 let text = "a task's command does not know the broker's URL; start its worker with \
@@ -174,22 +205,31 @@ impl Common {
         }
     }
 
-    /// How the broker is reached. Reads the password file. The options of TLS may be for something
-    /// else that is connected to: `also`.
+    /// Builds the connector and reads the password file. `management_scheme` is the scheme of the
+    /// management API, if used, to which the TLS options also apply.
     pub fn connector(
         &self,
         connection_name: String,
         retry_for: RetryFor,
         when_cancelled: WhenCancelled,
-        also: Option<Scheme>,
+        management_scheme: Option<Scheme>,
     ) -> Result<Connector, Fault> {
-        let endpoints = self.urls()?.into_iter().map(Endpoint::parse);
-        let mut endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
+        let mut endpoints = self.endpoints()?;
+        let options = self.connection_options()?.clone();
         let schemes = endpoints.iter().map(|endpoint| endpoint.scheme);
-        let any_tls = schemes.chain(also).any(|scheme| scheme == Scheme::Tls);
-        let of_tls = [("--cacert", &self.cacert), ("--cert", &self.cert)];
-        let given = of_tls.into_iter().find(|(_, path)| path.is_some());
-        if let (Some((option, _)), false) = (given, any_tls) {
+        let any_tls = schemes
+            .chain(management_scheme)
+            .any(|scheme| scheme == Scheme::Tls);
+        let tls_options = [
+            ("--cacert", &self.cacert),
+            ("--cert", &self.cert),
+            ("cacertfile", &options.cacert),
+            ("certfile", &options.cert),
+        ];
+        let unused = tls_options
+            .into_iter()
+            .find(|(_, path)| path.is_some() && !any_tls);
+        if let Some((option, _)) = unused {
             let text = format!(
                 "{option} is for TLS, but the broker's URL is amqp://, which would not be \
                  encrypted; write amqps://, or leave {option} out"
@@ -208,9 +248,9 @@ impl Common {
             password_file: self.password_file.clone(),
             has_connected: Arc::default(),
             options: OpenOptions {
-                timeout: self.connect_timeout,
-                heartbeat: self.heartbeat,
-                tls: Tls::new(self.cacert.clone(), self.cert.clone(), self.key.clone()),
+                timeout: options.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT),
+                heartbeat: options.heartbeat.unwrap_or(DEFAULT_HEARTBEAT),
+                tls: Tls::new(options.cacert, options.cert, options.key),
                 connection_name,
                 expected_queue: None,
                 when_cancelled,
@@ -219,7 +259,7 @@ impl Common {
         })
     }
 
-    /// Where and how things are told. Messages show the second of each two `secrets` for the first.
+    /// Builds the reporter, which redacts each `(secret, replacement)` pair in its messages.
     pub fn report(&self, secrets: Vec<(String, String)>) -> Report {
         let verbosity = match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,
@@ -230,7 +270,7 @@ impl Common {
     }
 }
 
-/// A number from 1 on, for unsigned types that know no zero, of 64 bits at most.
+/// Parses a non-zero unsigned integer type of up to 64 bits.
 pub(crate) fn positive<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, String> {
     text.parse::<T>().map_err(|error| match error.kind() {
         IntErrorKind::Zero => "it must be at least 1".to_owned(),
@@ -242,9 +282,9 @@ pub(crate) fn positive<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T,
     })
 }
 
-/// How often the broker is to be heard.
+/// Parses a heartbeat interval.
 fn heartbeat(text: &str) -> Result<Duration, String> {
-    // The wire knows whole seconds up to 65535.
+    // AMQP encodes the interval as 16 bits of whole seconds.
     let range = Duration::from_secs(1)..=Duration::from_secs(u64::from(u16::MAX));
     duration_in(text, range, "it must be between 1s and 65535s")
 }

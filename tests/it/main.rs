@@ -150,6 +150,12 @@ mod interop;
 /// Completions for shells.
 mod completions;
 
+/// Broker URLs in the forms that other clients use, and the files that they name.
+mod urls;
+
+/// The classification of the broker's connection, channel and queue limits.
+mod limit_replies;
+
 /// Help texts and manual pages, and whether they name all there is.
 mod help;
 

@@ -1,7 +1,7 @@
-//! Why TLS failed, told as [`Fault`]s.
+//! Converts TLS errors to [`Fault`]s.
 //!
-//! A failure that a retry cannot change ends the command at once: a certificate that is not
-//! trusted, or a peer that speaks something else.
+//! Errors that a retry cannot fix, such as an untrusted certificate or a server that speaks another
+//! protocol, get a kind that fails the command immediately.
 
 use super::Peer;
 use crate::base::{Fault, Kind, escape};
@@ -11,15 +11,17 @@ use std::io;
 use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
 use std::time::{Duration, SystemTime};
 
-/// What a TLS connection begins with, in record type and version: a handshake or an alert.
-const RECORDS: [[u8; 2]; 2] = [[0x16, 3], [0x15, 3]];
+/// The record type and major version with which a TLS server starts: a handshake or an alert.
+const RECORD_PREFIXES: [[u8; 2]; 2] = [[0x16, 3], [0x15, 3]];
 
 impl Peer {
-    /// The handshake ended with `error`, after the peer had begun with `first`.
-    pub(super) fn handshake_failed(&self, first: &[u8], error: &io::Error) -> Fault {
-        let is_tls = RECORDS.iter().any(|record| first.starts_with(record));
+    /// Explains a failed handshake. The server's `first_bytes` identify its protocol.
+    pub(super) fn handshake_fault(&self, first_bytes: &[u8], error: &io::Error) -> Fault {
+        let is_tls = RECORD_PREFIXES
+            .iter()
+            .any(|record| first_bytes.starts_with(record));
         match error.get_ref().and_then(|error| error.downcast_ref()) {
-            Some(_) if first.starts_with(b"AMQP") => self.fault(
+            Some(_) if first_bytes.starts_with(b"AMQP") => self.fault(
                 Kind::NotAmqp,
                 "the broker speaks no TLS on this port; use its TLS port, which is 5671 by \
                  default, or amqp:// for a connection that is not encrypted",
@@ -29,49 +31,49 @@ impl Peer {
                 "what answers there does not speak TLS; is it the right port? A broker's is 5671 \
                  by default",
             ),
-            Some(error) => self.failed(error),
-            None => self.socket_failed(error),
+            Some(error) => self.tls_fault(error),
+            None => self.socket_fault(error),
         }
     }
 
-    /// The socket failed under the handshake.
-    pub(super) fn socket_failed(&self, error: &io::Error) -> Fault {
-        let hung_up = [UnexpectedEof, ConnectionReset, BrokenPipe].contains(&error.kind());
-        if !hung_up {
-            let why = format!("the TLS handshake failed: {error}");
-            return self.fault(Kind::Unreachable, &why);
+    /// Explains a socket error during the handshake.
+    pub(super) fn socket_fault(&self, error: &io::Error) -> Fault {
+        let is_closed = [UnexpectedEof, ConnectionReset, BrokenPipe].contains(&error.kind());
+        if !is_closed {
+            let reason = format!("the TLS handshake failed: {error}");
+            return self.fault(Kind::Unreachable, &reason);
         }
-        let hint = if self.asked_in_vain() {
+        let hint = if self.lacks_requested_cert() {
             "it had asked for a client certificate; pass one with --cert and --key"
         } else {
             "is it a TLS port, and is the broker up?"
         };
-        let why = format!("the connection was closed during the TLS handshake; {hint}");
-        self.fault(Kind::Unreachable, &why)
+        let reason = format!("the connection was closed during the TLS handshake; {hint}");
+        self.fault(Kind::Unreachable, &reason)
     }
 
-    /// Why TLS itself ended with `error`.
-    pub fn failed(&self, error: &Error) -> Fault {
+    /// Explains an error of the TLS protocol.
+    pub fn tls_fault(&self, error: &Error) -> Fault {
         match error {
-            Error::InvalidCertificate(error) => self.not_trusted(error),
-            Error::AlertReceived(alert) => self.refused(*alert),
-            Error::PeerIncompatible(why) => self.nothing_in_common(&format!("{why:?}")),
-            Error::NoCertificatesPresented => self.not_trusted_because("it shows no certificate"),
+            Error::InvalidCertificate(error) => self.certificate_fault(error),
+            Error::AlertReceived(alert) => self.alert_fault(*alert),
+            Error::PeerIncompatible(reason) => self.incompatible(&format!("{reason:?}")),
+            Error::NoCertificatesPresented => self.untrusted("it shows no certificate"),
             other => self.fault(Kind::Unreachable, &format!("TLS failed: {other}")),
         }
     }
 
-    fn not_trusted(&self, error: &CertificateError) -> Fault {
-        self.not_trusted_because(&match error {
+    fn certificate_fault(&self, error: &CertificateError) -> Fault {
+        self.untrusted(&match error {
             CertificateError::UnknownIssuer => {
-                let whom = match &self.tls.cacert {
+                let issuer = match &self.tls.cacert {
                     Some(path) => format!("none of the CAs in {}", path.display()),
                     None => "no CA that this system trusts; name its CA with --cacert".to_owned(),
                 };
-                format!("its certificate is signed by {whom}")
+                format!("its certificate is signed by {issuer}")
             }
             CertificateError::NotValidForNameContext { presented, .. } => {
-                self.other_name(presented)
+                self.describe_name_mismatch(presented)
             }
             CertificateError::ExpiredContext { time, not_after } => format!(
                 "its certificate expired on {}; the clock here says {}",
@@ -96,8 +98,8 @@ impl Peer {
         })
     }
 
-    fn other_name(&self, presented: &[String]) -> String {
-        // rustls tells them as `DnsName("localhost")` and `IpAddress(127.0.0.1)`.
+    fn describe_name_mismatch(&self, presented: &[String]) -> String {
+        // rustls formats the names as `DnsName("localhost")` and `IpAddress(127.0.0.1)`.
         let names: Vec<_> = presented
             .iter()
             .map(|name| name.split_once('(').map_or(name.as_str(), |(_, rest)| rest))
@@ -113,23 +115,23 @@ impl Peer {
         }
     }
 
-    fn not_trusted_because(&self, why: &str) -> Fault {
-        self.fault(Kind::SetUp, &format!("the broker is not trusted: {why}"))
+    fn untrusted(&self, reason: &str) -> Fault {
+        self.fault(Kind::SetUp, &format!("the broker is not trusted: {reason}"))
     }
 
-    /// The broker ended TLS with `alert`.
-    fn refused(&self, alert: AlertDescription) -> Fault {
+    /// Explains a fatal alert from the server.
+    fn alert_fault(&self, alert: AlertDescription) -> Fault {
         use AlertDescription as Alert;
         match alert {
             Alert::CertificateRequired
             | Alert::HandshakeFailure
             | Alert::BadCertificate
             | Alert::AccessDenied
-                if self.asked_in_vain() =>
+                if self.lacks_requested_cert() =>
             {
-                let why =
+                let reason =
                     "the broker requires a client certificate; pass one with --cert and --key";
-                self.fault(Kind::Refused, why)
+                self.fault(Kind::Refused, reason)
             }
             Alert::CertificateExpired => self.certificate_refused("it has expired"),
             Alert::CertificateRevoked => self.certificate_refused("it is revoked"),
@@ -141,11 +143,9 @@ impl Peer {
             | Alert::AccessDenied
             | Alert::DecryptError => self.certificate_refused(&format!("{alert:?}")),
             Alert::ProtocolVersion | Alert::HandshakeFailure | Alert::InsufficientSecurity => {
-                self.nothing_in_common(&format!("it says {alert:?}"))
+                self.incompatible(&format!("it says {alert:?}"))
             }
-            Alert::UnrecognisedName => {
-                self.not_trusted_because("the URL's host name is unknown to it")
-            }
+            Alert::UnrecognisedName => self.untrusted("the URL's host name is unknown to it"),
             other => self.fault(
                 Kind::Unreachable,
                 &format!("the broker ended the TLS handshake: {other:?}"),
@@ -153,30 +153,33 @@ impl Peer {
         }
     }
 
-    fn certificate_refused(&self, why: &str) -> Fault {
-        let whose = match &self.tls.cert {
+    fn certificate_refused(&self, reason: &str) -> Fault {
+        let certificate = match &self.tls.cert {
             Some(path) => format!("the certificate in {}", path.display()),
             None => "what this client has shown".to_owned(),
         };
-        self.fault(Kind::Refused, &format!("the broker refused {whose}: {why}"))
-    }
-
-    fn nothing_in_common(&self, why: &str) -> Fault {
         self.fault(
-            Kind::SetUp,
-            &format!("the broker has no version or cipher of TLS in common with this client, which speaks TLS 1.2 and 1.3 ({why})"),
+            Kind::Refused,
+            &format!("the broker refused {certificate}: {reason}"),
         )
     }
 
-    pub(super) fn fault(&self, kind: Kind, why: &str) -> Fault {
-        Fault::new(kind, format!("cannot connect to {}: {why}", self.url))
+    fn incompatible(&self, reason: &str) -> Fault {
+        self.fault(
+            Kind::SetUp,
+            &format!("the broker has no version or cipher of TLS in common with this client, which speaks TLS 1.2 and 1.3 ({reason})"),
+        )
+    }
+
+    pub(super) fn fault(&self, kind: Kind, reason: &str) -> Fault {
+        Fault::new(kind, format!("cannot connect to {}: {reason}", self.url))
     }
 }
 
-/// The day and the time in UTC.
+/// Formats `time` as a UTC timestamp.
 fn date(time: UnixTime) -> humantime::Rfc3339Timestamp {
-    /// The last second of the year 9999, behind which RFC 3339 has no days.
-    const LAST: u64 = 253_402_300_799;
-    let since = Duration::from_secs(time.as_secs().min(LAST));
-    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since)
+    /// The last second of the year 9999, the latest time that RFC 3339 can represent.
+    const MAX_SECONDS: u64 = 253_402_300_799;
+    let since_epoch = Duration::from_secs(time.as_secs().min(MAX_SECONDS));
+    humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since_epoch)
 }

@@ -1,4 +1,4 @@
-//! The stream under amiquip's: encrypts what it writes and decrypts what it reads.
+//! The TLS stream between amiquip and the socket.
 
 use super::{Peer, Session};
 use crate::amqp::wire::Observed;
@@ -8,69 +8,70 @@ use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
 
-/// How much is read from the socket at once, and encrypted at once: four TLS records of 16 KiB.
-/// rustls itself would read 4 KiB at a time.
-const PIECE: usize = 64 * 1024;
+/// Bytes read or encrypted at a time: four TLS records of 16 KiB. rustls alone would read 4 KiB at
+/// a time.
+const CHUNK_BYTES: usize = 64 * 1024;
 
-/// A TLS connection on a socket that does not block.
+/// A TLS connection on a non-blocking socket.
 pub(in crate::amqp) struct TlsStream {
     tls: ClientConnection,
-    /// Its buffer holds what was not given to `tls` yet.
+    /// The socket, with a buffer of bytes not yet passed to `tls`.
     socket: BufReader<TcpStream>,
-    /// How many bytes of the current write are encrypted, but not yet all sent.
+    /// Bytes of the current write that are encrypted but not yet completely sent.
     encrypted: usize,
     peer: Peer,
     observed: Arc<Observed>,
 }
 
 impl TlsStream {
-    /// Shakes hands on `socket`, which blocks as yet. There is no time-out here: the watchdog ends it.
+    /// Performs the handshake on `socket`, which is still blocking. The watchdog enforces the
+    /// timeout.
     ///
-    /// With TLS 1.3 this side is done before the broker has looked at our certificate. Its refusal
-    /// comes with the first read; `observed` tells it.
-    pub(in crate::amqp) fn shake_hands(
+    /// With TLS 1.3, the client finishes before the broker checks the client certificate. A
+    /// rejection arrives with the first read and is recorded in `observed`.
+    pub(in crate::amqp) fn handshake(
         (mut tls, peer): Session,
         mut socket: TcpStream,
         observed: &Arc<Observed>,
     ) -> Result<Self, Fault> {
-        let mut first = [0; 4];
-        if let Err(error) = hello(&mut tls, &mut socket, &mut first) {
-            return Err(peer.handshake_failed(&first, &error));
+        let mut first_bytes = [0; 4];
+        if let Err(error) = complete_handshake(&mut tls, &mut socket, &mut first_bytes) {
+            return Err(peer.handshake_fault(&first_bytes, &error));
         }
-        // What waits for the socket is bounded by `PIECE` already.
+        // `CHUNK_BYTES` already bounds the unsent data.
         tls.set_buffer_limit(None);
         Ok(Self {
             tls,
-            socket: BufReader::with_capacity(PIECE, socket),
+            socket: BufReader::with_capacity(CHUNK_BYTES, socket),
             encrypted: 0,
             peer,
             observed: Arc::clone(observed),
         })
     }
 
-    /// Takes bytes from the socket and decrypts until there is something to read. Returns how many bytes
-    /// there were: 0 at the end.
+    /// Reads from the socket and decrypts until plaintext is available. Returns the number of bytes
+    /// received, or 0 at the end of the stream.
     fn receive(&mut self) -> io::Result<usize> {
         let count = self.socket.fill_buf()?.len();
         while !self.socket.buffer().is_empty() {
             self.tls.read_tls(&mut self.socket)?;
             let state = self.tls.process_new_packets();
-            let state = state.map_err(|error| self.failed(error))?;
+            let state = state.map_err(|error| self.record_failure(error))?;
             if state.peer_has_closed() {
-                // Nothing that comes behind the goodbye counts.
+                // Discard everything after `close_notify`.
                 self.socket.consume(self.socket.buffer().len());
             }
             if state.plaintext_bytes_to_read() > 0 {
                 break;
             }
         }
-        // Some answers are TLS's own, to a change of keys for instance. What cannot be sent now
-        // goes with the next write.
+        // TLS sends some replies itself, for example to a key update. Whatever would block now is
+        // sent with the next write.
         let _ = self.send();
         Ok(count)
     }
 
-    /// Sends what is encrypted.
+    /// Writes the pending TLS records to the socket.
     fn send(&mut self) -> io::Result<()> {
         while self.tls.wants_write() {
             match self.tls.write_tls(self.socket.get_mut()) {
@@ -83,33 +84,37 @@ impl TlsStream {
         Ok(())
     }
 
-    /// Keeps `error`, and tells the peer.
-    fn failed(&mut self, error: rustls::Error) -> io::Error {
+    /// Sends the pending alert to the peer and records `error`.
+    fn record_failure(&mut self, error: rustls::Error) -> io::Error {
         let _ = self.send();
-        let _ = self.observed.tls_failure.set(self.peer.failed(&error));
+        let _ = self.observed.tls_failure.set(self.peer.tls_fault(&error));
         io::Error::new(ErrorKind::InvalidData, error)
     }
 
-    /// What ended the connection, where writing failed with `error`. A peer that refuses us says
-    /// why and closes; its word is still there to be read when writing already fails.
-    fn last_word(&mut self, error: io::Error) -> io::Error {
+    /// Finds the cause of a write `error`. A peer that rejects the client sends an alert and
+    /// closes, and the alert is still readable after writes start to fail.
+    fn diagnose_write_error(&mut self, error: io::Error) -> io::Error {
         loop {
             match self.receive() {
                 Ok(1..) => {}
-                Err(said) if said.kind() == ErrorKind::InvalidData => return said,
+                Err(alert) if alert.kind() == ErrorKind::InvalidData => return alert,
                 Ok(0) | Err(_) => return error,
             }
         }
     }
 }
 
-/// The handshake itself. Keeps the peer's first bytes: they tell what it speaks where that is
-/// not TLS.
-fn hello(tls: &mut ClientConnection, socket: &mut TcpStream, first: &mut [u8]) -> io::Result<()> {
+/// Completes the handshake. Stores the peer's first bytes, which identify a protocol other than
+/// TLS.
+fn complete_handshake(
+    tls: &mut ClientConnection,
+    socket: &mut TcpStream,
+    first_bytes: &mut [u8],
+) -> io::Result<()> {
     while tls.wants_write() {
         tls.write_tls(socket)?;
     }
-    socket.peek(first)?;
+    socket.peek(first_bytes)?;
     while tls.is_handshaking() || tls.wants_write() {
         tls.complete_io(socket)?;
     }
@@ -117,9 +122,11 @@ fn hello(tls: &mut ClientConnection, socket: &mut TcpStream, first: &mut [u8]) -
 }
 
 impl Read for TlsStream {
-    /// Gives all that is here already, and only then asks the socket. amiquip reads until the
-    /// socket would block, so that nothing is left behind that no further event would tell of; and
-    /// as each of its reads clears the whole buffer first, it should be filled by few of them.
+    /// Returns all buffered data before reading from the socket.
+    ///
+    /// amiquip reads until `WouldBlock`, so no data is left waiting for a readiness event that
+    /// never comes. It also zeroes its whole buffer before each read, so few large reads are
+    /// cheapest.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut count = 0;
         while count < buffer.len() {
@@ -130,10 +137,10 @@ impl Read for TlsStream {
                 Err(_) if count > 0 && self.socket.buffer().is_empty() => break,
                 Err(_) => match self.receive() {
                     Ok(1..) => {}
-                    // AMQP says goodbye itself. So it does not matter whether TLS does.
+                    // AMQP has its own closing handshake, so a missing `close_notify` is harmless.
                     Ok(0) => break,
                     Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                    // rustls tells its errors again.
+                    // rustls reports the error again on the next read.
                     Err(_) if count > 0 => break,
                     Err(error) => return Err(error),
                 },
@@ -144,18 +151,18 @@ impl Read for TlsStream {
 }
 
 impl Write for TlsStream {
-    /// Reports bytes as written once they are sent, and not when they are only encrypted: amiquip
-    /// would not come back to send the rest. After `WouldBlock` it offers the same bytes again,
-    /// which are not encrypted a second time.
+    /// Reports bytes as written only once they are sent, because amiquip would not call again to
+    /// flush them. After `WouldBlock`, amiquip offers the same bytes again, and they are not
+    /// encrypted twice.
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         if self.encrypted == 0 {
-            let piece = &buffer[..buffer.len().min(PIECE)];
-            self.encrypted = self.tls.writer().write(piece)?;
+            let chunk = &buffer[..buffer.len().min(CHUNK_BYTES)];
+            self.encrypted = self.tls.writer().write(chunk)?;
         }
         match self.send() {
             Ok(()) => Ok(std::mem::take(&mut self.encrypted)),
             Err(error) if error.kind() == ErrorKind::WouldBlock => Err(error),
-            Err(error) => Err(self.last_word(error)),
+            Err(error) => Err(self.diagnose_write_error(error)),
         }
     }
 

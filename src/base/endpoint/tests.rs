@@ -1,18 +1,18 @@
 use super::*;
-use crate::base::endpoint::with_password;
+use std::time::Duration;
 
 fn parse(text: &str) -> Endpoint {
     Endpoint::parse(text).unwrap()
 }
 
-fn refusal(text: &str) -> String {
+fn parse_error(text: &str) -> String {
     let fault = Endpoint::parse(text).unwrap_err();
     assert_eq!(fault.kind, Kind::SetUp);
     fault.to_string()
 }
 
 #[test]
-fn defaults_fill_what_is_not_said() {
+fn omitted_parts_get_defaults() {
     for text in [
         "amqp://",
         "amqp://localhost",
@@ -37,14 +37,14 @@ fn parts_are_percent_decoded() {
 }
 
 #[test]
-fn ipv6_addresses_keep_their_brackets_only_in_print() {
+fn ipv6_brackets_appear_only_in_the_address() {
     let endpoint = parse("amqp://[::1]:5673");
     assert_eq!(endpoint.host, "::1");
     assert_eq!(endpoint.address(), "[::1]:5673");
 }
 
 #[test]
-fn tls_and_certificates_are_asked_for_in_the_url() {
+fn url_selects_tls_and_auth_mechanism() {
     let endpoint = parse("amqps://me:secret@host/v?auth_mechanism=EXTERNAL");
     assert_eq!(endpoint.scheme, Scheme::Tls);
     assert_eq!(endpoint.log_in, LogIn::Certificate);
@@ -57,16 +57,16 @@ fn tls_and_certificates_are_asked_for_in_the_url() {
         LogIn::Password
     );
     for text in [
-        "amqps://h?heartbeat=5",
+        "amqps://h?heartbaet=5",
         "amqps://h?",
         "amqps://h?auth_mechanism=x",
     ] {
-        assert!(refusal(text).contains("auth_mechanism"), "{text}");
+        assert!(parse_error(text).contains("auth_mechanism"), "{text}");
     }
 }
 
 #[test]
-fn nothing_that_can_be_printed_holds_the_password() {
+fn password_is_never_printed() {
     let endpoint = parse("amqp://me:hunter2@host/prod");
     assert_eq!(endpoint.to_string(), "amqp://me@host:5672/prod");
     assert!(!format!("{endpoint:?}").contains("hunter2"));
@@ -82,42 +82,46 @@ fn nothing_that_can_be_printed_holds_the_password() {
         "amqp://me:hunter2@host/a/b",
         "amqp://me:hunter2%ff@host",
         "amqp://me:12/hunter2@host",
+        "amqps://me:12?cacertfile=hunter2@host",
+        "amqps://host?password=hunter2",
+        "amqp://host?heartbeat=hunter2",
+        "amqp://me:x@host,me:hunter2@other",
     ] {
-        let refusal = refusal(text);
-        assert!(!refusal.contains("me:"), "{text}: {refusal}");
-        assert!(!refusal.contains("hunter2"), "{text}: {refusal}");
+        let parse_error = parse_error(text);
+        assert!(!parse_error.contains("me:"), "{text}: {parse_error}");
+        assert!(!parse_error.contains("hunter2"), "{text}: {parse_error}");
     }
 }
 
 #[test]
-fn another_vhost_is_never_taken_instead() {
+fn rejects_dot_segments() {
     for text in [
         "amqp://h/.",
         "amqp://h/..",
         "amqp://h/%2E%2e",
         "amqp://h/a/../b",
     ] {
-        assert!(refusal(text).contains("vhost"), "{text}");
+        assert!(parse_error(text).contains("vhost"), "{text}");
     }
     assert_eq!(parse("amqp://h/...").vhost, "...");
 }
 
 #[test]
-fn a_host_cannot_hold_terminal_escapes() {
+fn rejects_control_characters_in_the_host() {
     for text in ["amqp://%1b%5b2J", "amqp://\u{7f}", "amqp://h%E2%80%AE"] {
-        assert!(refusal(text).contains("control characters"), "{text}");
+        assert!(parse_error(text).contains("control characters"), "{text}");
     }
 }
 
 #[test]
 fn special_characters_in_a_password_get_a_hint() {
-    assert!(refusal("amqp://me:p#w@host").contains("%23"));
-    assert!(refusal("amqp://me:p/w@host").contains("--password-file"));
+    assert!(parse_error("amqp://me:p#w@host").contains("%23"));
+    assert!(parse_error("amqp://me:p/w@host").contains("--password-file"));
 }
 
 #[test]
-fn what_people_type_instead_gets_the_right_form() {
-    for (text, says) in [
+fn common_mistakes_get_a_hint() {
+    for (text, hint) in [
         ("\"amqp://localhost\"", "quotation mark"),
         ("'amqp://me:pw@h'", "quotation mark"),
         ("localhost:5672", "amqp://user:password@host:5672/vhost"),
@@ -126,23 +130,103 @@ fn what_people_type_instead_gets_the_right_form() {
         ("amqp://::1:5672", "amqp://[::1]:5672"),
         ("amqp://me:pw@fe80::1/v", "amqp://[::1]:5672"),
     ] {
-        assert!(refusal(text).contains(says), "{text}: {}", refusal(text));
+        assert!(
+            parse_error(text).contains(hint),
+            "{text}: {}",
+            parse_error(text)
+        );
     }
 }
 
 #[test]
-fn a_url_takes_any_password() {
+fn with_password_encodes_any_password() {
     for password in ["secret", "a,b%2C@:/ #?[ü]\"", "%"] {
         for url in ["amqp://me@h:1/v", "amqps://me:old@[::1]/%2F"] {
-            let whole = with_password(url, &Password::new(password.to_owned()));
-            assert!(!whole.contains(','), "{whole}");
+            let complete = with_password(url, &Password::new(password.to_owned()));
+            assert!(!complete.contains(','), "{complete}");
             let expected = Endpoint {
                 password: Password::new(password.to_owned()),
                 ..Endpoint::parse(url).unwrap()
             };
-            assert_eq!(Endpoint::parse(&whole).unwrap(), expected);
+            assert_eq!(Endpoint::parse(&complete).unwrap(), expected);
         }
     }
-    let whole = with_password("amqp://h", &Password::new("p".to_owned()));
-    assert_eq!(whole, "amqp://guest:p@h");
+    let complete = with_password("amqp://h", &Password::new("p".to_owned()));
+    assert_eq!(complete, "amqp://guest:p@h");
+}
+
+#[test]
+fn double_slash_is_the_default_vhost() {
+    assert_eq!(parse("amqp://me:p@h//"), parse("amqp://me:p@h"));
+    assert_eq!(parse("amqp://h//?heartbeat=5").vhost, "/");
+    assert!(parse_error("amqp://h//v").contains("%2F"));
+}
+
+#[test]
+fn only_a_comma_before_a_scheme_separates_urls() {
+    let urls = split_urls("amqp://me:a,ü, c@h, AMQPS://h2,amqp://me:,@h3");
+    assert_eq!(urls, ["amqp://me:a,ü, c@h", "AMQPS://h2", "amqp://me:,@h3"]);
+    assert_eq!(parse(urls[0]).password.reveal(), "a,ü, c");
+    for list in ["amqp://h,h2", "amqp://me:p@h/v,h2", "amqp://h,"] {
+        assert_eq!(split_urls(list), [list]);
+        assert!(parse_error(list).contains("comma"), "{list}");
+    }
+}
+
+#[test]
+fn parses_query_parameters() {
+    let endpoint = parse(
+        "amqps://h/v?heartbeat=5&connection_timeout=1500&cacertfile=a/../ca.pem&certfile=C+%40\
+         &keyfile=k&verify=verify_peer&server_name_indication=n&channel_max=9\
+         &auth_mechanism=external&auth_mechanism=plain",
+    );
+    let expected = UrlOptions {
+        heartbeat: Some(Duration::from_secs(5)),
+        connect_timeout: Some(Duration::from_millis(1500)),
+        cacert: Some("a/../ca.pem".into()),
+        cert: Some("C+@".into()),
+        key: Some("k".into()),
+    };
+    assert_eq!(endpoint.options, expected);
+    assert_eq!(endpoint.server_name.as_deref(), Some("n"));
+    assert_eq!(endpoint.log_in, LogIn::Certificate);
+    assert_eq!(
+        parse("amqp://h?heartbeat=0&connection_timeout=0"),
+        parse("amqp://h")
+    );
+}
+
+#[test]
+fn rejects_invalid_query_values() {
+    for (query, hint) in [
+        ("heartbeat=65536", "at most 65535"),
+        ("connection_timeout=1s", "milliseconds"),
+        ("cacertfile", "no value"),
+        ("verify=verify_none", "always verified"),
+        ("server_name_indication=disable", "always verified"),
+    ] {
+        let error = parse_error(&format!("amqps://h?{query}"));
+        assert!(error.contains(hint), "{error}");
+    }
+}
+
+#[test]
+fn explicit_options_override_urls_which_must_otherwise_agree() {
+    let nodes = [
+        "amqps://a?heartbeat=1&certfile=c&keyfile=k",
+        "amqps://b?heartbeat=2&cacertfile=ca",
+    ]
+    .map(parse);
+    let conflict = UrlOptions::default().or_from_urls(&nodes).unwrap_err();
+    assert!(conflict.to_string().contains("`heartbeat` differs"));
+    let explicit = UrlOptions {
+        heartbeat: Some(Duration::from_secs(3)),
+        cert: Some("own".into()),
+        ..UrlOptions::default()
+    };
+    let expected = UrlOptions {
+        cacert: Some("ca".into()),
+        ..explicit.clone()
+    };
+    assert_eq!(explicit.or_from_urls(&nodes).unwrap(), expected);
 }

@@ -217,3 +217,24 @@ fn mistakes_are_told_at_once() {
         .env("AMQP_MANAGEMENT_URL", "nonsense");
     spawn(worker).ended().expect(0);
 }
+
+#[test]
+fn speaks_http_1_1_and_reads_chunked_responses() {
+    let admin = admin("chunked");
+    let server = Http::serve(|_, mut socket| {
+        let _ = socket.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
+        for chunk in ["{\"messages_unack", "nowledged\":7}", ""] {
+            let _ = write!(socket, "{:x}\r\n{chunk}\r\n", chunk.len());
+        }
+        // Keep the connection open, as a proxy does.
+        silence(0, socket);
+    });
+    let command = status(
+        env::shared(),
+        &admin.queue,
+        &["--management", &url(&server)],
+    );
+    let ended = spawn(command).ended().expect(0);
+    assert!(ended.stdout.contains("unacknowledged 7"), "{ended}");
+    assert!(server.requests()[0].contains(" HTTP/1.1\r\n"));
+}

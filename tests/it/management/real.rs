@@ -77,7 +77,7 @@ fn queues_of_any_name_are_found(broker: &Broker, http: &str) {
     ]);
     let mut inside = broker.plain();
     inside.url = broker.url_with("guest:guest", "/v%2F%C3%A9%20%25");
-    let queues = ["..", "a.b", "(x[$^|?&=#%41+ é", "axb"];
+    let queues = ["..", "a.b", "(x[$^|?&=#%41+ é", "axb", "AXB"];
     // All at once: each waits until its queue for delays is safe.
     let mut sending = Vec::new();
     for queue in queues {

@@ -1,0 +1,170 @@
+//! RabbitMQ's URI query parameters.
+//!
+//! Errors never quote a value or an unknown name, because either may be part of a password.
+
+use super::{Endpoint, LogIn, decode, invalid_url};
+use crate::base::fault::Fault;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+/// The connection options that both the command line and a URL can set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UrlOptions {
+    /// `--heartbeat` or `heartbeat`.
+    pub heartbeat: Option<Duration>,
+    /// `--connect-timeout` or `connection_timeout`.
+    pub connect_timeout: Option<Duration>,
+    /// `--cacert` or `cacertfile`.
+    pub cacert: Option<PathBuf>,
+    /// `--cert` or `certfile`.
+    pub cert: Option<PathBuf>,
+    /// `--key` or `keyfile`.
+    pub key: Option<PathBuf>,
+}
+
+impl UrlOptions {
+    /// Fills the unset options from `endpoints`. Each option applies to all nodes of a cluster.
+    ///
+    /// # Errors
+    /// Fails if two URLs disagree about an unset option, or if a key has no certificate.
+    pub fn or_from_urls(mut self, endpoints: &[Endpoint]) -> Result<Self, Fault> {
+        let urls = || endpoints.iter().map(|endpoint| &endpoint.options);
+        fill(
+            &mut self.heartbeat,
+            "heartbeat",
+            urls().filter_map(|url| url.heartbeat),
+        )?;
+        fill(
+            &mut self.connect_timeout,
+            "connection_timeout",
+            urls().filter_map(|url| url.connect_timeout),
+        )?;
+        fill(
+            &mut self.cacert,
+            "cacertfile",
+            urls().filter_map(|url| url.cacert.clone()),
+        )?;
+        // A key belongs to its certificate, so `--cert` overrides both.
+        if self.cert.is_none() {
+            fill(
+                &mut self.cert,
+                "certfile",
+                urls().filter_map(|url| url.cert.clone()),
+            )?;
+            fill(
+                &mut self.key,
+                "keyfile",
+                urls().filter_map(|url| url.key.clone()),
+            )?;
+        }
+        if self.key.is_some() && self.cert.is_none() {
+            return Err(invalid_url("`keyfile` requires `certfile`"));
+        }
+        Ok(self)
+    }
+}
+
+/// Sets `option`, if unset, to the value on which all `values` agree.
+fn fill<T: PartialEq>(
+    option: &mut Option<T>,
+    name: &str,
+    mut values: impl Iterator<Item = T>,
+) -> Result<(), Fault> {
+    if option.is_some() {
+        return Ok(());
+    }
+    *option = values.next();
+    if values.any(|value| Some(value) != *option) {
+        return Err(invalid_url(&format!(
+            "`{name}` differs between the nodes; one value applies to all of them"
+        )));
+    }
+    Ok(())
+}
+
+/// The parsed query of one URL.
+#[derive(Default)]
+pub(super) struct Query {
+    pub(super) log_in: Option<LogIn>,
+    pub(super) server_name: Option<String>,
+    pub(super) options: UrlOptions,
+}
+
+impl Query {
+    /// Parses the text after the `?`.
+    pub(super) fn parse(text: &str) -> Result<Self, Fault> {
+        // In `amqp://me:12?certfile=x@host`, the apparent query is the end of a password.
+        if text.contains('@') {
+            return Err(invalid_url(
+                "there is an `@` after a `?`; write %3F for a `?` in a password, and %40 for an \
+                 `@` in a query parameter",
+            ));
+        }
+        let mut query = Self::default();
+        for parameter in text.split('&') {
+            let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+            query.set(&name.to_ascii_lowercase(), &decode(value, "query")?)?;
+        }
+        Ok(query)
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), Fault> {
+        match name {
+            // Repeated mechanisms are in order of preference.
+            "auth_mechanism" => self.log_in = self.log_in.or(Some(mechanism(value)?)),
+            // 0 keeps the default: without heartbeats, a dead broker would never be detected.
+            "heartbeat" => {
+                let seconds: u16 = number(name, value, "seconds, at most 65535")?;
+                self.options.heartbeat = non_zero(Duration::from_secs(seconds.into()));
+            }
+            "connection_timeout" => {
+                let millis: u32 = number(name, value, "milliseconds, at most 4294967295")?;
+                self.options.connect_timeout = non_zero(Duration::from_millis(millis.into()));
+            }
+            "cacertfile" | "certfile" | "keyfile" | "server_name_indication"
+                if value.is_empty() =>
+            {
+                return Err(invalid_url(&format!("`{name}` has no value")));
+            }
+            "cacertfile" => self.options.cacert = Some(value.into()),
+            "certfile" => self.options.cert = Some(value.into()),
+            "keyfile" => self.options.key = Some(value.into()),
+            "server_name_indication" if value != "disable" => self.server_name = Some(value.into()),
+            "verify" if value == "verify_peer" => {}
+            "verify" | "server_name_indication" => {
+                return Err(invalid_url(&format!(
+                    "the broker's certificate is always verified; remove `{name}`, and name the \
+                     CA with `cacertfile` or --cacert"
+                )));
+            }
+            // The two maximums are negotiated with the broker; the third is a server setting.
+            "channel_max" | "frame_max" | "fail_if_no_peer_cert" => {}
+            _ => {
+                return Err(invalid_url(
+                    "it has an unknown query parameter; use heartbeat, connection_timeout, \
+                     cacertfile, certfile, keyfile, server_name_indication or auth_mechanism",
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn mechanism(value: &str) -> Result<LogIn, Fault> {
+    match value.to_ascii_lowercase().as_str() {
+        "plain" | "amqplain" => Ok(LogIn::Password),
+        "external" => Ok(LogIn::Certificate),
+        _ => Err(invalid_url("`auth_mechanism` must be plain or external")),
+    }
+}
+
+fn number<T: FromStr>(name: &str, value: &str, unit: &str) -> Result<T, Fault> {
+    value
+        .parse()
+        .map_err(|_| invalid_url(&format!("`{name}` must be a whole number of {unit}")))
+}
+
+fn non_zero(duration: Duration) -> Option<Duration> {
+    (!duration.is_zero()).then_some(duration)
+}

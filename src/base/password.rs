@@ -1,0 +1,54 @@
+//! A password type that cannot be printed by accident, and the password file.
+
+use super::fault::{Fault, Kind};
+use super::file::read_bounded;
+use super::text::without_mark;
+use std::fmt;
+use std::path::Path;
+
+/// The size limit of a password file. OAuth 2 tokens, the longest passwords, take a few KiB.
+const MAX_FILE_KIB: u64 = 64;
+
+/// A password. `Debug` prints asterisks, and there is no `Display`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Password(String);
+
+impl Password {
+    /// Wraps `text`.
+    pub fn new(text: String) -> Self {
+        Self(text)
+    }
+
+    /// Reads a password file, ignoring a byte order mark and one trailing line ending.
+    pub fn read(path: &Path) -> Result<Self, Fault> {
+        let invalid = |reason: String| {
+            let text = format!("cannot read the password file {}: {reason}", path.display());
+            Fault::new(Kind::SetUp, text)
+        };
+        let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| invalid(error.to_string()))?;
+        let text = without_mark(&bytes).map_err(invalid)?;
+        let text = std::str::from_utf8(text).map_err(|_| invalid("it is not UTF-8".into()))?;
+        let password = match text.strip_suffix('\n') {
+            Some(line) => line.strip_suffix('\r').unwrap_or(line),
+            None => text,
+        };
+        let reason = match password {
+            _ if password.contains('\0') => "it contains a NUL byte",
+            "" => "it is empty, or its first line is",
+            _ if password.ends_with('\n') => "there is a blank line behind the password",
+            _ => return Ok(Self(password.to_owned())),
+        };
+        Err(invalid(reason.to_owned()))
+    }
+
+    /// The plain text. Use it only for authentication.
+    pub(crate) fn reveal(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("***")
+    }
+}

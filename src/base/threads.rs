@@ -1,0 +1,65 @@
+//! Thread helpers that give blocking calls a timeout and make them cancellable.
+
+use super::fault::{Fault, Kind};
+use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, select};
+use std::thread;
+use std::time::Duration;
+
+/// Cancels all blocking calls when dropped.
+///
+/// The signal handler owns one and drops it when the user requests an immediate stop.
+pub type Cancellation = Sender<()>;
+
+/// Disconnects when its [`Cancellation`] is dropped. Never receives a message.
+pub type WhenCancelled = Receiver<()>;
+
+/// Creates a connected [`Cancellation`] and [`WhenCancelled`].
+pub fn cancellation() -> (Cancellation, WhenCancelled) {
+    bounded(0)
+}
+
+/// Whether the [`Cancellation`] was dropped.
+pub fn is_cancelled(when_cancelled: &WhenCancelled) -> bool {
+    when_cancelled.try_recv() == Err(TryRecvError::Disconnected)
+}
+
+/// Spawns a named, detached thread.
+pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Fault> {
+    let spawned = thread::Builder::new().name(name.to_owned()).spawn(work);
+    spawned.map(drop).map_err(|error| {
+        let text = format!("cannot start a thread: {error}");
+        Fault::new(Kind::Unreachable, text)
+    })
+}
+
+/// Runs `work`, which may block indefinitely, on a new thread. Returns `None` on timeout. The
+/// thread is abandoned on timeout or cancellation.
+pub fn within<T: Send + 'static>(
+    timeout: Duration,
+    when_cancelled: &WhenCancelled,
+    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Option<Result<T, Fault>> {
+    let (sender, result) = bounded(1);
+    let spawned = spawn("work", move || {
+        let _ = sender.send(work());
+    });
+    if let Err(fault) = spawned {
+        return Some(Err(fault));
+    }
+    select! {
+        recv(result) -> result => Some(result.unwrap_or_else(|_| {
+            Err(Fault::new(Kind::Unreachable, "a thread ended unexpectedly"))
+        })),
+        recv(when_cancelled) -> _ => Some(Err(Fault::new(Kind::Interrupted, "interrupted"))),
+        default(timeout) => None,
+    }
+}
+
+/// Runs `work` like [`within`], but without a timeout.
+pub fn interruptible<T: Send + 'static>(
+    when_cancelled: &WhenCancelled,
+    work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
+) -> Result<T, Fault> {
+    let done = within(Duration::MAX, when_cancelled, work);
+    done.unwrap_or_else(|| Err(Fault::new(Kind::Interrupted, "interrupted")))
+}
