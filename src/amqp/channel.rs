@@ -1,9 +1,9 @@
 //! A channel: publishing and acknowledging.
 
-use super::consuming::{AckMode, AckToken, Delivery, acknowledge};
+use super::delivery::{Ack, AckMode, AckToken, Delivery, coalesce_acks};
 use super::name::check_name;
-use super::watch::{Guard, Watchdog};
-use super::{ASIDE_LIMIT, CLOSE_LIMIT, Properties, RPC_LIMIT};
+use super::watchdog::{Guard, Watchdog};
+use super::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT};
 use crate::base::Fault;
 use amiquip::Publish;
 use std::cell::{Cell, RefCell};
@@ -15,22 +15,22 @@ use std::time::Duration;
 /// Numbers the channels of this process, so that a delivery tag is never used on another one.
 static NEXT_EPOCH: AtomicU64 = AtomicU64::new(0);
 
-/// How many messages leave together: their frames, mostly three each, must have room on the way to the thread
-/// that sends them, which waits meanwhile.
-const TOGETHER: usize = 32;
+/// The messages per coalesced write. Their frames, usually three each, must fit into the queue to
+/// the I/O thread, which is held back meanwhile.
+const MESSAGES_PER_WRITE: usize = 32;
 
 /// An open channel. Dropping it closes it.
 pub struct Channel {
-    /// `None` only once it is closed.
+    /// amiquip's channel, or `None` once closed.
     client: Option<amiquip::Channel>,
     pub(super) watchdog: Arc<Watchdog>,
     epoch: u64,
-    /// What is to be settled, by tag; bodies and properties are taken out.
+    /// The unacknowledged deliveries by tag, without their bodies and properties.
     pub(super) unsettled: RefCell<BTreeMap<u64, amiquip::Delivery>>,
-    /// Who settles what comes now.
-    pub(super) settlement: Cell<AckMode>,
-    /// Nobody waits for its answers.
-    pub(super) is_aside: bool,
+    /// The acknowledgement mode of the current consumer.
+    pub(super) ack_mode: Cell<AckMode>,
+    /// Whether this is a background channel, whose requests have a long timeout.
+    pub(super) is_background: bool,
 }
 
 impl Channel {
@@ -40,28 +40,29 @@ impl Channel {
             watchdog,
             epoch: NEXT_EPOCH.fetch_add(1, Ordering::Relaxed),
             unsettled: RefCell::default(),
-            settlement: Cell::new(AckMode::ByUs),
-            is_aside: false,
+            ack_mode: Cell::new(AckMode::ByUs),
+            is_background: false,
         }
     }
 
-    /// For a thread that nobody waits for: what is not answered there for long, or when the user wants to stop, costs
-    /// nobody the connection.
+    /// Marks this as a background channel. Its requests get a long timeout and ignore cancellation,
+    /// so that a slow one does not abort the shared connection.
     pub fn aside(mut self) -> Self {
-        self.is_aside = true;
+        self.is_background = true;
         self
     }
 
-    fn guard(&self, limit: Duration) -> Guard<'_> {
-        if self.is_aside {
-            self.watchdog.guard_until(ASIDE_LIMIT, ASIDE_LIMIT)
+    fn guard(&self, timeout: Duration) -> Guard<'_> {
+        if self.is_background {
+            self.watchdog
+                .guard_with_grace(BACKGROUND_RPC_TIMEOUT, BACKGROUND_RPC_TIMEOUT)
         } else {
-            self.watchdog.guard(limit)
+            self.watchdog.guard(timeout)
         }
     }
 
-    /// Takes in what came over this channel.
-    pub(super) fn received(&self, mut delivery: amiquip::Delivery) -> Delivery {
+    /// Converts amiquip's delivery and tracks it until it is settled.
+    pub(super) fn track_delivery(&self, mut delivery: amiquip::Delivery) -> Delivery {
         let tag = delivery.delivery_tag();
         let received = Delivery {
             body: std::mem::take(&mut delivery.body),
@@ -73,13 +74,13 @@ impl Channel {
                 tag,
             },
         };
-        if self.settlement.get() == AckMode::ByUs {
+        if self.ack_mode.get() == AckMode::ByUs {
             self.unsettled.borrow_mut().insert(tag, delivery);
         }
         received
     }
 
-    /// Its number, which is also in its deliveries' tokens.
+    /// The channel's process-wide number, which is also part of each [`AckToken`].
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -95,33 +96,32 @@ impl Channel {
         client.ok_or(amiquip::Error::ClientClosedChannel)
     }
 
-    /// Runs a request that waits for its answer.
+    /// Runs a synchronous request under the watchdog.
     pub(super) fn request<'a, T>(
         &'a self,
         call: impl FnOnce(&'a amiquip::Channel) -> amiquip::Result<T>,
     ) -> Result<T, Fault> {
-        let _guard = self.guard(RPC_LIMIT);
-        self.watchdog.observed.gate.open();
+        let _guard = self.guard(RPC_TIMEOUT);
+        self.watchdog.wire.gate.open();
         Ok(self.client().and_then(call)?)
     }
 
     /// Takes one message from `queue`, if there is one.
     pub fn get(&self, queue: &str) -> Result<Option<Delivery>, Fault> {
         check_name(queue)?;
-        let got = self.request(|channel| channel.basic_get(queue, false))?;
-        Ok(got.map(|got| self.received(got.delivery)))
+        let message = self.request(|channel| channel.basic_get(queue, false))?;
+        Ok(message.map(|message| self.track_delivery(message.delivery)))
     }
 
-    /// Acknowledges deliveries, with as few frames as possible: the broker forgets them. What is settled, or came over
-    /// another channel, is left alone. An error means that none of them may be taken for
-    /// acknowledged.
+    /// Acknowledges deliveries in as few frames as possible, ignoring tokens that are already
+    /// settled or belong to another channel. After an error, treat all of them as unacknowledged.
     pub fn ack_all(&self, tokens: impl IntoIterator<Item = AckToken>) -> Result<(), Fault> {
         let own = tokens
             .into_iter()
             .filter(|token| token.channel == self.epoch);
-        let frames = acknowledge(&mut self.unsettled.borrow_mut(), own.map(|token| token.tag));
-        let _guard = self.watchdog.guard_sending(RPC_LIMIT);
-        for (delivery, multiple) in frames {
+        let frames = coalesce_acks(&mut self.unsettled.borrow_mut(), own.map(|token| token.tag));
+        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
+        for Ack { delivery, multiple } in frames {
             if multiple {
                 delivery.ack_multiple(self.client()?)?;
             } else {
@@ -131,7 +131,7 @@ impl Channel {
         Ok(())
     }
 
-    /// Gives a delivery back: the broker hands it out again, marked as redelivered.
+    /// Requeues a delivery. The broker delivers it again with the redelivered flag.
     pub fn requeue(&self, token: AckToken) -> Result<(), Fault> {
         if token.channel != self.epoch {
             return Ok(());
@@ -139,51 +139,51 @@ impl Channel {
         let Some(delivery) = self.unsettled.borrow_mut().remove(&token.tag) else {
             return Ok(());
         };
-        let _guard = self.watchdog.guard_sending(RPC_LIMIT);
+        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
         Ok(delivery.nack(self.client()?, true)?)
     }
 
-    /// Gives back this delivery and all before it that are not settled, in one frame. Returns how many
-    /// they are.
+    /// Requeues `last` and all earlier unsettled deliveries in one frame. Returns their number.
     pub fn requeue_up_to(&self, last: AckToken) -> Result<usize, Fault> {
         let mut unsettled = self.unsettled.borrow_mut();
         let later = unsettled.split_off(&(last.tag + 1));
         let mut settled = std::mem::replace(&mut *unsettled, later);
         let count = settled.len();
-        let _guard = self.watchdog.guard_sending(RPC_LIMIT);
+        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
         if let Some((_, last)) = settled.pop_last() {
             last.nack_multiple(self.client()?, true)?;
         }
         Ok(count)
     }
 
-    /// Guards several publishes: within each `limit` some bytes must leave. They leave together.
-    pub fn burst(&self, limit: Duration) -> Burst<'_> {
+    /// Starts a series of publishes whose writes are coalesced. The connection is aborted if
+    /// writing stalls for `timeout`.
+    pub fn burst(&self, timeout: Duration) -> Burst<'_> {
         Burst {
             channel: self,
             count: 0,
-            _guard: self.watchdog.guard(limit),
+            _guard: self.watchdog.guard(timeout),
         }
     }
 
-    /// Closes the channel and tells why the broker had closed it, if it had.
+    /// Closes the channel and returns the broker's reason if the broker had already closed it.
     pub fn why_closed(mut self) -> Option<Fault> {
         let client = self.client.take()?;
-        let _guard = self.watchdog.guard(CLOSE_LIMIT);
+        let _guard = self.watchdog.guard(CLOSE_TIMEOUT);
         client.close().err().map(Fault::from)
     }
 }
 
 impl Drop for Channel {
     fn drop(&mut self) {
-        // It waits for the broker's answer.
+        // Dropping amiquip's channel waits for the broker's `close-ok`.
         let client = self.client.take();
-        let _guard = self.guard(CLOSE_LIMIT);
+        let _guard = self.guard(CLOSE_TIMEOUT);
         drop(client);
     }
 }
 
-/// Publishes under one watch.
+/// A series of publishes under one watchdog guard.
 pub struct Burst<'a> {
     channel: &'a Channel,
     count: usize,
@@ -191,31 +191,35 @@ pub struct Burst<'a> {
 }
 
 impl Burst<'_> {
-    /// Publishes to the queue `to` through the default exchange, `mandatory`: what no queue takes comes
-    /// back. Returns as soon as the message is handed over for sending, which takes time only where
-    /// tens of megabytes are unsent.
-    pub fn publish(&mut self, to: &str, properties: Properties, body: &[u8]) -> Result<(), Fault> {
-        self.publish_through("", to, properties, body)
+    /// Publishes to the queue `routing_key` through the default exchange, with `mandatory` set so that an
+    /// unroutable message is returned. Blocks only while tens of megabytes are buffered.
+    pub fn publish(
+        &mut self,
+        routing_key: &str,
+        properties: Properties,
+        body: &[u8],
+    ) -> Result<(), Fault> {
+        self.publish_through("", routing_key, properties, body)
     }
 
-    /// Like [`Burst::publish`], but through `exchange` with the routing key `to`.
+    /// Like [`Burst::publish`], but through `exchange` with the routing key `routing_key`.
     pub fn publish_through(
         &mut self,
         exchange: &str,
-        to: &str,
+        routing_key: &str,
         properties: Properties,
         body: &[u8],
     ) -> Result<(), Fault> {
         check_name(exchange)?;
-        check_name(to)?;
+        check_name(routing_key)?;
         let publish = Publish {
             mandatory: true,
-            ..Publish::with_properties(body, to, properties.into_inner())
+            ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
-        let gate = &self.channel.watchdog.observed.gate;
-        if self.count % TOGETHER == 0 {
+        let gate = &self.channel.watchdog.wire.gate;
+        if self.count % MESSAGES_PER_WRITE == 0 {
             if self.count > 0 {
-                // What was handed over before may leave.
+                // Release the previous batch.
                 gate.open();
             }
             gate.close();
@@ -228,7 +232,7 @@ impl Burst<'_> {
 impl Drop for Burst<'_> {
     fn drop(&mut self) {
         if self.count > 0 {
-            self.channel.watchdog.observed.gate.open();
+            self.channel.watchdog.wire.gate.open();
         }
     }
 }

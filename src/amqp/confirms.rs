@@ -1,61 +1,61 @@
-//! Waits for what the broker says of published messages.
+//! Publisher confirms, returned messages and connection blocking.
 
 use super::channel::Channel;
-use super::consuming::{Consuming, Delivery};
+use super::consuming::Consuming;
+use super::delivery::Delivery;
 use super::{Connection, Properties};
 use crate::base::{Fault, Kind, WhenCancelled, escape};
 use amiquip::{ConnectionBlockedNotification, ConsumerMessage, Return};
 use crossbeam_channel::{Receiver, never, select};
 use std::time::{Duration, Instant};
 
-/// What the broker said of a publish.
+/// The broker's confirm of a published message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Confirm {
-    /// The broker has taken responsibility for it.
+    /// The broker has taken responsibility for the message.
     Ack,
-    /// The broker could not take it.
+    /// The broker could not accept the message.
     Nack,
 }
 
-/// News of what was published on a channel.
+/// A broker event that concerns publishing on a channel.
 #[derive(Debug, PartialEq, Eq)]
 pub enum PublishNews {
-    /// A verdict on the publish with this tag, or with `multiple` on all up to it.
+    /// The broker confirmed one or more messages.
     Settled {
-        /// The publish's number on its channel, from 1.
+        /// The message's sequence number on its channel, starting at 1.
         tag: u64,
-        /// Whether it includes all before it.
+        /// Whether the confirm also covers all earlier messages.
         multiple: bool,
-        /// The verdict.
+        /// Ack or nack.
         verdict: Confirm,
     },
-    /// No queue took the message with this id. It comes before the message's confirm, which is
-    /// still an ack.
+    /// A message was unroutable. This event precedes the message's confirm, which is still an ack.
     Returned {
-        /// The queue that it was sent to.
+        /// The message's routing key.
         queue: String,
         /// The message's `message_id`.
         id: Option<String>,
-        /// The broker's words, escaped.
+        /// The broker's reply text, escaped.
         reason: String,
     },
-    /// The broker takes no publishes for now; the reason, escaped.
+    /// The broker has blocked publishing, for the given (escaped) reason.
     Blocked(String),
-    /// The broker takes publishes again.
+    /// The broker accepts messages again.
     Unblocked,
 }
 
-/// What [`Confirms::wait`] waited for.
+/// The event that ended [`Confirms::wait`].
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "none is kept")]
+#[allow(clippy::large_enum_variant, reason = "values are short-lived")]
 pub enum Waited<T> {
-    /// News of a publish.
+    /// A confirm, a returned message or a change in blocking.
     News(PublishNews),
-    /// What the consumer of [`Confirms::listen_to`] received.
+    /// A delivery to the reply consumer (see [`Confirms::listen_to`]).
     Answer(Delivery),
-    /// The broker ended that consumer: its queue is gone, or moves.
+    /// The broker cancelled the reply consumer because its queue was deleted or is moving.
     ConsumerCancelled,
-    /// Something came in on the other channel; `None`: its senders are gone.
+    /// An item from the caller's inbox, or `None` if the inbox is disconnected.
     Inbox(Option<T>),
     /// The channel or the connection is gone.
     Closed,
@@ -68,36 +68,36 @@ pub enum Waited<T> {
 /// The receiving end of a channel's publisher confirms.
 pub struct Confirms<'a> {
     channel: &'a Channel,
-    verdicts: Receiver<amiquip::Confirm>,
+    confirms: Receiver<amiquip::Confirm>,
     returns: Receiver<Return>,
     blocked: Receiver<ConnectionBlockedNotification>,
-    /// A confirm that was taken, while returns that belong before it may be waiting.
-    taken: Option<amiquip::Confirm>,
-    /// What a consumer on the same channel receives; never ready where there is none.
-    answers: Receiver<ConsumerMessage>,
-    /// The broker has ended that consumer, which was not told yet.
+    /// A confirm held back until the returns that precede it have been reported.
+    held_confirm: Option<amiquip::Confirm>,
+    /// The reply consumer's messages. Never ready if there is no such consumer.
+    replies: Receiver<ConsumerMessage>,
+    /// Whether a cancellation of the reply consumer is yet to be reported.
     is_cancelled: bool,
-    /// Why the channel ended, where that consumer was told.
+    /// The channel's close reason, if amiquip delivered it to the reply consumer.
     cause: Option<Fault>,
 }
 
 impl Channel {
-    /// Switches publisher confirms on, without waiting for the answer.
+    /// Enables publisher confirms without waiting for the reply.
     pub fn confirms(&self, connection: &Connection) -> Result<Confirms<'_>, Fault> {
         let client = self.client()?;
-        let verdicts = client.listen_for_publisher_confirms()?;
+        let confirms = client.listen_for_publisher_confirms()?;
         let returns = client.listen_for_returns()?;
-        // `confirm.select` leaves with what is published at once, if anything is: the broker spends as much on
-        // a packet as on a message.
-        self.watchdog.observed.gate.close();
+        // Coalesce `confirm.select` with any publish that follows immediately: a packet costs the
+        // broker as much as a message.
+        self.watchdog.wire.gate.close();
         client.enable_publisher_confirms_nowait()?;
         Ok(Confirms {
             channel: self,
-            verdicts,
+            confirms,
             returns,
             blocked: connection.blocked.clone(),
-            taken: None,
-            answers: never(),
+            held_confirm: None,
+            replies: never(),
             is_cancelled: false,
             cause: None,
         })
@@ -105,19 +105,19 @@ impl Channel {
 }
 
 impl Connection {
-    /// Publishes one message to a queue, and returns when the broker has taken responsibility for it. Whether there
-    /// is such a queue.
+    /// Publishes one message and waits for its confirm. Returns `false` if the queue does not
+    /// exist.
     ///
     /// # Errors
-    /// [`Kind::NotTaken`] where it does not within `limit`.
+    /// [`Kind::NotTaken`] if the broker does not accept the message within `timeout`.
     pub fn publish(
         &mut self,
         queue: &str,
         properties: Properties,
         body: &[u8],
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<bool, Fault> {
-        self.publish_through("", queue, properties, body, limit)
+        self.publish_through("", queue, properties, body, timeout)
     }
 
     /// Like [`Connection::publish`], but through `exchange` with the routing key `queue`.
@@ -127,25 +127,25 @@ impl Connection {
         queue: &str,
         properties: Properties,
         body: &[u8],
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<bool, Fault> {
         let channel = self.channel()?;
         let mut confirms = channel.confirms(self)?;
         channel
-            .burst(limit)
+            .burst(timeout)
             .publish_through(exchange, queue, properties, body)?;
-        let deadline = Instant::now() + limit;
-        let mut is_there = true;
+        let deadline = Instant::now() + timeout;
+        let mut is_routed = true;
         let mut alarm = None;
         let is_lost = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
                 Waited::News(PublishNews::Settled { verdict, .. }) => {
                     if verdict == Confirm::Ack {
-                        return Ok(is_there);
+                        return Ok(is_routed);
                     }
                     break false;
                 }
-                Waited::News(PublishNews::Returned { .. }) => is_there = false,
+                Waited::News(PublishNews::Returned { .. }) => is_routed = false,
                 Waited::News(PublishNews::Blocked(reason)) => alarm = Some(reason),
                 Waited::News(PublishNews::Unblocked) => alarm = None,
                 Waited::Closed => break true,
@@ -159,24 +159,24 @@ impl Connection {
             let text = format!("the broker accepts no messages for now ({reason})");
             return Err(Fault::new(Kind::NotTaken, text));
         }
-        let told = channel.why_closed().filter(|_| is_lost);
+        let close_reason = channel.why_closed().filter(|_| is_lost);
         let kind = if is_lost { Kind::Lost } else { Kind::NotTaken };
         let text = format!(
             "the broker did not confirm a message to queue `{}`",
             escape(queue.as_bytes())
         );
-        Err(told.unwrap_or_else(|| Fault::new(kind, text)))
+        Err(close_reason.unwrap_or_else(|| Fault::new(kind, text)))
     }
 }
 
 impl Confirms<'_> {
-    /// Waits for what this consumer on the same channel receives, too. It must outlive the waiting.
+    /// Also waits for deliveries to `consuming`, which must be on this channel and outlive the
+    /// waits.
     pub fn listen_to(&mut self, consuming: &Consuming<'_>) {
-        self.answers = consuming.messages.clone();
+        self.replies = consuming.messages.clone();
     }
 
-    /// Waits for what the broker says; or for something in `inbox`, the user's wish to stop, or the
-    /// deadline.
+    /// Waits for a broker event, an item in `inbox`, cancellation or the deadline.
     pub fn wait<T>(
         &mut self,
         inbox: &Receiver<T>,
@@ -184,45 +184,48 @@ impl Confirms<'_> {
         deadline: Instant,
     ) -> Waited<T> {
         loop {
-            if let Some(news) = self.try_news() {
-                return Waited::News(news);
+            if let Some(event) = self.try_news() {
+                return Waited::News(event);
             }
             if std::mem::take(&mut self.is_cancelled) {
                 return Waited::ConsumerCancelled;
             }
-            let limit = deadline.saturating_duration_since(Instant::now());
-            let has_ended = select! {
-                recv(self.verdicts) -> confirm => {
-                    self.taken = confirm.ok();
-                    self.taken.is_none()
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            let is_closed = select! {
+                recv(self.confirms) -> confirm => {
+                    self.held_confirm = confirm.ok();
+                    self.held_confirm.is_none()
                 }
-                recv(self.blocked) -> news => match news {
-                    Ok(news) => return Waited::News(told(news)),
+                recv(self.blocked) -> event => match event {
+                    Ok(event) => return Waited::News(blocking_event(event)),
                     Err(_) => true,
                 },
-                recv(self.answers) -> message => match self.answer(message.ok()) {
+                recv(self.replies) -> message => match self.convert_reply(message.ok()) {
                     Some(delivery) => return Waited::Answer(delivery),
                     None => !self.is_cancelled,
                 },
                 recv(inbox) -> item => return Waited::Inbox(item.ok()),
                 recv(when_cancelled) -> _ => return Waited::Cancelled,
-                default(limit) => return Waited::Timeout,
+                default(timeout) => return Waited::Timeout,
             };
-            if has_ended {
-                // Confirms that came before still count.
+            if is_closed {
+                // Confirms that arrived before the close are still valid.
                 return self.try_news().map_or(Waited::Closed, Waited::News);
             }
         }
     }
 
-    /// News that is here already.
+    /// Returns a pending broker event without blocking.
     pub fn try_news(&mut self) -> Option<PublishNews> {
-        if let Ok(news) = self.blocked.try_recv() {
-            return Some(told(news));
+        if let Ok(event) = self.blocked.try_recv() {
+            return Some(blocking_event(event));
         }
-        // amiquip queues a return before the confirm of the same message, but on another channel:
-        // returns are looked at once a confirm was taken.
-        self.taken = self.taken.take().or_else(|| self.verdicts.try_recv().ok());
+        // amiquip queues a return before the same message's confirm, but on a separate receiver.
+        // Taking the confirm first guarantees that its return is visible.
+        self.held_confirm = self
+            .held_confirm
+            .take()
+            .or_else(|| self.confirms.try_recv().ok());
         if let Ok(returned) = self.returns.try_recv() {
             return Some(PublishNews::Returned {
                 id: returned.properties.message_id().clone(),
@@ -230,7 +233,7 @@ impl Confirms<'_> {
                 queue: returned.routing_key,
             });
         }
-        let (payload, verdict) = match self.taken.take()? {
+        let (payload, verdict) = match self.held_confirm.take()? {
             amiquip::Confirm::Ack(payload) => (payload, Confirm::Ack),
             amiquip::Confirm::Nack(payload) => (payload, Confirm::Nack),
         };
@@ -241,35 +244,35 @@ impl Confirms<'_> {
         })
     }
 
-    /// A delivery to the consumer of [`Confirms::listen_to`] that is here already.
+    /// Returns a pending delivery to the reply consumer without blocking.
     pub fn try_answer(&mut self) -> Option<Delivery> {
-        let message = self.answers.try_recv().ok()?;
-        self.answer(Some(message))
+        let message = self.replies.try_recv().ok()?;
+        self.convert_reply(Some(message))
     }
 
-    /// `None`: the consumer has ended.
-    fn answer(&mut self, message: Option<ConsumerMessage>) -> Option<Delivery> {
-        let end = match self.channel.heard(message) {
+    /// Converts a message of the reply consumer. Returns `None` if the consumer has ended.
+    fn convert_reply(&mut self, message: Option<ConsumerMessage>) -> Option<Delivery> {
+        let end = match self.channel.convert_message(message) {
             Ok(delivery) => return Some(delivery),
             Err(end) => end,
         };
-        self.answers = never();
+        self.replies = never();
         self.is_cancelled = end.is_none();
         self.cause = end.filter(|fault| fault.reply().is_some());
         None
     }
 
-    /// Why the channel ended, where the consumer of [`Confirms::listen_to`] was told. The client
-    /// library tells it once.
+    /// Takes the channel's close reason if amiquip, which reports it only once, delivered it to the
+    /// reply consumer.
     pub fn take_cause(&mut self) -> Option<Fault> {
-        // It may not have been looked at yet.
+        // The reason may be queued after unread deliveries.
         while self.try_answer().is_some() {}
         self.cause.take()
     }
 }
 
-fn told(news: ConnectionBlockedNotification) -> PublishNews {
-    match news {
+fn blocking_event(event: ConnectionBlockedNotification) -> PublishNews {
+    match event {
         ConnectionBlockedNotification::Blocked(reason) => {
             PublishNews::Blocked(escape(reason.as_bytes()))
         }

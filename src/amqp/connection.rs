@@ -1,38 +1,38 @@
-//! An open connection, and how it ends.
+//! An open AMQP connection.
 
 use super::channel::Channel;
-use super::watch::Watchdog;
-use super::{CLOSE_LIMIT, RPC_LIMIT, errors};
+use super::watchdog::Watchdog;
+use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
 use crate::base::{Fault, Kind};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::Receiver;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// A series of RabbitMQ, as (4, 3). Unknown brokers count as the oldest.
+/// RabbitMQ's major and minor version, such as `(4, 3)`. An unknown version is `(0, 0)`.
 pub type BrokerVersion = (u16, u16);
 
-/// It was we who ended the connection.
-const NO_ANSWER: &str = "the broker did not answer in time; the connection was closed";
+/// The message for a connection that the watchdog aborted.
+const TIMED_OUT: &str = "the broker did not answer in time; the connection was closed";
 
 /// An open connection.
 pub struct Connection {
-    /// `None` only after `close`.
+    /// amiquip's connection, or `None` after `close`.
     pub(super) client: Arc<Mutex<Option<amiquip::Connection>>>,
     /// False for a handle from [`Connection::share`].
     pub(super) is_owner: bool,
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) watchdog: Arc<Watchdog>,
     pub(super) address: String,
-    /// An open channel that nobody uses: the next one.
+    /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
-    /// Whether the next channel looks for [`super::OpenOptions::expected_queue`] as it opens.
+    /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
     pub looks_for_queue: bool,
 }
 
 impl Connection {
-    /// Returns a handle through which another thread opens [aside](Channel::aside) channels.
-    /// Closing or dropping the handle leaves the connection open.
+    /// Returns a handle through which another thread opens background channels. Closing or dropping
+    /// the handle leaves the connection open.
     pub fn share(&self) -> Self {
         Self {
             client: Arc::clone(&self.client),
@@ -54,31 +54,31 @@ impl Connection {
         &self.address
     }
 
-    /// The broker's series, from the version that it tells in the handshake.
+    /// The version that the broker reported in the handshake.
     pub fn version(&self) -> BrokerVersion {
         let client = self.client();
         let version = client
             .as_ref()
             .and_then(|open| open.server_properties().get("version"));
         match version {
-            Some(AmqpValue::LongString(text)) => parse_series(text).unwrap_or_default(),
+            Some(AmqpValue::LongString(text)) => parse_version(text).unwrap_or_default(),
             _ => BrokerVersion::default(),
         }
     }
 
-    /// The largest frame that was agreed on, in bytes. A message's headers must fit into one.
+    /// The negotiated maximum frame size in bytes. A message's headers must fit into one frame.
     pub fn frame_max(&self) -> usize {
-        self.watchdog.observed.frame_max.load(Ordering::Relaxed) as usize
+        self.watchdog.wire.frame_max.load(Ordering::Relaxed) as usize
     }
 
-    /// Opens a channel, or gives the spare one.
+    /// Returns the spare channel, or opens a new one.
     pub fn channel(&mut self) -> Result<Channel, Fault> {
         if let Some(mut channel) = self.spare.take() {
-            channel.is_aside = false;
+            channel.is_background = false;
             return Ok(channel);
         }
         self.looks_for_queue = false;
-        let guard = self.watchdog.guard(RPC_LIMIT);
+        let guard = self.watchdog.guard(RPC_TIMEOUT);
         let opened = match self.client().as_mut() {
             Some(client) => client.open_channel(None),
             None => Err(amiquip::Error::ClientClosedConnection),
@@ -91,72 +91,73 @@ impl Connection {
         }
     }
 
-    /// The most telling reason for a `fault` that ended this connection. amiquip gives each
-    /// cause once, to the first that asks, so what the broker said is kept here, and the connection itself is
-    /// asked last.
+    /// Returns the most specific cause of a `fault` on this connection. amiquip reports a cause
+    /// only to the first caller, so this checks the recorded `connection.close` first and the
+    /// result of closing the connection last.
     pub fn diagnose(&mut self, fault: Fault) -> Fault {
         if fault.kind != Kind::Lost || fault.reply().is_some() {
             return fault;
         }
-        if let Some(why) = self.watchdog.observed.close.get() {
-            return errors::closed(why);
+        if let Some(reply) = self.watchdog.wire.close.get() {
+            return errors::closed(reply);
         }
         if self.is_alive() {
             return fault;
         }
-        match self.end() {
-            Some(_) if self.watchdog.has_cut() => Fault::new(Kind::Lost, NO_ANSWER),
+        match self.close_client() {
+            Some(_) if self.watchdog.is_aborted() => Fault::new(Kind::Lost, TIMED_OUT),
             Some(cause) if fault.to_string() == errors::CONNECTION_GONE => cause.into(),
             _ => fault,
         }
     }
 
-    /// Whether the connection still stands, and the broker has not said that it ends.
+    /// Whether the connection is open and the broker has not started to close it.
     pub fn is_alive(&self) -> bool {
-        let observed = &self.watchdog.observed;
-        !observed.has_ended.load(Ordering::Acquire) && observed.close.get().is_none()
+        let wire = &self.watchdog.wire;
+        !wire.is_dropped.load(Ordering::Acquire) && wire.close.get().is_none()
     }
 
-    /// How many bytes were written: while they leave, the broker cannot be expected to answer.
+    /// The total bytes written. While this number grows, a reply may be waiting on unsent data.
     pub fn written(&self) -> u64 {
-        self.watchdog.observed.written.load(Ordering::Relaxed)
+        self.watchdog.wire.written.load(Ordering::Relaxed)
     }
 
-    /// Ends the connection at once: nothing that is under way on it is waited for.
+    /// Shuts down the socket immediately, without waiting for pending operations.
     pub fn give_up(&self) {
-        self.watchdog.cut();
+        self.watchdog.abort();
     }
 
-    /// Says goodbye. An error only means that the broker did not answer it; all that was
-    /// confirmed or acknowledged before is as safe as it was.
+    /// Closes the connection gracefully. An error means only that the broker did not reply; earlier
+    /// confirms and acknowledgements are unaffected.
     pub fn close(&mut self) -> Result<(), Fault> {
-        self.end().map_or(Ok(()), |error| Err(error.into()))
+        self.close_client()
+            .map_or(Ok(()), |error| Err(error.into()))
     }
 
-    /// Closes the connection, if that is not done yet. Returns what went wrong with it.
-    fn end(&mut self) -> Option<amiquip::Error> {
+    /// Closes the connection if it is still open, and returns amiquip's error, if any.
+    fn close_client(&mut self) -> Option<amiquip::Error> {
         if !self.is_owner {
             return None;
         }
         // The guard also covers the wait for a shared handle that is opening a channel.
-        let _guard = self.watchdog.guard(CLOSE_LIMIT);
+        let _guard = self.watchdog.guard(CLOSE_TIMEOUT);
         let client = self.client().take()?;
         client.close().err()
     }
 }
 
-/// The series of a version such as `4.3.6` or `3.13.0-rc.1`.
-fn parse_series(version: &str) -> Option<BrokerVersion> {
+/// Parses the major and minor number of a version such as `4.3.6` or `3.13.0-rc.1`.
+fn parse_version(version: &str) -> Option<BrokerVersion> {
     let mut parts = version.split('.').map(str::parse);
     Some((parts.next()?.ok()?, parts.next()?.ok()?))
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        // amiquip's own drop says goodbye and waits for the answer, for ever if it has to.
+        // amiquip's drop would wait indefinitely for the broker's `close-ok`.
         let is_closed = self.client.try_lock().is_ok_and(|client| client.is_none());
         if self.is_owner && !is_closed {
-            self.watchdog.cut();
+            self.watchdog.abort();
         }
     }
 }
@@ -166,10 +167,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_are_read_from_versions() {
-        assert_eq!(parse_series("4.3.6"), Some((4, 3)));
-        assert_eq!(parse_series("3.13.0-rc.1"), Some((3, 13)));
-        assert_eq!(parse_series("4"), None);
-        assert_eq!(parse_series("x.y"), None);
+    fn parses_major_and_minor_version() {
+        assert_eq!(parse_version("4.3.6"), Some((4, 3)));
+        assert_eq!(parse_version("3.13.0-rc.1"), Some((3, 13)));
+        assert_eq!(parse_version("4"), None);
+        assert_eq!(parse_version("x.y"), None);
     }
 }

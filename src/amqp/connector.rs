@@ -1,6 +1,6 @@
-//! Reaching a broker, and reaching it again.
+//! Connects to a broker, with failover between its nodes and exponential backoff.
 
-use super::errors;
+use super::connect_errors;
 use crate::amqp::{self, Connection, OpenOptions};
 use crate::base::{Backoff, Endpoint, Fault, Kind, Password, duration, jittered, spawn};
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 /// How long to keep trying while the broker cannot be reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RetryFor {
-    /// Until it answers.
+    /// Retry without a time limit.
     Forever,
-    /// For this time, then give up.
+    /// Retry for at most this duration.
     AtMost(Duration),
 }
 
@@ -41,129 +41,134 @@ impl fmt::Display for RetryFor {
     }
 }
 
-/// How a broker is reached: its nodes, tried in turn, and for how long.
+/// The nodes of a broker and the policy for connecting to them.
 #[derive(Clone, Debug)]
 pub struct Connector {
     /// The nodes of one broker. Never empty.
     pub endpoints: Vec<Endpoint>,
-    /// What each attempt is made with.
+    /// The settings for each attempt.
     pub options: OpenOptions,
     /// How long to keep trying.
     pub retry_for: RetryFor,
-    /// Read again for each connection, as certificates are: the password may change.
+    /// The password file, which is reread for each connection because the password may be rotated.
     pub password_file: Option<PathBuf>,
-    /// Whether a broker has ever let us in.
+    /// Whether any login has succeeded yet.
     pub has_connected: Arc<AtomicBool>,
 }
 
-/// The state of an attempt.
+/// A progress event from [`Connector::connect_on_thread`].
 #[allow(clippy::large_enum_variant, reason = "one of them exists at a time")]
 pub enum Connecting {
-    /// It failed, and is tried again.
+    /// An attempt failed and will be retried.
     Retrying(Fault),
-    /// A connection stands.
+    /// The connection is open.
     Done(Connection),
-    /// It is over.
+    /// Connecting failed permanently.
     Failed(Fault),
 }
 
-/// How long a log-in is tried again that is refused after one has succeeded. A changed password reaches a
-/// container's files within two minutes (Kubernetes), and a directory service is restarted in less.
-const REFUSED_FOR: Duration = Duration::from_secs(5 * 60);
+/// How long to retry a refused login after an earlier one succeeded. Kubernetes updates a mounted
+/// secret within two minutes, and a directory service restarts faster than that.
+const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 
-/// The waits between such tries. More could lock the account.
-const FIRST_REFUSED: Duration = Duration::from_secs(1);
-const MAX_REFUSED: Duration = Duration::from_secs(30);
+/// The backoff between refused logins. More frequent attempts could lock the account.
+const MIN_LOGIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 
 impl Connector {
-    /// Connects after about `pause`: jitter keeps clients that lost their connections together from
-    /// returning together. The node `avoid` is tried last.
+    /// Connects on a new thread after `delay`, with jitter so that clients that were disconnected
+    /// together do not reconnect together. The node `avoid` is tried last.
     ///
     /// # Errors
-    /// `Kind::Unreachable` where no thread can be started for it.
+    /// `Kind::Unreachable` if the thread cannot be spawned.
     pub fn connect_on_thread(
         self,
         avoid: Option<String>,
-        pause: Duration,
+        delay: Duration,
     ) -> Result<Receiver<Connecting>, Fault> {
-        let (sender, steps) = unbounded();
+        let (sender, events) = unbounded();
         spawn("connector", move || {
-            if !pause.is_zero() {
-                // A broker that takes connections and drops them must not be hammered.
-                let _ = self.options.when_cancelled.recv_timeout(jittered(pause));
+            if !delay.is_zero() {
+                // The delay protects a broker that accepts connections and then drops them.
+                let _ = self.options.when_cancelled.recv_timeout(jittered(delay));
             }
             let connected = self.begin(avoid.as_deref(), Ok, |fault| {
                 let _ = sender.send(Connecting::Retrying(fault.clone()));
             });
             let _ = sender.send(connected.map_or_else(Connecting::Failed, Connecting::Done));
         })?;
-        Ok(steps)
+        Ok(events)
     }
 
-    /// Connects to the first node that answers, trying all in turn until the time is up, and does what the
-    /// connection is for with `begin`. What may pass there, as on a queue whose node restarts, is tried again
-    /// as well.
+    /// Connects to the first available node and runs `operation` on the connection. Transient
+    /// failures of either step, such as a queue whose node is restarting, are retried until
+    /// `retry_for` expires.
     ///
-    /// A node at the address `avoid` is tried last: it has just been lost, or was too slow.
-    /// `retrying` is told the first time that another round is needed, and where the reason changes.
+    /// The node at `avoid`, which has just failed or stalled, is tried last. `on_retry` is called
+    /// before the first retry and whenever the kind of fault changes.
     ///
     /// # Errors
-    /// At once where no further try can help; otherwise the failure of the last round.
+    /// Returns a permanent fault immediately, and otherwise the fault of the last attempt.
     pub fn begin<T>(
         &self,
         avoid: Option<&str>,
-        mut begin: impl FnMut(Connection) -> Result<T, Fault>,
-        mut retrying: impl FnMut(&Fault),
+        mut operation: impl FnMut(Connection) -> Result<T, Fault>,
+        mut on_retry: impl FnMut(&Fault),
     ) -> Result<T, Fault> {
         let started = Instant::now();
         let mut backoff = Backoff::default();
-        let mut refusals = Backoff::new(FIRST_REFUSED, MAX_REFUSED);
-        let mut refused = None;
-        let mut told = None;
+        let mut login_backoff = Backoff::new(MIN_LOGIN_BACKOFF, MAX_LOGIN_BACKOFF);
+        let mut refused_since = None;
+        let mut reported_kind = None;
         loop {
-            let (fault, may_pass) = match self.round(avoid) {
-                Ok(connection) => match begin(connection) {
-                    Ok(done) => return Ok(done),
+            let (fault, retry_login) = match self.try_each_node(avoid) {
+                Ok(connection) => match operation(connection) {
+                    Ok(value) => return Ok(value),
                     Err(fault) => (fault, false),
                 },
                 Err(fault) => (fault, self.has_connected.load(Ordering::Relaxed)),
             };
-            let mut left = match self.retry_for {
+            let mut remaining = match self.retry_for {
                 RetryFor::Forever => Duration::MAX,
                 RetryFor::AtMost(limit) => limit.saturating_sub(started.elapsed()),
             };
-            let pause = if fault.is_transient() {
-                refused = None;
+            let delay = if fault.is_transient() {
+                refused_since = None;
                 backoff.step()
-            } else if may_pass && fault.kind != Kind::Interrupted {
-                let since: &mut Instant = refused.get_or_insert_with(Instant::now);
-                left = left.min(REFUSED_FOR.saturating_sub(since.elapsed()));
-                refusals.step()
+            } else if retry_login && fault.kind != Kind::Interrupted {
+                let since: &mut Instant = refused_since.get_or_insert_with(Instant::now);
+                remaining = remaining.min(LOGIN_RETRY_PERIOD.saturating_sub(since.elapsed()));
+                login_backoff.step()
             } else {
                 return Err(fault);
             };
-            if left.is_zero() {
+            if remaining.is_zero() {
                 return Err(fault);
             }
-            let wait = jittered(pause).min(left);
-            if told != Some(fault.kind) {
-                retrying(&fault);
-                told = Some(fault.kind);
+            let wait = jittered(delay).min(remaining);
+            if reported_kind != Some(fault.kind) {
+                on_retry(&fault);
+                reported_kind = Some(fault.kind);
             }
             match self.options.when_cancelled.recv_timeout(wait) {
                 Err(RecvTimeoutError::Timeout) => {}
-                Ok(()) | Err(RecvTimeoutError::Disconnected) => return Err(errors::cancelled()),
+                Ok(()) | Err(RecvTimeoutError::Disconnected) => {
+                    return Err(connect_errors::cancelled());
+                }
             }
         }
     }
 
     /// Tries each node once.
-    fn round(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
+    fn try_each_node(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
         let mut failures: Vec<Fault> = Vec::new();
         let password = self.password();
-        let is_last = |endpoint: &&Endpoint| avoid == Some(endpoint.address().as_str());
-        let first = self.endpoints.iter().filter(|endpoint| !is_last(endpoint));
-        for endpoint in first.chain(self.endpoints.iter().filter(is_last)) {
+        let is_avoided = |endpoint: &&Endpoint| avoid == Some(endpoint.address().as_str());
+        let preferred = self
+            .endpoints
+            .iter()
+            .filter(|endpoint| !is_avoided(endpoint));
+        for endpoint in preferred.chain(self.endpoints.iter().filter(is_avoided)) {
             let mut endpoint = endpoint.clone();
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
@@ -185,8 +190,8 @@ impl Connector {
         })
     }
 
-    /// What the password file holds now. While it cannot be read the last one counts, and always where
-    /// it is a pipe.
+    /// Rereads the password file. Returns `None`, which keeps the initial password, if the file is
+    /// unreadable or is a pipe.
     fn password(&self) -> Option<Password> {
         let path = self.password_file.as_ref()?;
         path.is_file().then(|| Password::read(path).ok())?

@@ -1,88 +1,55 @@
-//! A running consumer: deliveries come in, and its end is told. What they are settled with.
+//! Starts consumers, receives their deliveries and cancels them safely.
 
 use super::channel::Channel;
+use super::delivery::{AckMode, Delivery};
 use super::name::check_name;
 use super::queue::QueueArguments;
-use super::{Connection, Properties, RPC_LIMIT};
+use super::{Connection, RPC_TIMEOUT};
 use crate::base::{Fault, Kind};
 use amiquip::Error::EventLoopDropped;
 use amiquip::{ConnectionBlockedNotification, Consumer, ConsumerMessage, ConsumerOptions};
 use crossbeam_channel::{Receiver, never, select};
-use std::collections::BTreeMap;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// The argument of a consumer that [`ConsumeOptions::timeout`] becomes.
+/// The consumer argument for [`ConsumeOptions::timeout`].
 const CONSUMER_TIMEOUT: &str = "x-consumer-timeout";
 
-/// Not [`Kind::Lost`]: it was we who ended the connection, and this is why.
-const TOO_MUCH: &str =
+/// The message for a broker that ignores the prefetch. Its fault is not [`Kind::Lost`], because the
+/// client aborted the connection and the cause needs no further diagnosis.
+const PREFETCH_EXCEEDED: &str =
     "the broker sent far more tasks than --prefetch allows; the connection was closed";
 
-/// Who settles deliveries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AckMode {
-    /// We acknowledge each one.
-    ByUs,
-    /// The broker forgets each as it sends it (`no_ack`).
-    ByTheBroker,
-}
-
-/// A message that the broker handed to us.
-#[derive(Debug)]
-pub struct Delivery {
-    /// The body.
-    pub body: Vec<u8>,
-    /// The properties and headers.
-    pub properties: Properties,
-    /// The exchange that the message was published to; empty for the default exchange.
-    pub exchange: String,
-    /// Whether the broker may have handed it out before.
-    pub redelivered: bool,
-    /// What it is settled with.
-    pub token: AckToken,
-}
-
-/// Names one delivery, to settle it: by its channel and the broker's tag. On another channel the
-/// same tag would settle another task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct AckToken {
-    /// The channel that it came over.
-    pub channel: u64,
-    /// Its number on that channel, from 1.
-    pub tag: u64,
-}
-
-/// How many unacknowledged deliveries the broker hands to one consumer.
+/// The limit on a consumer's unacknowledged deliveries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prefetch {
-    /// All there are: round robin between the consumers, without regard to who is busy.
+    /// No limit: the broker dispatches round-robin, even to busy consumers.
     Unlimited,
-    /// At most this many: the next comes after an acknowledgement.
+    /// At this count, the broker waits for an acknowledgement before it delivers more.
     AtMost(NonZeroU16),
 }
 
 impl From<u16> for Prefetch {
-    /// As AMQP says it: 0 is no limit.
+    /// Converts AMQP's prefetch count, in which 0 means unlimited.
     fn from(count: u16) -> Self {
         NonZeroU16::new(count).map_or(Self::Unlimited, Self::AtMost)
     }
 }
 
-/// How a consumer is started.
+/// The settings of a consumer.
 #[derive(Clone, Copy, Debug)]
 pub struct ConsumeOptions {
-    /// How many deliveries it may hold.
+    /// The limit on unacknowledged deliveries.
     pub prefetch: Prefetch,
-    /// Who settles them.
+    /// Manual or automatic acknowledgement.
     pub settlement: AckMode,
-    /// How long each may stay unacknowledged (`x-consumer-timeout`). Only quorum queues of RabbitMQ
-    /// 4.3 and later heed it; classic queues there refuse it with 406, older brokers ignore it.
+    /// The acknowledgement timeout (`x-consumer-timeout`). From RabbitMQ 4.3, quorum queues honour
+    /// it and classic queues refuse it with 406. Older brokers ignore it.
     pub timeout: Option<Duration>,
 }
 
 impl ConsumeOptions {
-    /// For deliveries that we acknowledge, in the time that the broker allows.
+    /// Creates options with manual acknowledgement and the broker's default timeout.
     pub fn new(prefetch: Prefetch) -> Self {
         Self {
             prefetch,
@@ -92,36 +59,36 @@ impl ConsumeOptions {
     }
 }
 
-/// How many messages of a stream may be here and not acknowledged.
+/// The prefetch of stream consumers.
 const STREAM_PREFETCH: Prefetch = Prefetch::AtMost(NonZeroU16::new(1000).unwrap());
 
-/// What [`Consuming::wait`] waited for.
+/// The event that ended [`Consuming::wait`].
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "nearly all are deliveries")]
 pub enum ConsumerEvent<T> {
     /// A message was delivered.
     Delivery(Delivery),
-    /// Something came in on the other channel.
+    /// An item from the caller's inbox.
     Inbox(T),
-    /// The broker ended the consumer, as when the queue is deleted. The channel lives on.
+    /// The broker cancelled the consumer, for example because the queue was deleted. The channel
+    /// remains open.
     Cancelled,
     /// The channel or the connection is gone.
     Ended(Fault),
-    /// Nothing came within the limit.
+    /// The timeout expired.
     Timeout,
 }
 
 /// A running consumer on a channel.
 pub struct Consuming<'a> {
-    /// The channel that it runs on.
     channel: &'a Channel,
     consumer: Consumer<'a>,
-    /// Where its messages come in; never ready once it has ended.
+    /// The consumer's incoming messages. Never ready once the consumer has ended.
     pub(super) messages: Receiver<ConsumerMessage>,
-    connection: Receiver<ConnectionBlockedNotification>,
-    /// How many deliveries may have come to the channel, and be unsettled, at once.
-    most: usize,
-    /// We have cancelled it. If not, amiquip does when the consumer is dropped, without a watchdog.
+    blocked: Receiver<ConnectionBlockedNotification>,
+    /// The number of unsettled deliveries above which the broker is ignoring the prefetch.
+    max_unsettled: usize,
+    /// Whether the consumer was cancelled. Otherwise amiquip cancels it on drop, without a timeout.
     is_cancelled: bool,
 }
 
@@ -140,16 +107,16 @@ impl Channel {
         self.start_consumer(connection, queue, options, arguments)
     }
 
-    /// Starts a consumer on a stream, which hands out what it holds to everybody, `from` the `first` message or those
-    /// that were written `last`, and goes on with what comes. What is acknowledged makes room for more.
+    /// Starts a consumer on a stream at `offset`: `first_unsettled` for the oldest message, or `last` for the
+    /// latest chunk. Reading removes nothing; acknowledgements only free prefetch capacity.
     pub fn consume_stream(
         &self,
         connection: &Connection,
         stream: &str,
-        from: &str,
+        offset: &str,
     ) -> Result<Consuming<'_>, Fault> {
         let options = ConsumeOptions::new(STREAM_PREFETCH);
-        let arguments = QueueArguments::default().with_text("x-stream-offset", from);
+        let arguments = QueueArguments::default().with_text("x-stream-offset", offset);
         self.start_consumer(connection, stream, options, arguments)
     }
 
@@ -171,35 +138,40 @@ impl Channel {
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
-        // Per consumer and not `global`, which quorum queues do not know.
+        // Quorum queues do not support a `global` prefetch.
         self.request(|channel| channel.qos(0, count, false))?;
-        self.settlement.set(settlement);
+        self.ack_mode.set(settlement);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
-        let most = match (count, settlement) {
-            // RabbitMQ limits only deliveries that it wants to be acknowledged.
+        let max_unsettled = match (count, settlement) {
+            // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::ByTheBroker) => usize::MAX,
-            // What an earlier consumer of the channel was handed does not count for the broker. The
-            // receiver holds one message more that is no delivery, at its end.
+            // Deliveries to earlier consumers on this channel do not count towards the prefetch.
+            // The extra one is the receiver's final message, which is not a delivery.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
         };
         Ok(Consuming {
             channel: self,
             messages: consumer.receiver().clone(),
             consumer,
-            connection: connection.blocked.clone(),
-            most,
+            blocked: connection.blocked.clone(),
+            max_unsettled,
             is_cancelled: false,
         })
     }
 
-    /// What a consumer has received: a delivery, or why the channel or the connection is gone. Without a
-    /// reason, only the consumer has ended, and it was the broker who ended it.
-    pub(super) fn heard(&self, said: Option<ConsumerMessage>) -> Result<Delivery, Option<Fault>> {
-        use ConsumerMessage as Said;
-        let error = match said {
-            Some(Said::Delivery(delivery)) => return Ok(self.received(delivery)),
-            Some(Said::ServerCancelled) => return Err(None),
-            Some(Said::ServerClosedChannel(error) | Said::ServerClosedConnection(error)) => error,
+    /// Converts a consumer's message to a delivery. Returns `Err(None)` if the broker cancelled the
+    /// consumer, and `Err(Some(_))` if the channel or connection closed.
+    pub(super) fn convert_message(
+        &self,
+        message: Option<ConsumerMessage>,
+    ) -> Result<Delivery, Option<Fault>> {
+        use ConsumerMessage as Message;
+        let error = match message {
+            Some(Message::Delivery(delivery)) => return Ok(self.track_delivery(delivery)),
+            Some(Message::ServerCancelled) => return Err(None),
+            Some(Message::ServerClosedChannel(error) | Message::ServerClosedConnection(error)) => {
+                error
+            }
             _ => EventLoopDropped,
         };
         Err(Some(error.into()))
@@ -212,59 +184,60 @@ impl<'a> Consuming<'a> {
         self.channel
     }
 
-    /// Waits up to `limit` for a delivery, the end, or something in `inbox`.
-    pub fn wait<T>(&mut self, inbox: &Receiver<T>, limit: Duration) -> ConsumerEvent<T> {
+    /// Waits up to `timeout` for a delivery, the end of the consumer, or an item in `inbox`.
+    pub fn wait<T>(&mut self, inbox: &Receiver<T>, timeout: Duration) -> ConsumerEvent<T> {
         loop {
             select! {
-                recv(self.messages) -> message => return self.translate(message.ok()),
+                recv(self.messages) -> message => return self.next_event(message.ok()),
                 recv(inbox) -> item => return item.map_or(ConsumerEvent::Timeout, ConsumerEvent::Inbox),
-                recv(self.connection) -> news => {
-                    // News that publishing is blocked does not concern a consumer; the end does.
-                    if news.is_err() && self.messages.is_empty() {
+                recv(self.blocked) -> notification => {
+                    // Blocking does not affect consumers, but this receiver also disconnects when
+                    // the connection ends.
+                    if notification.is_err() && self.messages.is_empty() {
                         return ConsumerEvent::Ended(EventLoopDropped.into());
                     }
                 }
-                default(limit) => return ConsumerEvent::Timeout,
+                default(timeout) => return ConsumerEvent::Timeout,
             }
         }
     }
 
-    /// A delivery that is here already.
+    /// Returns a pending event without blocking.
     pub fn try_delivery<T>(&mut self) -> Option<ConsumerEvent<T>> {
         let message = self.messages.try_recv().ok()?;
-        Some(self.translate(Some(message)))
+        Some(self.next_event(Some(message)))
     }
 
-    /// Ends the consumer and returns what had been delivered meanwhile. The channel lives on, so
-    /// that running tasks can still be acknowledged.
+    /// Cancels the consumer and returns the deliveries still buffered. The channel remains open, so
+    /// running tasks can still be acknowledged.
     pub fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
         if self.is_cancelled {
             return Ok(Vec::new());
         }
         self.is_cancelled = true;
         self.messages = never();
-        // amiquip sends `basic.cancel` and drops its end of the receiver after the answer; until
-        // the receiver is drained to that point, dropping the consumer races with it.
+        // amiquip sends `basic.cancel` and drops its sender after the reply. Dropping the consumer
+        // before the receiver is drained to that point is a race.
         let cancelled = self.channel.request(|_| self.consumer.cancel());
-        let deadline = Instant::now() + RPC_LIMIT;
-        let mut left = Vec::new();
+        let deadline = Instant::now() + RPC_TIMEOUT;
+        let mut buffered = Vec::new();
         while let Ok(message) = self.consumer.receiver().recv_deadline(deadline) {
-            left.extend(self.channel.heard(Some(message)));
-            if self.is_too_much() {
-                self.channel.watchdog.cut();
+            buffered.extend(self.channel.convert_message(Some(message)));
+            if self.exceeds_prefetch() {
+                self.channel.watchdog.abort();
                 break;
             }
         }
-        cancelled.map(|()| left)
+        cancelled.map(|()| buffered)
     }
 
-    fn translate<T>(&mut self, message: Option<ConsumerMessage>) -> ConsumerEvent<T> {
-        let end = match self.channel.heard(message) {
-            Ok(delivery) if !self.is_too_much() => return ConsumerEvent::Delivery(delivery),
+    fn next_event<T>(&mut self, message: Option<ConsumerMessage>) -> ConsumerEvent<T> {
+        let end = match self.channel.convert_message(message) {
+            Ok(delivery) if !self.exceeds_prefetch() => return ConsumerEvent::Delivery(delivery),
             Ok(_) => {
-                self.channel.watchdog.cut();
+                self.channel.watchdog.abort();
                 self.is_cancelled = true;
-                Some(Fault::new(Kind::Unreachable, TOO_MUCH))
+                Some(Fault::new(Kind::Unreachable, PREFETCH_EXCEEDED))
             }
             Err(end) => end,
         };
@@ -272,39 +245,14 @@ impl<'a> Consuming<'a> {
         end.map_or(ConsumerEvent::Cancelled, ConsumerEvent::Ended)
     }
 
-    fn is_too_much(&self) -> bool {
-        self.channel.unsettled.borrow().len() + self.consumer.receiver().len() > self.most
+    fn exceeds_prefetch(&self) -> bool {
+        self.channel.unsettled.borrow().len() + self.consumer.receiver().len() > self.max_unsettled
     }
 }
 
 impl Drop for Consuming<'_> {
     fn drop(&mut self) {
-        // What was delivered and not settled goes back when the channel closes.
+        // The broker requeues unsettled deliveries when the channel closes.
         let _ = self.cancel();
     }
 }
-
-/// Takes the deliveries with these `tags` out of those that are `unsettled`. Returns the frames that
-/// acknowledge them: a delivery, and whether its frame settles all before it, too (`multiple`).
-///
-/// That may only be sent for a tag up to which every delivery has its outcome: the broker must keep one that
-/// has none.
-pub(super) fn acknowledge<T>(
-    unsettled: &mut BTreeMap<u64, T>,
-    tags: impl IntoIterator<Item = u64>,
-) -> Vec<(T, bool)> {
-    let settled = tags.into_iter();
-    let settled = settled.filter_map(|tag| Some((tag, unsettled.remove(&tag)?)));
-    let mut settled: Vec<(u64, T)> = settled.collect();
-    settled.sort_unstable_by_key(|(tag, _)| *tag);
-    let first = unsettled.keys().next().copied().unwrap_or(u64::MAX);
-    let together = settled.partition_point(|(tag, _)| *tag < first);
-    settled.drain(..together.saturating_sub(1));
-    let frames = settled.into_iter().enumerate();
-    frames
-        .map(|(number, (_, delivery))| (delivery, number == 0 && together > 1))
-        .collect()
-}
-
-#[cfg(test)]
-mod tests;

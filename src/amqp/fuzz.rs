@@ -1,4 +1,4 @@
-//! Any message's properties, for property tests.
+//! Generates arbitrary message properties for property tests.
 
 use super::Properties;
 use amq_protocol::types::AMQPValue;
@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-/// Any value that a header may have, nested a little.
+/// Generates a header value with up to three levels of nesting.
 fn header_value() -> impl Strategy<Value = AMQPValue> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(AMQPValue::Boolean),
@@ -30,7 +30,7 @@ fn header_value() -> impl Strategy<Value = AMQPValue> {
     })
 }
 
-/// The properties of any message.
+/// Generates the properties of a message from an arbitrary publisher.
 pub(crate) fn properties() -> impl Strategy<Value = Properties> {
     let name = prop_oneof![
         4 => "[ -~]{0,20}",

@@ -1,9 +1,9 @@
-//! How a connection comes about, with a deadline over all of it.
+//! Establishes a connection within a single overall deadline.
 
+use super::connect_errors;
 use super::connection::Connection;
-use super::errors;
 use super::tls::{Peer, Session, Tls, TlsStream};
-use super::watch::Watchdog;
+use super::watchdog::Watchdog;
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
 use crate::base::{Endpoint, Fault, LogIn, Scheme, WhenCancelled, is_cancelled, within};
 use amiquip::{Auth, ConnectionBlockedNotification, ConnectionOptions, ConnectionTuning};
@@ -14,42 +14,42 @@ use std::os::fd::AsRawFd as _;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// Unsent bytes at which publishing waits: amiquip's default.
+/// The number of buffered bytes at which publishing blocks. This is amiquip's default.
 const HIGH_WATER: usize = 16 << 20;
 
-/// What a connection is opened with.
+/// The settings for opening a connection.
 #[derive(Clone, Debug)]
 pub struct OpenOptions {
-    /// For all of it: name look-up, TCP, and the handshakes of TLS and AMQP.
+    /// The total timeout for name resolution, TCP, and the TLS and AMQP handshakes.
     pub timeout: Duration,
-    /// The broker is given up after two of these without a byte. Whole seconds from 1 to 65535
-    /// pass over the wire; fractions are rounded up.
+    /// The heartbeat interval, rounded up to whole seconds from 1 to 65535. The connection fails
+    /// after two intervals of silence.
     pub heartbeat: Duration,
-    /// What `amqps://` uses.
+    /// The TLS settings for `amqps://`.
     pub tls: Tls,
     /// The name under which the broker lists the connection.
     pub connection_name: String,
-    /// A queue that is expected to be there. The first channel looks for it as it opens, without
-    /// a round trip of its own: where it is missing, the broker closes that channel with 404 and
-    /// takes nothing that was published on it.
+    /// A queue that the first channel declares passively as it opens, without an extra round trip.
+    /// If the queue is missing, the broker closes the channel with 404 and discards everything
+    /// published on it.
     pub expected_queue: Option<String>,
-    /// Ends the attempt, and every call on the connection, when it is dropped.
+    /// Cancels the attempt and every later call on the connection.
     pub when_cancelled: WhenCancelled,
 }
 
-/// Frames that a channel may hand to the I/O thread before it waits. 16, amiquip's default, costs a
-/// wake-up per frame; 0 deadlocks; 128 cost small tasks a quarter of their speed. Who publishes limits the bodies in
-/// flight.
+/// The frames a channel may queue for the I/O thread before it blocks. amiquip's default of 16
+/// costs a wake-up per frame, 0 deadlocks, and 128 cost small tasks a quarter of their throughput.
+/// The publisher limits the bytes in flight.
 const FRAMES_IN_FLIGHT: usize = 512;
 
-/// How long this machine is waited for without a thread, at each of its addresses.
-const AT_ONCE: Duration = Duration::from_millis(20);
+/// The timeout per address for connecting to a loopback host on the calling thread.
+const LOOPBACK_TIMEOUT: Duration = Duration::from_millis(20);
 
-/// Opens a connection to `endpoint`. One attempt, over all addresses of its name.
+/// Makes one attempt to connect to `endpoint`, trying each of its addresses.
 ///
 /// # Errors
-/// `Kind::Unreachable` where another try may help, `Kind::Refused` for credentials and vhosts,
-/// `Kind::SetUp` where no try will help, `Kind::Interrupted` when cancelled.
+/// `Kind::Unreachable` if a retry may help, `Kind::Refused` for bad credentials or vhosts,
+/// `Kind::SetUp` for invalid settings, and `Kind::Interrupted` on cancellation.
 pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fault> {
     let attempt = Attempt {
         endpoint,
@@ -58,80 +58,87 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
     };
     let tls = match endpoint.scheme {
         Scheme::Tcp => None,
-        // First of all: files that cannot be used are told even where no broker answers. They may lie
-        // where reading hangs.
+        // Load the files first, so that their errors are reported even without a broker. Reading
+        // them can hang, for example on a network file system.
         Scheme::Tls => {
             let server_name = endpoint.server_name.as_ref().unwrap_or(&endpoint.host);
             let peer = Peer::new(endpoint, server_name, &options.tls);
-            let what = "the certificates could not be read";
-            Some(attempt.in_background(what, move |_| Ok((peer.session()?, peer)))?)
+            let problem = "the certificates could not be read";
+            Some(attempt.in_background(problem, move |_| Ok((peer.session()?, peer)))?)
         }
     };
-    let limit = options.timeout;
-    let is_near = matches!(endpoint.host.as_str(), "localhost" | "127.0.0.1" | "::1");
-    // This machine mostly answers at once, and a thread takes as long as that.
-    let near = is_near.then(|| dial(endpoint, AT_ONCE).ok()).flatten();
-    // In the background each address may take as long as all of them: who waits for the result leaves before.
-    let socket = match near {
+    let timeout = options.timeout;
+    let is_loopback = matches!(endpoint.host.as_str(), "localhost" | "127.0.0.1" | "::1");
+    // A loopback connection usually takes no longer than spawning a thread would.
+    let local = is_loopback
+        .then(|| dial(endpoint, LOOPBACK_TIMEOUT).ok())
+        .flatten();
+    // The per-address timeout exceeds the overall deadline, so the deadline always expires first.
+    let socket = match local {
         Some(socket) => socket,
-        None => attempt.in_background(errors::NO_ANSWER, move |to| dial(to, 2 * limit))?,
+        None => attempt.in_background(connect_errors::NO_RESPONSE, move |endpoint| {
+            dial(endpoint, 2 * timeout)
+        })?,
     };
     attempt.handshake(socket, tls)
 }
 
-/// A connection to the first address that takes one, each within `limit`.
-fn dial(endpoint: &Endpoint, limit: Duration) -> Result<TcpStream, Fault> {
+/// Connects to the first address that accepts, allowing `timeout` for each.
+fn dial(endpoint: &Endpoint, timeout: Duration) -> Result<TcpStream, Fault> {
     let addresses = (endpoint.host.as_str(), endpoint.port).to_socket_addrs();
-    let addresses = addresses.map_err(|error| errors::unknown_host(endpoint, &error))?;
+    let addresses = addresses.map_err(|error| connect_errors::unknown_host(endpoint, &error))?;
     let mut failures = Vec::new();
     for address in addresses {
-        match TcpStream::connect_timeout(&address, limit) {
+        match TcpStream::connect_timeout(&address, timeout) {
             Ok(socket) => return Ok(socket),
             Err(error) => failures.push((address, error)),
         }
     }
-    Err(errors::unreached(endpoint, &failures))
+    Err(connect_errors::unreachable(endpoint, &failures))
 }
 
 /// One attempt to connect.
-pub(super) struct Attempt<'a> {
-    pub(super) endpoint: &'a Endpoint,
-    pub(super) options: &'a OpenOptions,
+struct Attempt<'a> {
+    endpoint: &'a Endpoint,
+    options: &'a OpenOptions,
     deadline: Instant,
 }
 
 impl Attempt<'_> {
-    /// What `work` returns, which knows no time limit. Its thread is left behind when the time is up, or
-    /// when the user wants no more. `missing` tells what did not come.
+    /// Runs `work`, which has no timeout of its own, on a thread that is abandoned at the deadline
+    /// or on cancellation. `problem` describes a timeout.
     fn in_background<T: Send + 'static>(
         &self,
-        missing: &str,
+        problem: &str,
         work: impl FnOnce(&Endpoint) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Fault> {
         let endpoint = self.endpoint.clone();
         let when_cancelled = &self.options.when_cancelled;
-        let done = within(self.left(), when_cancelled, move || work(&endpoint));
-        done.unwrap_or_else(|| Err(errors::too_late(self, missing)))
+        let result = within(self.remaining(), when_cancelled, move || work(&endpoint));
+        result.unwrap_or_else(|| Err(self.timed_out(problem)))
     }
 
-    /// The handshakes of TLS and AMQP.
+    /// Performs the TLS and AMQP handshakes.
     fn handshake(&self, socket: TcpStream, tls: Option<Session>) -> Result<Connection, Fault> {
-        // Without it, a publish and its confirm take 43 ms instead of 0.4 ms on loopback.
-        let ready = socket.set_nodelay(true).and_then(|()| socket.try_clone());
-        let watchdog = Watchdog::begin(
-            ready.map_err(|error| self.failed(&error))?,
-            self.options.when_cancelled.clone(),
-        )?;
-        // amiquip's handshake knows an idle time limit only, which a peer that sends a byte a second
-        // defeats, and TLS none.
-        let guard = watchdog.guard(self.left());
+        // With Nagle's algorithm, a publish and its confirm take 43 ms instead of 0.4 ms on
+        // loopback.
+        socket
+            .set_nodelay(true)
+            .map_err(|error| self.socket_fault(&error))?;
+        let shutdown_handle = socket
+            .try_clone()
+            .map_err(|error| self.socket_fault(&error))?;
+        let watchdog = Watchdog::start(shutdown_handle, self.options.when_cancelled.clone())?;
+        // The TLS handshake has no timeout, and amiquip's has only an idle timeout, which a peer
+        // defeats by sending one byte per second.
+        let guard = watchdog.guard(self.remaining());
         let opened = self.open(socket, tls, &watchdog);
         drop(guard);
-        if watchdog.has_cut() {
+        if watchdog.is_aborted() {
             return Err(if is_cancelled(&self.options.when_cancelled) {
-                errors::cancelled()
+                connect_errors::cancelled()
             } else {
-                errors::too_late(self, errors::NO_ANSWER)
+                self.timed_out(connect_errors::NO_RESPONSE)
             });
         }
         let (client, blocked) = opened?;
@@ -152,40 +159,56 @@ impl Attempt<'_> {
         tls: Option<Session>,
         watchdog: &Watchdog,
     ) -> Result<(amiquip::Connection, Receiver<ConnectionBlockedNotification>), Fault> {
-        let (watched, observed) = (socket.as_raw_fd(), &watchdog.observed);
+        let fd = socket.as_raw_fd();
+        let wire = &watchdog.wire;
         let transport: Box<dyn Transport> = match tls {
             None => Box::new(socket),
-            Some(session) => Box::new(TlsStream::handshake(session, socket, observed)?),
+            Some(session) => Box::new(TlsStream::handshake(session, socket, wire)?),
         };
-        let is_set = watchdog.socket.set_nonblocking(true);
-        is_set.map_err(|error| self.failed(&error))?;
-        let stream = GuardedStream::new(transport, watched, self.options, Arc::clone(observed));
+        watchdog
+            .socket
+            .set_nonblocking(true)
+            .map_err(|error| self.socket_fault(&error))?;
+        let stream = GuardedStream::new(
+            transport,
+            fd,
+            &self.options.connection_name,
+            self.options.expected_queue.as_deref(),
+            Arc::clone(wire),
+        );
         let tuning = ConnectionTuning::default()
             .mem_channel_bound(FRAMES_IN_FLIGHT)
             .buffered_writes_high_water(HIGH_WATER)
             // 0, the default, stalls publishing for seconds against a slow broker.
             .buffered_writes_low_water(HIGH_WATER / 2);
-        let opened = amiquip::Connection::insecure_open_stream(stream, self.log_in(), tuning);
+        let opened =
+            amiquip::Connection::insecure_open_stream(stream, self.client_options(), tuning);
         let opened = opened.and_then(|mut client| {
             let blocked = client.listen_for_connection_blocked()?;
             Ok((client, blocked))
         });
-        opened.map_err(|error| errors::handshake_failed(self, observed, error))
+        opened.map_err(|error| {
+            connect_errors::handshake_failed(self.endpoint, self.options.timeout, wire, error)
+        })
     }
 
-    /// How long it may still take.
-    fn left(&self) -> Duration {
+    /// The time until the deadline.
+    fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    fn failed(&self, error: &io::Error) -> Fault {
-        errors::cannot_connect(self.endpoint, &format!("the socket failed: {error}"))
+    fn timed_out(&self, problem: &str) -> Fault {
+        connect_errors::timed_out(self.endpoint, self.options.timeout, problem)
     }
 
-    fn log_in(&self) -> ConnectionOptions<Auth> {
+    fn socket_fault(&self, error: &io::Error) -> Fault {
+        connect_errors::cannot_connect(self.endpoint, &format!("the socket failed: {error}"))
+    }
+
+    fn client_options(&self) -> ConnectionOptions<Auth> {
         let heartbeat = self.options.heartbeat;
         let seconds = heartbeat.as_secs() + u64::from(heartbeat.subsec_nanos() > 0);
-        // Never 0, which would mean none: a peer that vanishes would then never be noticed.
+        // 0 would disable heartbeats, and a vanished peer would never be detected.
         let seconds = u16::try_from(seconds.max(1)).unwrap_or(u16::MAX);
         let auth = match self.endpoint.log_in {
             LogIn::Password => Auth::Plain {

@@ -1,4 +1,4 @@
-//! The properties and headers of a message, kept whole.
+//! Message properties and headers.
 
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
 use amq_protocol::protocol::basic::gen_properties;
@@ -7,18 +7,17 @@ use std::cell::RefCell;
 /// `delivery_mode` of a message that survives a restart of the broker.
 const PERSISTENT: u8 = 2;
 
-/// The name under which RabbitMQ delivers answers straight to the channel that asked, without a
-/// queue in between.
+/// RabbitMQ's pseudo-queue for direct reply-to, which delivers replies straight to the requesting
+/// channel.
 pub const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// The properties and headers of a message. All of them are kept when a task is published again,
-/// also those that this program does not know.
+/// The properties and headers of a message. Unknown ones are preserved when a task is republished.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Properties(AmqpProperties);
 
 impl Properties {
-    /// No property but `delivery_mode` 2.
+    /// Creates properties with only the persistent delivery mode set.
     pub fn persistent() -> Self {
         Self(AmqpProperties::default().with_delivery_mode(PERSISTENT))
     }
@@ -31,7 +30,7 @@ impl Properties {
         self.0
     }
 
-    /// `message_id`.
+    /// The `message_id` property.
     pub fn id(&self) -> Option<&str> {
         self.0.message_id().as_deref()
     }
@@ -41,7 +40,7 @@ impl Properties {
         Self(self.0.with_message_id(id))
     }
 
-    /// `timestamp`, in seconds since 1970.
+    /// The `timestamp` property, in seconds since 1970.
     pub fn timestamp(&self) -> Option<u64> {
         *self.0.timestamp()
     }
@@ -51,7 +50,7 @@ impl Properties {
         Self(self.0.with_timestamp(seconds))
     }
 
-    /// `priority`.
+    /// The `priority` property.
     pub fn priority(&self) -> Option<u8> {
         *self.0.priority()
     }
@@ -66,7 +65,7 @@ impl Properties {
         Self(self.0.with_expiration(milliseconds.to_string()))
     }
 
-    /// The same `expiration` as in `other`.
+    /// Copies `expiration` from `other`, if it is set there.
     pub fn with_expiration_of(self, other: &Self) -> Self {
         match other.0.expiration() {
             Some(expiration) => Self(self.0.with_expiration(expiration.clone())),
@@ -79,7 +78,7 @@ impl Properties {
         Self(self.0.with_content_type(content_type))
     }
 
-    /// A header as text, where it is a string or a whole number.
+    /// A header's value as text, if it is a string, number or boolean.
     pub fn header(&self, name: &str) -> Option<String> {
         self.0.headers().as_ref()?.get(name).and_then(as_text)
     }
@@ -97,9 +96,9 @@ impl Properties {
         Self(self.0.with_headers(headers))
     }
 
-    /// The properties of a copy that is published again: persistent, without expiration (the task
-    /// was taken in time), without the broker's own headers, without `CC`, which would route copies
-    /// elsewhere, and without `user_id`, which the broker accepts from that user alone.
+    /// Returns persistent properties for republishing the message. Omits the expiration (the task
+    /// was consumed in time), the broker's own headers, `CC` (which would route extra copies) and
+    /// `user_id` (which the broker accepts only from that user).
     pub fn for_another_publish(&self) -> Self {
         let old = &self.0;
         let mut new = AmqpProperties::default().with_delivery_mode(PERSISTENT);
@@ -122,7 +121,7 @@ impl Properties {
         );
         if let Some(headers) = old.headers() {
             let mut headers = headers.clone();
-            headers.retain(|name, _| !is_the_brokers(name));
+            headers.retain(|name, _| !is_broker_header(name));
             new = new.with_headers(headers);
         }
         Self(new)
@@ -147,49 +146,49 @@ impl Properties {
         Self(self.0.with_reply_to(reply_to))
     }
 
-    /// `correlation_id`.
+    /// The `correlation_id` property.
     pub fn correlation_id(&self) -> Option<&str> {
         self.0.correlation_id().as_deref()
     }
 
-    /// `reply_to`: where the result is to be sent.
+    /// The `reply_to` property: the destination of the result.
     pub fn reply_to(&self) -> Option<&str> {
         self.0.reply_to().as_deref()
     }
 
-    /// No property but the `correlation_id`: those of an answer begin with it.
+    /// Returns the initial properties of a reply: only this message's `correlation_id`.
     pub fn answer(&self) -> Self {
         let id = self.0.correlation_id().clone();
         id.map_or_else(Self::default, |id| Self::default().with_correlation_id(id))
     }
 
-    /// The same message, which survives a restart of the broker.
+    /// Sets the persistent delivery mode, so that the message survives a broker restart.
     pub fn made_persistent(self) -> Self {
         Self(self.0.with_delivery_mode(PERSISTENT))
     }
 
-    /// Bytes of a content header frame's payload with these properties, at most `HEADER_MAX`. The client library
-    /// does not check it, and a frame cannot be split.
+    /// The payload size of the content header frame, capped at `HEADER_MAX` bytes. The frame cannot
+    /// be split, and amiquip does not check its size.
     pub fn header_len(&self) -> usize {
-        /// Class, weight, size of the body.
+        /// The bytes of the class, weight and body size fields.
         const FIXED: usize = 2 + 2 + 8;
-        ENCODED.with_borrow_mut(|buffer| {
+        ENCODE_BUFFER.with_borrow_mut(|buffer| {
             let encoded = gen_properties((&mut buffer[..], FIXED), &self.0);
             encoded.map_or(HEADER_MAX, |(_, len)| len)
         })
     }
 }
 
-/// More than any broker takes, in bytes.
+/// A content header size, in bytes, that exceeds every broker's limit.
 const HEADER_MAX: usize = 16 << 20;
 
 thread_local! {
-    /// Room to encode properties in.
-    static ENCODED: RefCell<Vec<u8>> = RefCell::new(vec![0; HEADER_MAX]);
+    /// A scratch buffer for measuring encoded properties.
+    static ENCODE_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; HEADER_MAX]);
 }
 
-/// Headers that brokers write, or act on.
-fn is_the_brokers(name: &str) -> bool {
+/// Whether the broker sets or interprets this header.
+fn is_broker_header(name: &str) -> bool {
     name.eq_ignore_ascii_case("CC")
         || name.eq_ignore_ascii_case("BCC")
         || name == "x-death"

@@ -1,4 +1,4 @@
-//! Queues and exchanges: what they are declared with, and what the broker says of them.
+//! Declares, inspects and deletes queues and exchanges.
 
 use super::Channel;
 use super::name::check_name;
@@ -19,23 +19,23 @@ pub struct QueueArguments(pub BTreeMap<&'static str, Argument>);
 pub enum Argument {
     /// A string.
     Text(String),
-    /// A whole number.
+    /// An integer.
     Number(i64),
     /// A boolean.
     Flag(bool),
 }
 
-/// What the broker says of a queue.
+/// A queue's counters, from `queue.declare-ok`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Declared {
     /// Messages that are ready for delivery.
     pub ready: u32,
-    /// Consumers at the moment.
+    /// Active consumers.
     pub consumers: u32,
 }
 
 impl QueueArguments {
-    /// As amiquip takes them.
+    /// Converts the arguments to amiquip's field table.
     pub(super) fn into_table(self) -> FieldTable {
         let fields = self.0.into_iter().map(|(name, value)| match value {
             Argument::Text(text) => (name.to_owned(), AmqpValue::LongString(text)),
@@ -51,7 +51,7 @@ impl QueueArguments {
         self
     }
 
-    /// Adds a whole number.
+    /// Adds an integer argument.
     pub fn with_number(mut self, name: &'static str, value: i64) -> Self {
         self.0.insert(name, Argument::Number(value));
         self
@@ -63,7 +63,7 @@ impl QueueArguments {
         self
     }
 
-    /// Adds a time, in whole milliseconds.
+    /// Adds a duration argument in whole milliseconds.
     pub fn with_milliseconds(self, name: &'static str, time: Duration) -> Self {
         self.with_number(name, i64::try_from(milliseconds(time)).unwrap_or(i64::MAX))
     }
@@ -79,14 +79,14 @@ pub enum ExchangeKind {
 }
 
 impl Channel {
-    /// Declares a durable queue and waits for the answer.
+    /// Declares a durable queue and waits for the reply.
     pub fn declare(&self, queue: &str, arguments: &QueueArguments) -> Result<Declared, Fault> {
         check_name(queue)?;
-        self.request(|channel| Ok(declared(&channel.queue_declare(queue, durable(arguments))?)))
+        self.request(|channel| Ok(counters(&channel.queue_declare(queue, durable(arguments))?)))
     }
 
-    /// Declares a durable queue without waiting. A refusal closes the channel: the next thing
-    /// that waits on it fails, and [`Channel::why_closed`] tells why.
+    /// Declares a durable queue without waiting. A refusal closes the channel, so the next blocking
+    /// call fails and [`Channel::why_closed`] returns the reason.
     pub fn declare_nowait(&self, queue: &str, arguments: &QueueArguments) -> Result<(), Fault> {
         check_name(queue)?;
         let client = self.client()?;
@@ -95,22 +95,22 @@ impl Channel {
             .map(drop)?)
     }
 
-    /// Declares a durable exchange and deletes it again, in one round trip. It is internal: an
-    /// exchange of that name that somebody publishes to is not internal, so that the broker refuses
-    /// the declaration and keeps the exchange.
+    /// Declares a durable exchange and deletes it, in one round trip. Declaring it as internal
+    /// protects a user's exchange of the same name: the declaration conflicts, and the broker never
+    /// reaches the delete.
     pub fn declare_and_delete_exchange(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
-        self.request(|channel| exchange(channel, name)?.delete(true))
+        self.request(|channel| declare_internal_exchange(channel, name)?.delete(true))
     }
 
     /// Declares a durable exchange and deletes it again, without waiting. A refusal closes the channel.
     pub fn declare_and_delete_exchange_nowait(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
-        Ok(exchange(self.client()?, name)?.delete_nowait(true)?)
+        Ok(declare_internal_exchange(self.client()?, name)?.delete_nowait(true)?)
     }
 
-    /// Declares a queue that this connection alone may use, and that goes with it. RabbitMQ refuses one
-    /// that another connection has (405).
+    /// Declares a queue that is exclusive to this connection and deleted with it. Fails with 405 if
+    /// another connection owns the queue.
     pub fn declare_exclusive(&self, queue: &str) -> Result<(), Fault> {
         self.declare_exclusive_with(queue, &QueueArguments::default())
     }
@@ -191,7 +191,7 @@ impl Channel {
         self.request(|channel| channel.exchange_delete(name, false))
     }
 
-    /// Discards what is ready in a queue. Returns how many messages that were.
+    /// Discards a queue's ready messages and returns their number.
     pub fn purge(&self, queue: &str) -> Result<u32, Fault> {
         check_name(queue)?;
         self.request(|channel| channel.queue_purge(queue))
@@ -204,7 +204,7 @@ impl Channel {
         Ok(self.client()?.queue_delete_nowait(queue, options)?)
     }
 
-    /// Deletes a queue, unless somebody consumes from it.
+    /// Deletes a queue unless it has consumers.
     pub fn delete_unused(&self, queue: &str) -> Result<(), Fault> {
         check_name(queue)?;
         let options = QueueDeleteOptions {
@@ -214,14 +214,14 @@ impl Channel {
         self.request(|channel| channel.queue_delete(queue, options).map(drop))
     }
 
-    /// Asks for the state of a queue that exists.
+    /// Passively declares a queue and returns its counters.
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
         check_name(queue)?;
-        self.request(|channel| Ok(declared(&channel.queue_declare_passive(queue)?)))
+        self.request(|channel| Ok(counters(&channel.queue_declare_passive(queue)?)))
     }
 }
 
-/// What declares a durable queue.
+/// The options for declaring a durable queue.
 fn durable(arguments: &QueueArguments) -> QueueDeclareOptions {
     QueueDeclareOptions {
         durable: true,
@@ -230,8 +230,8 @@ fn durable(arguments: &QueueArguments) -> QueueDeclareOptions {
     }
 }
 
-/// What the broker answered.
-fn declared(queue: &amiquip::Queue<'_>) -> Declared {
+/// Extracts the counters from the broker's reply.
+fn counters(queue: &amiquip::Queue<'_>) -> Declared {
     Declared {
         ready: queue.declared_message_count().unwrap_or_default(),
         consumers: queue.declared_consumer_count().unwrap_or_default(),
@@ -239,7 +239,10 @@ fn declared(queue: &amiquip::Queue<'_>) -> Declared {
 }
 
 /// Declares a durable, internal exchange without waiting.
-fn exchange<'a>(channel: &'a amiquip::Channel, name: &str) -> amiquip::Result<Exchange<'a>> {
+fn declare_internal_exchange<'a>(
+    channel: &'a amiquip::Channel,
+    name: &str,
+) -> amiquip::Result<Exchange<'a>> {
     let options = ExchangeDeclareOptions {
         durable: true,
         internal: true,

@@ -85,7 +85,7 @@ impl Reply {
             530 if is_truncated && detail.contains("': connection limit") => {
                 Some(Limit::Connections)
             }
-            406 if detail.starts_with("cannot declare queue '") && (is_reached || is_truncated) => {
+            406 if detail.starts_with("cannot declare queue ") && (is_reached || is_truncated) => {
                 Some(Limit::Queues)
             }
             _ => None,

@@ -1,4 +1,4 @@
-//! Where a server listens, and the file that a Unix socket is.
+//! Binds TCP and Unix listening sockets.
 
 use socket2::Socket;
 use std::fmt;
@@ -11,7 +11,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-/// Where a server listens.
+/// The address on which a server listens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListenAddress {
     /// An IP address and a port; port 0 leaves the choice to the system.
@@ -44,7 +44,7 @@ impl fmt::Display for ListenAddress {
     }
 }
 
-/// The file of a Unix socket. It is removed with this, unless another process has put its own there.
+/// Removes a Unix socket's file on drop, unless another process has replaced it.
 #[derive(Debug)]
 pub struct SocketFile {
     path: PathBuf,
@@ -52,8 +52,8 @@ pub struct SocketFile {
     identity: (u64, u64),
 }
 
-/// Listens on `address`. The socket of a process that is gone is replaced. Also returned are
-/// the address with its real port, and the socket's file where it is one.
+/// Listens on `address`, replacing a stale Unix socket. Returns the socket, the address with its
+/// actual port, and the guard of the socket file, if any.
 pub fn listen(address: &ListenAddress) -> io::Result<(Socket, ListenAddress, Option<SocketFile>)> {
     match address {
         ListenAddress::Tcp(address) => {
@@ -78,7 +78,7 @@ fn bind_path(path: &Path) -> io::Result<UnixListener> {
             if !fs::symlink_metadata(path)?.file_type().is_socket() {
                 return Err(io::Error::other("the file exists and is no socket"));
             }
-            // Where nobody listens any more it is refused.
+            // A stale socket refuses connections.
             match UnixStream::connect(path) {
                 Err(refused) if refused.kind() == io::ErrorKind::ConnectionRefused => {}
                 _ => return Err(error),
@@ -98,7 +98,7 @@ fn identity(path: &Path) -> io::Result<(u64, u64)> {
 impl Drop for SocketFile {
     fn drop(&mut self) {
         if identity(&self.path).is_ok_and(|found| found == self.identity) {
-            // It is replaced the next time if it stays.
+            // If removal fails, the next server replaces the stale socket.
             let _ = fs::remove_file(&self.path);
         }
     }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_told_from_paths() {
+    fn distinguishes_addresses_from_paths() {
         for text in ["127.0.0.1:9090", "[::1]:0", "0.0.0.0:80"] {
             let address: ListenAddress = text.parse().unwrap();
             assert_eq!(address, ListenAddress::Tcp(text.parse().unwrap()));
@@ -132,21 +132,21 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_socket_is_replaced_and_a_living_one_is_not() {
+    fn replaces_only_a_stale_socket() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
         let address = ListenAddress::Unix(path.clone());
         drop(UnixListener::bind(&path).unwrap());
         assert!(path.exists(), "what a killed process leaves");
-        let (living, _, file) = listen(&address).unwrap();
+        let (active, _, file) = listen(&address).unwrap();
         let refused = listen(&address).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
-        drop((living, file));
+        drop((active, file));
         assert!(!path.exists());
     }
 
     #[test]
-    fn other_files_stay() {
+    fn never_removes_other_files() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("file");
         fs::write(&path, "precious").unwrap();
@@ -155,7 +155,7 @@ mod tests {
         assert!(refused.to_string().contains("is no socket"), "{refused}");
         assert_eq!(fs::read(&path).unwrap(), b"precious");
         fs::remove_file(&path).unwrap();
-        // It keeps its inode, so that no other file can have the same.
+        // The open listener pins its inode, so the new file gets a different one.
         let (_listener, _, file) = listen(&address).unwrap();
         fs::remove_file(&path).unwrap();
         fs::write(&path, "of another process").unwrap();

@@ -1,4 +1,4 @@
-//! What is told, to people and to programs: lines, JSON events, and progress bars.
+//! Output for users and programs: text lines, JSON events and progress bars.
 
 pub mod progress;
 mod report;
@@ -11,31 +11,31 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 
-/// `value` on one line. Characters that a terminal obeys are written as `\uNNNN`, also those that
-/// JSON would take as they are, so that what is read back is still exact.
+/// Serializes `value` as one line. Every terminal control character is written as `\uNNNN`, even if
+/// JSON does not require it, so the line is safe to display and still parses to the same value.
 pub fn to_line(value: &Value) -> String {
-    // They stand in strings alone, where this means the same.
+    // Control characters occur only inside strings, where the escape is equivalent.
     let text = value.to_string();
     let mut line = String::with_capacity(text.len() + 1);
-    let mut plain = 0;
-    for (at, c) in text.char_indices().filter(|(_, c)| is_harmful(*c)) {
-        line.push_str(&text[plain..at]);
+    let mut copied = 0;
+    for (index, c) in text.char_indices().filter(|(_, c)| is_harmful(*c)) {
+        line.push_str(&text[copied..index]);
         for unit in c.encode_utf16(&mut [0; 2]) {
             let _ = write!(line, "\\u{unit:04x}");
         }
-        plain = at + c.len_utf8();
+        copied = index + c.len_utf8();
     }
-    line.push_str(&text[plain..]);
+    line.push_str(&text[copied..]);
     line.push('\n');
     line
 }
 
-/// The body of a task, for a JSON event.
+/// Adds a task's body to a JSON event.
 pub fn insert_body(fields: &mut Value, body: &[u8]) {
     insert_bytes(fields, "body", body);
 }
 
-/// Any bytes, for a JSON event: as `name`, or as `name_base64` where they are not UTF-8.
+/// Adds `bytes` to a JSON event as `name`, or as `name_base64` if they are not UTF-8.
 pub fn insert_bytes(fields: &mut Value, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => fields[name] = json!(text),
@@ -50,7 +50,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn what_a_terminal_obeys_is_escaped() {
+    fn escapes_terminal_controls() {
         let value = json!({ "a\u{9b}": "\x1b[2J\u{202e}\x7f\"\\ü" });
         let line = to_line(&value);
         assert_eq!(
@@ -64,9 +64,9 @@ mod tests {
         fuzz::check(&any::<String>(), |text| {
             let value = json!({ "text": text });
             let line = to_line(&value);
-            let shown = line.trim_end_matches('\n');
-            prop_assert!(!shown.chars().any(is_harmful));
-            prop_assert_eq!(serde_json::from_str::<Value>(shown).unwrap(), value);
+            let json = line.trim_end_matches('\n');
+            prop_assert!(!json.chars().any(is_harmful));
+            prop_assert_eq!(serde_json::from_str::<Value>(json).unwrap(), value);
             Ok(())
         });
     }

@@ -1,4 +1,4 @@
-//! What is told: lines for people, or JSON events for programs; notes and warnings on stderr.
+//! Prints events to stdout as text or JSON, and diagnostics to stderr.
 
 use super::to_line;
 use crate::base::{Fault, Kind, conceal, escape};
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::SystemTime;
 
-/// How events are told.
+/// The output format of events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// Lines for people
+    /// Human-readable lines
     Text,
     /// One JSON object per line, on stdout
     Json,
@@ -24,46 +24,46 @@ pub enum LogFormat {
 pub enum Color {
     /// If stderr is a terminal and `NO_COLOR` is not set
     Auto,
-    /// Also into files and pipes
+    /// Even in files and pipes
     Always,
-    /// Not at all
+    /// No colours
     Never,
 }
 
 /// The fields of a JSON event, in order: a JSON object.
 pub type Fields = Value;
 
-/// What people are told besides the results.
+/// How much is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verbosity {
-    /// Errors alone.
+    /// Only errors.
     Quiet,
     /// Results, notes and warnings.
     Normal,
-    /// What happens on the way, too.
+    /// Progress details as well.
     Verbose,
 }
 
-/// Tells what happens. Lines are collected until [`Report::flush`], so that a batch of short
+/// Prints events and diagnostics. Events are buffered until [`Report::flush`], so a batch of short
 /// tasks costs one write.
 pub struct Report {
     format: LogFormat,
     verbosity: Verbosity,
     color: Color,
-    /// What others wrote to stdout has not ended its line, as far as is known.
+    /// Whether another process may have left an unterminated line on stdout.
     is_line_open: bool,
-    /// stdout is one. Asked once: it is of interest with each task.
+    /// Whether stdout is a terminal. Cached because every task needs it.
     is_terminal: bool,
     host: String,
     who: String,
-    /// What no message may show, and what it shows instead.
+    /// The `(secret, replacement)` pairs to redact in diagnostics.
     secrets: Vec<(String, String)>,
     pending: Vec<u8>,
     failure: Option<Fault>,
 }
 
 impl Report {
-    /// A report as the options want it.
+    /// Creates a report with the given output options.
     pub fn new(
         format: LogFormat,
         verbosity: Verbosity,
@@ -95,7 +95,7 @@ impl Report {
         &self.who
     }
 
-    /// Tells of an event: as `line` in text, as `fields` in JSON.
+    /// Buffers an event, using `line` for the text format or `fields` for JSON.
     pub fn event(
         &mut self,
         name: &str,
@@ -116,13 +116,13 @@ impl Report {
         }
     }
 
-    /// Tells of an event that is of interest to programs alone.
+    /// Buffers an event that appears only in the JSON format.
     pub fn silent(&mut self, name: &str, fields: impl FnOnce() -> Fields) {
         self.event(name, || None, fields);
     }
 
-    /// Another program has written to the terminal that stdout is, or to stdout itself and left its
-    /// last line open there: the next event begins a line of its own.
+    /// Records that another process has written output. The next event starts on a new line if that
+    /// output was unterminated, or may have been because stdout is a terminal.
     pub fn others_wrote(&mut self, is_line_open: bool) {
         self.is_line_open = is_line_open || self.is_terminal;
     }
@@ -132,18 +132,18 @@ impl Report {
         self.is_terminal
     }
 
-    /// How something on stdout stands out, where it may.
+    /// The highlight style for stdout, which is plain if colours are off.
     pub fn stands_out(&self) -> Style {
         style_of(self.color, AnsiColor::Red, self.is_terminal)
     }
 
-    /// Writes out the events so far. What fails is kept for [`Report::failure`].
+    /// Writes the buffered events. An error is stored for [`Report::failure`].
     pub fn flush(&mut self) {
         if self.pending.is_empty() {
             return;
         }
         if std::mem::take(&mut self.is_line_open) {
-            self.pending.splice(..0, begin_line(self.is_terminal));
+            self.pending.splice(..0, fresh_line(self.is_terminal));
         }
         let mut stdout = io::stdout().lock();
         let written = stdout
@@ -155,95 +155,95 @@ impl Report {
         }
     }
 
-    /// Whether events are JSON, so that stdout is theirs alone.
+    /// Whether the format is JSON, in which case nothing else may be written to stdout.
     pub fn is_json(&self) -> bool {
         self.format == LogFormat::Json
     }
 
-    /// A line on stderr without a label.
+    /// Prints an unlabelled line to stderr, unless quiet.
     pub fn line_on_stderr(&self, line: &str) {
         if self.verbosity > Verbosity::Quiet {
             let _ = writeln!(io::stderr(), "{}", escape(line.as_bytes()));
         }
     }
 
-    /// Whether nothing but errors is told.
+    /// Whether only errors are printed.
     pub fn is_quiet(&self) -> bool {
         self.verbosity == Verbosity::Quiet
     }
 
-    /// Looks whether stdout is a pipe that nobody reads.
+    /// Records a failure if stdout is a pipe whose reader has gone.
     pub fn look_at_stdout(&mut self) {
         let stdout = io::stdout();
-        // Its end is told unasked.
+        // `poll` reports `POLLERR` even if no events are requested.
         let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
-        let at_once = Timespec::default();
-        if poll(&mut fds, Some(&at_once)) == Ok(1) && fds[0].revents().contains(PollFlags::ERR) {
+        let no_wait = Timespec::default();
+        if poll(&mut fds, Some(&no_wait)) == Ok(1) && fds[0].revents().contains(PollFlags::ERR) {
             self.output_failed(&io::ErrorKind::BrokenPipe.into());
         }
     }
 
-    /// Notes that stdout could not be written.
+    /// Records an error from writing to stdout.
     pub fn output_failed(&mut self, error: &io::Error) {
         self.failure.get_or_insert(not_written(error));
     }
 
-    /// Whether there is something to write out.
+    /// Whether any events are buffered.
     pub fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Why stdout could not be written, if it could not.
+    /// The first error from writing to stdout, if any.
     pub fn failure(&self) -> Option<&Fault> {
         self.failure.as_ref()
     }
 
-    /// The same as an error.
+    /// Returns [`Report::failure`] as a `Result`.
     pub fn result(&self) -> Result<(), Fault> {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    /// Something worth knowing.
+    /// Prints a note, unless quiet.
     pub fn note(&self, text: &str) {
         self.message(Verbosity::Normal, "note", AnsiColor::Cyan, text);
     }
 
-    /// Something that may need the user's attention.
+    /// Prints a warning, unless quiet.
     pub fn warn(&self, text: &str) {
         self.message(Verbosity::Normal, "warning", AnsiColor::Yellow, text);
     }
 
-    /// The same, also for those who want to hear of errors alone.
+    /// Prints a warning, even with `--quiet`.
     pub fn warn_always(&self, text: &str) {
         self.message(Verbosity::Quiet, "warning", AnsiColor::Yellow, text);
     }
 
-    /// Something that is only told with `--verbose`.
+    /// Prints a note, only with `--verbose`.
     pub fn detail(&self, text: &str) {
         self.message(Verbosity::Verbose, "note", AnsiColor::Cyan, text);
     }
 
-    /// Why the command ends as it does.
+    /// Prints the error that ends the command.
     pub fn error(&self, error: &anyhow::Error) {
         let text = format!("{error:#}");
         self.message(Verbosity::Quiet, "error", AnsiColor::Red, &text);
     }
 
-    /// Tells those who want to hear this much.
-    fn message(&self, least: Verbosity, label: &str, color: AnsiColor, text: &str) {
-        if self.verbosity < least {
+    /// Prints a labelled diagnostic if the verbosity is at least `min_verbosity`.
+    fn message(&self, min_verbosity: Verbosity, label: &str, color: AnsiColor, text: &str) {
+        if self.verbosity < min_verbosity {
             return;
         }
         let style = style_of(self.color, color, io::stderr().is_terminal());
-        // What others wrote is escaped where it is quoted. Once more does not change it, and
-        // catches file names and whatever else was forgotten.
+        // Callers escape the untrusted text that they quote. Escaping is idempotent, and repeating
+        // it here covers file names and any omission.
         let text = escape(conceal(text.to_owned(), &self.secrets).as_bytes());
-        // Nothing is left to tell it to if stderr is gone.
+        // A failure to write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "{style}{label}:{style:#} {text}");
     }
 }
 
-/// stdout could not be written.
+/// Converts an error from writing to stdout to a fault.
 pub fn not_written(error: &io::Error) -> Fault {
     let kind = match error.kind() {
         io::ErrorKind::BrokenPipe => Kind::ReaderGone,
@@ -252,9 +252,9 @@ pub fn not_written(error: &io::Error) -> Fault {
     Fault::new(kind, format!("cannot write to stdout: {error}"))
 }
 
-/// What begins a line on stdout where one may be open. A terminal knows whether it is: it moves a
-/// row of blanks to the next line only if something stands before them.
-fn begin_line(is_terminal: bool) -> Vec<u8> {
+/// Returns the bytes that start a new line after possibly unterminated output. On a terminal this
+/// is a full row of spaces, which wraps only if the cursor was not in the first column.
+fn fresh_line(is_terminal: bool) -> Vec<u8> {
     if !is_terminal {
         return vec![b'\n'];
     }
@@ -265,13 +265,13 @@ fn begin_line(is_terminal: bool) -> Vec<u8> {
 }
 
 fn style_of(when: Color, color: AnsiColor, is_terminal: bool) -> Style {
-    let wanted = match when {
+    let is_enabled = match when {
         Color::Always => true,
         Color::Never => false,
         // https://no-color.org: set and not empty.
         Color::Auto => is_terminal && std::env::var_os("NO_COLOR").is_none_or(|v| v.is_empty()),
     };
-    if wanted {
+    if is_enabled {
         Style::new().bold().fg_color(Some(color.into()))
     } else {
         Style::new()

@@ -14,29 +14,29 @@ fn headers_are_read_as_text() {
 }
 
 #[test]
-fn nothing_that_routes_copies_is_published_again() {
+fn republishing_drops_routing_headers() {
     let headers = ["CC", "BCC", "kept"].map(|name| (name, "x".to_owned()));
     let properties = headers
         .into_iter()
         .fold(Properties::default(), |properties, (name, value)| {
             properties.with_header(name, value)
         });
-    let again = properties.for_another_publish();
-    let names: Vec<_> = again.headers().map(|(name, _)| name).collect();
+    let republished = properties.for_another_publish();
+    let names: Vec<_> = republished.headers().map(|(name, _)| name).collect();
     assert_eq!(names, ["kept"]);
 }
 
-/// The payload of the frame that amiquip's encoder makes of these properties.
+/// The payload size of the frame that amiquip's encoder produces for `properties`.
 fn encoded_len(properties: &Properties) -> usize {
     use amq_protocol::frame::generation::gen_content_header_frame;
     let mut buffer = vec![0; 1 << 20];
     let (_, end) = gen_content_header_frame((&mut buffer, 0), 1, 60, 5, &properties.0).unwrap();
-    // Type, channel and size before it, and the end mark behind it.
+    // Subtract the frame header and the frame-end byte.
     end - 7 - 1
 }
 
 #[test]
-fn the_length_of_a_header_is_that_of_the_encoder() {
+fn header_len_matches_the_encoder() {
     assert_eq!(Properties::default().header_len(), 14);
     let some = Properties::persistent()
         .with_id("é".repeat(50))

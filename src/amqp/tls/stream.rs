@@ -1,7 +1,7 @@
 //! The TLS stream between amiquip and the socket.
 
 use super::{Peer, Session};
-use crate::amqp::wire::Observed;
+use crate::amqp::wire::WireState;
 use crate::base::Fault;
 use rustls::ClientConnection;
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read, Write};
@@ -20,7 +20,7 @@ pub(in crate::amqp) struct TlsStream {
     /// Bytes of the current write that are encrypted but not yet completely sent.
     encrypted: usize,
     peer: Peer,
-    observed: Arc<Observed>,
+    wire: Arc<WireState>,
 }
 
 impl TlsStream {
@@ -28,11 +28,11 @@ impl TlsStream {
     /// timeout.
     ///
     /// With TLS 1.3, the client finishes before the broker checks the client certificate. A
-    /// rejection arrives with the first read and is recorded in `observed`.
+    /// rejection arrives with the first read and is recorded in `wire`.
     pub(in crate::amqp) fn handshake(
         (mut tls, peer): Session,
         mut socket: TcpStream,
-        observed: &Arc<Observed>,
+        wire: &Arc<WireState>,
     ) -> Result<Self, Fault> {
         let mut first_bytes = [0; 4];
         if let Err(error) = complete_handshake(&mut tls, &mut socket, &mut first_bytes) {
@@ -45,7 +45,7 @@ impl TlsStream {
             socket: BufReader::with_capacity(CHUNK_BYTES, socket),
             encrypted: 0,
             peer,
-            observed: Arc::clone(observed),
+            wire: Arc::clone(wire),
         })
     }
 
@@ -87,7 +87,7 @@ impl TlsStream {
     /// Sends the pending alert to the peer and records `error`.
     fn record_failure(&mut self, error: rustls::Error) -> io::Error {
         let _ = self.send();
-        let _ = self.observed.tls_failure.set(self.peer.tls_fault(&error));
+        let _ = self.wire.tls_failure.set(self.peer.tls_fault(&error));
         io::Error::new(ErrorKind::InvalidData, error)
     }
 

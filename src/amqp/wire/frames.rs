@@ -1,63 +1,63 @@
-//! AMQP's frames: how one begins, how one is made, and a pure state machine that follows those of a
-//! byte stream without keeping them.
+//! AMQP frame parsing and encoding, and an I/O-free scanner that validates a stream of frames
+//! without buffering them.
 
 use crate::base::Reply;
 
-/// The largest frame payload that we agree to. It is RabbitMQ's own default for `frame_max`
-/// (131,072 bytes), which counts the eight bytes around the payload.
+/// The largest frame size to negotiate: RabbitMQ's default `frame_max`, which includes the eight
+/// bytes of framing.
 pub(in crate::amqp) const FRAME_MAX: u32 = 131_072;
 
-/// The largest content header that is taken. A broker checks its size when a message is published,
-/// and not when it is delivered: by then it may have added `x-death` and counts of its own, and it
-/// may have agreed to larger frames with the publisher. If we refused such a message, it would be
-/// delivered again and again, and block those behind it.
+/// The largest accepted content header. The broker checks the size on publish but not on delivery.
+/// By then it may have added `x-death` and its counters, or the publisher may have negotiated
+/// larger frames. A rejected message would be redelivered forever and block the queue.
 pub(super) const CONTENT_HEADER_MAX: u32 = 16 << 20;
 
-/// The largest body that RabbitMQ can be configured to take: `max_message_size` is at most
-/// 512 MiB. amiquip reserves what a content header announces, so it must not announce more.
+/// The largest accepted body size, which is the upper bound of RabbitMQ's `max_message_size`.
+/// amiquip allocates whatever a content header announces.
 const BODY_MAX: u64 = 512 * 1024 * 1024;
 
-/// Type, channel and size.
-pub(super) const HEADER: usize = 7;
+/// The length of a frame header: type, channel and payload size.
+pub(super) const HEADER_LEN: usize = 7;
 pub(super) const METHOD: u8 = 1;
 pub(super) const CONTENT_HEADER: u8 = 2;
 pub(super) const BODY: u8 = 3;
 const HEARTBEAT: u8 = 8;
-/// Behind the payload.
+/// The byte that terminates every frame.
 pub(super) const FRAME_END: u8 = 0xce;
-/// The first byte of a TLS record that tells of an error.
+/// The record type of a TLS alert.
 const TLS_ALERT: u8 = 21;
-/// A `connection.close` as far as its reply text, which has at most 255 bytes: class, method,
-/// code, length and text.
+/// The maximum length of a `connection.close` through its reply text: class, method, code, text
+/// length and up to 255 bytes of text.
 const CLOSE_MAX: usize = 2 + 2 + 2 + 1 + 255;
-/// A content header's payload as far as the body's size: class, weight, size.
+/// The length of a content header's class, weight and body size fields.
 const CONTENT_SIZE_END: usize = 2 + 2 + 8;
-/// What stands in for a heartbeat of 0, with which a peer that vanishes would never be noticed: amiquip
-/// takes the smaller of this and ours.
+/// Replaces a heartbeat of 0 in `connection.tune`. amiquip picks the smaller of the two proposals,
+/// and with 0 a vanished peer would never be detected.
 const HEARTBEAT_SECONDS: u8 = 255;
 
-/// Follows a peer's frames across reads of any size.
+/// Validates a peer's frames across reads of any size.
 #[derive(Debug, Default)]
 pub(super) struct FrameScanner {
-    /// The first bytes of the current frame: its header and enough of its payload to look at.
+    /// The current frame's header and the inspected prefix of its payload.
     pub(super) head: Vec<u8>,
-    /// Bytes of the frame beyond `head` that are still to come, its end mark included.
+    /// The bytes of the current frame still to skip, including the frame-end byte.
     remaining: usize,
     seen_first: bool,
-    /// The largest frame that the broker takes, as it says in the handshake.
+    /// The maximum frame size that the broker proposed in `connection.tune`.
     frame_max: u32,
-    /// The handshake is over.
+    /// Whether the handshake is complete.
     pub(super) is_open: bool,
-    /// Messages that no queue took, and confirms: at most two for each message. amiquip keeps them until
-    /// somebody asks for them, however many they are.
-    pub(super) answers: u64,
-    /// Times that publishing was blocked and had not been freed before. amiquip keeps them, too.
-    pub(super) blocks_in_a_row: u64,
+    /// The returns and confirms received: legitimately at most two per published message. amiquip
+    /// buffers them without a limit.
+    pub(super) replies: u64,
+    /// The `connection.blocked` frames since the last unblock. amiquip buffers them without a
+    /// limit.
+    pub(super) consecutive_blocks: u64,
 }
 
 impl FrameScanner {
-    /// Takes the next bytes, and sees to it that there is a heartbeat. Returns what a `connection.close` among them
-    /// says.
+    /// Scans the next bytes, patching a disabled heartbeat in place. Returns the reply of a
+    /// `connection.close` among them.
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
         let mut close = None;
         while !bytes.is_empty() {
@@ -82,6 +82,7 @@ impl FrameScanner {
                 continue;
             };
             match (frame.kind, frame.payload) {
+                // `connection.tune`
                 (METHOD, [0, 10, 0, 30, _, _, size @ .., high, low]) => {
                     let size = size.try_into().map_err(|_| Violation::BadFrame)?;
                     self.frame_max = u32::from_be_bytes(size);
@@ -89,16 +90,20 @@ impl FrameScanner {
                         taken[count - 1] = HEARTBEAT_SECONDS;
                     }
                 }
+                // `connection.close`
                 (METHOD, [0, 10, 0, 50, high, low, length, text @ ..]) => {
                     let text = text.get(..usize::from(*length));
                     let text = text.map(|text| String::from_utf8_lossy(text).into_owned());
                     let code = u16::from_be_bytes([*high, *low]);
                     close = close.or(text.map(|text| Reply { code, text }));
                 }
+                // `connection.open-ok`
                 (METHOD, [0, 10, 0, 41, ..]) => self.is_open = true,
-                (METHOD, [0, 60, 0, 50 | 80 | 120, ..]) => self.answers += 1,
-                (METHOD, [0, 10, 0, 60, ..]) => self.blocks_in_a_row += 1,
-                (METHOD, [0, 10, 0, 61, ..]) => self.blocks_in_a_row = 0,
+                // `basic.return`, `basic.ack` and `basic.nack`
+                (METHOD, [0, 60, 0, 50 | 80 | 120, ..]) => self.replies += 1,
+                // `connection.blocked` and `connection.unblocked`
+                (METHOD, [0, 10, 0, 60, ..]) => self.consecutive_blocks += 1,
+                (METHOD, [0, 10, 0, 61, ..]) => self.consecutive_blocks = 0,
                 (CONTENT_HEADER, [_, _, _, _, size @ ..]) => {
                     let size = size.try_into().map_err(|_| Violation::BadFrame)?;
                     if u64::from_be_bytes(size) > BODY_MAX {
@@ -115,27 +120,27 @@ impl FrameScanner {
         Ok(close)
     }
 
-    /// The largest frame that was agreed on.
+    /// The negotiated maximum frame size.
     pub(super) fn frame_max(&self) -> u32 {
         match self.frame_max {
-            // Any.
+            // 0 means that the broker has no limit.
             0 => FRAME_MAX,
             max => max.min(FRAME_MAX),
         }
     }
 
-    /// How many bytes of the current frame are looked at, as far as that is known yet.
+    /// How many bytes of the current frame to inspect, given what has arrived so far.
     fn head_len(&self) -> usize {
         let Some(frame) = Frame::first(&self.head) else {
-            return HEADER;
+            return HEADER_LEN;
         };
-        let looked_at = match (frame.kind, frame.channel) {
+        let inspected = match (frame.kind, frame.channel) {
             (METHOD, 0) => CLOSE_MAX,
             (METHOD, _) => 4,
             (CONTENT_HEADER, _) => CONTENT_SIZE_END,
             _ => 0,
         };
-        frame.len.min(HEADER + looked_at + 1) - 1
+        frame.len.min(HEADER_LEN + inspected + 1) - 1
     }
 
     fn check_head(&self) -> Result<(), Violation> {
@@ -145,7 +150,7 @@ impl FrameScanner {
             Violation::NotAmqp
         };
         match (self.head.as_slice(), self.seen_first) {
-            // A broker that refuses our version answers with its own protocol header.
+            // A broker that rejects the protocol version replies with its own protocol header.
             ([] | [METHOD | CONTENT_HEADER | BODY | HEARTBEAT, ..], _)
             | (b"A" | b"AM" | b"AMQ", false) => {}
             ([b'A', b'M', b'Q', b'P', ..], false) => return Err(Violation::OtherVersion),
@@ -155,95 +160,101 @@ impl FrameScanner {
         let Some(frame) = Frame::first(&self.head) else {
             return Ok(());
         };
-        let most = match frame.kind {
+        let max_payload = match frame.kind {
             CONTENT_HEADER => CONTENT_HEADER_MAX,
             _ => FRAME_MAX,
         };
-        let is_first = (frame.kind, frame.channel) == (METHOD, 0);
-        if frame.len > HEADER + most as usize + 1 || !(self.seen_first || is_first) {
+        let is_connection_method = (frame.kind, frame.channel) == (METHOD, 0);
+        if frame.len > HEADER_LEN + max_payload as usize + 1
+            || !(self.seen_first || is_connection_method)
+        {
             return Err(bad_frame);
         }
         Ok(())
     }
 }
 
-/// Why a peer is not spoken to any more.
+/// A protocol violation that ends the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::amqp) enum Violation {
     /// The first bytes are not those of AMQP 0-9-1.
     NotAmqp,
-    /// The first byte is one of TLS: an alert, as our greeting is not TLS.
+    /// The peer replied to the plaintext protocol header with a TLS alert.
     Tls,
-    /// The peer is an AMQP broker, but wants another version of the protocol.
+    /// The peer requires another version of AMQP.
     OtherVersion,
-    /// A frame is larger than agreed, or malformed.
+    /// A frame is malformed or exceeds the negotiated size.
     BadFrame,
-    /// A body larger than RabbitMQ can be configured for.
+    /// A body exceeds the largest size that RabbitMQ supports.
     BodyTooLarge,
-    /// More answers came than there can have been questions.
-    TooManyAnswers,
+    /// The peer sent more confirms, returns or blocking notices than it could have had cause for.
+    TooManyReplies,
 }
 
-/// What may help where the peer speaks TLS, or is none of ours.
-const WITH_TLS: &str = ": write amqps:// in the URL, or use the port without TLS, 5672 by default";
-const PORTS: &str = "; is the port right? AMQP uses 5672, AMQP over TLS 5671, the web page 15672";
+/// Advice for users who connected to the wrong port.
+const TLS_HINT: &str = ": write amqps:// in the URL, or use the port without TLS, 5672 by default";
+const PORT_HINT: &str =
+    "; is the port right? AMQP uses 5672, AMQP over TLS 5671, the web page 15672";
 
 impl Violation {
-    /// What is wrong, and what may help.
-    pub(in crate::amqp) fn told(self) -> (&'static str, &'static str) {
+    /// Describes the violation for an error message.
+    pub(in crate::amqp) fn description(self) -> &'static str {
         match self {
-            Self::Tls => ("the server at this address speaks TLS", WITH_TLS),
-            Self::NotAmqp => (
-                "the server at this address does not speak AMQP 0-9-1",
-                PORTS,
-            ),
-            Self::OtherVersion => (
-                "the broker speaks another version of AMQP than 0-9-1",
-                PORTS,
-            ),
-            Self::BadFrame => ("the peer sent a malformed AMQP frame", ""),
-            Self::TooManyAnswers => ("the peer answered more than it was asked", ""),
-            Self::BodyTooLarge => ("the peer announced a body of more than 512 MiB", ""),
+            Self::Tls => "the server at this address speaks TLS",
+            Self::NotAmqp => "the server at this address does not speak AMQP 0-9-1",
+            Self::OtherVersion => "the broker speaks another version of AMQP than 0-9-1",
+            Self::BadFrame => "the peer sent a malformed AMQP frame",
+            Self::TooManyReplies => "the peer answered more than it was asked",
+            Self::BodyTooLarge => "the peer announced a body of more than 512 MiB",
+        }
+    }
+
+    /// Advice to append to the description. Empty unless the address is probably wrong.
+    pub(in crate::amqp) fn hint(self) -> &'static str {
+        match self {
+            Self::Tls => TLS_HINT,
+            Self::NotAmqp | Self::OtherVersion => PORT_HINT,
+            Self::BadFrame | Self::TooManyReplies | Self::BodyTooLarge => "",
         }
     }
 }
 
-/// The beginning of a frame.
+/// A view of a frame that may be incomplete.
 #[derive(Clone, Copy)]
 pub(super) struct Frame<'a> {
     pub(super) kind: u8,
     pub(super) channel: u16,
-    /// All of it, in bytes.
+    /// The length of the complete frame, including header and frame-end byte.
     pub(super) len: usize,
-    /// As far as it is here.
+    /// The part of the payload that is available.
     pub(super) payload: &'a [u8],
 }
 
 impl<'a> Frame<'a> {
-    /// The frame that begins `bytes`, if its header is there.
+    /// Parses the frame at the start of `bytes`, if its header is complete.
     pub(super) fn first(bytes: &'a [u8]) -> Option<Self> {
-        let (&[kind, high, low, ref size @ ..], rest) = bytes.split_first_chunk::<HEADER>()?;
+        let (&[kind, high, low, ref size @ ..], rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
         let size = u32::from_be_bytes(*size) as usize;
         Some(Self {
             kind,
             channel: u16::from_be_bytes([high, low]),
-            len: size.saturating_add(HEADER + 1),
+            len: size.saturating_add(HEADER_LEN + 1),
             payload: &rest[..size.min(rest.len())],
         })
     }
 
-    /// The same, if all of it is there.
-    pub(super) fn whole(bytes: &'a [u8]) -> Option<Self> {
+    /// Parses the frame at the start of `bytes`, if the whole frame is present.
+    pub(super) fn complete(bytes: &'a [u8]) -> Option<Self> {
         Self::first(bytes).filter(|frame| frame.len <= bytes.len())
     }
 
-    /// Whether it is this method, by class and method.
+    /// Whether this is a method frame with the given class and method IDs.
     pub(super) fn is(&self, method: [u8; 4]) -> bool {
         self.kind == METHOD && self.payload.starts_with(&method)
     }
 }
 
-/// A whole frame.
+/// Encodes a frame.
 pub(super) fn frame(kind: u8, channel: u16, payload: &[u8]) -> Vec<u8> {
     let size = u32::try_from(payload.len()).unwrap_or(u32::MAX);
     let mut frame = vec![kind];

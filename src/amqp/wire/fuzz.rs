@@ -1,4 +1,4 @@
-//! Property tests of what reads a peer's bytes.
+//! Property tests of the code that parses a peer's bytes.
 
 use super::frames::{self, CONTENT_HEADER_MAX, FRAME_MAX, FrameScanner, Violation};
 use super::outbound::{Outbound, Outgoing};
@@ -10,25 +10,25 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-/// As `crates/nom` has it.
-const DEEPEST: usize = 32;
+/// The nesting limit of `crates/nom`.
+const MAX_DEPTH: usize = 32;
 
-/// Bytes with some of them changed.
-fn changed(bytes: impl Strategy<Value = Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+/// Overwrites up to four random bytes.
+fn mutated(bytes: impl Strategy<Value = Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
     let changes = vec((any::<Index>(), any::<u8>()), 0..5);
     (bytes, changes).prop_map(|(mut bytes, changes)| {
-        for (at, byte) in changes {
+        for (index, byte) in changes {
             if !bytes.is_empty() {
-                let at = at.index(bytes.len());
-                bytes[at] = byte;
+                let index = index.index(bytes.len());
+                bytes[index] = byte;
             }
         }
         bytes
     })
 }
 
-/// What is a table, or nearly.
-fn nearly_a_table() -> impl Strategy<Value = Vec<u8>> {
+/// Generates valid and slightly corrupt field tables.
+fn table_bytes() -> impl Strategy<Value = Vec<u8>> {
     let length = prop_oneof![0..64_u32, Just(u32::MAX), any::<u32>()];
     let container = (select(&b"AF"[..]), length)
         .prop_map(|(container, length)| [&[container][..], &length.to_be_bytes()].concat());
@@ -38,10 +38,10 @@ fn nearly_a_table() -> impl Strategy<Value = Vec<u8>> {
         2 => select(&b"tbBsUuIifDLldTVSxAF"[..]).prop_map(|kind| vec![kind]),
         1 => vec(any::<u8>(), 0..9),
     ];
-    let soup = vec(piece, 0..80).prop_map(|pieces| pieces.concat());
+    let fragments = vec(piece, 0..80).prop_map(|pieces| pieces.concat());
     let deep = (0..600_usize, select(&b"AF"[..]))
         .prop_map(|(levels, container)| nested(levels, container));
-    prop_oneof![soup, changed(deep)]
+    prop_oneof![fragments, mutated(deep)]
 }
 
 fn depth(value: &AMQPValue) -> usize {
@@ -52,7 +52,7 @@ fn depth(value: &AMQPValue) -> usize {
     }
 }
 
-/// One header with `levels` lists or tables in each other.
+/// Encodes one header with `levels` nested arrays or tables.
 fn nested(levels: usize, container: u8) -> Vec<u8> {
     let mut value = b"V".to_vec();
     for _ in 0..levels {
@@ -64,8 +64,8 @@ fn nested(levels: usize, container: u8) -> Vec<u8> {
     [b"\x01h", &value[..]].concat()
 }
 
-/// What the parser makes of a table.
-fn parsed(table: &[u8]) -> AMQPValue {
+/// Parses `table` with amiquip's parser.
+fn parse_table(table: &[u8]) -> AMQPValue {
     let length = u32::try_from(table.len()).unwrap().to_be_bytes();
     let bytes = [&length[..], table].concat();
     AMQPValue::FieldTable(parse_field_table(&bytes).unwrap().1)
@@ -73,18 +73,21 @@ fn parsed(table: &[u8]) -> AMQPValue {
 
 #[test]
 fn fuzz_tables() {
-    fuzz::check(&nearly_a_table(), |table| {
-        let deepest = depth(&parsed(&table));
-        prop_assert!(deepest <= DEEPEST + 1, "{} deep", deepest);
+    fuzz::check(&table_bytes(), |table| {
+        let deepest = depth(&parse_table(&table));
+        prop_assert!(deepest <= MAX_DEPTH + 1, "{} deep", deepest);
         Ok(())
     });
 }
 
 #[test]
-fn tables_that_lie_too_deep_are_empty() {
+fn tables_beyond_the_depth_limit_are_empty() {
     for container in *b"AF" {
-        assert_eq!(depth(&parsed(&nested(20_000, container))), DEEPEST + 1);
-        let allowed = parsed(&nested(DEEPEST - 1, container));
+        assert_eq!(
+            depth(&parse_table(&nested(20_000, container))),
+            MAX_DEPTH + 1
+        );
+        let allowed = parse_table(&nested(MAX_DEPTH - 1, container));
         assert!(format!("{allowed:?}").contains("Void"));
     }
 }
@@ -93,7 +96,7 @@ fn frame((kind, channel, payload): (u8, u16, Vec<u8>)) -> Vec<u8> {
     frames::frame(kind, channel, &payload)
 }
 
-/// A payload of a method that brokers send, or of a content header, or anything.
+/// Generates the payload of a broker method or content header, or random bytes.
 fn payload() -> impl Strategy<Value = Vec<u8>> {
     const METHODS: [[u8; 4]; 8] = [
         [0, 10, 0, 10],
@@ -105,42 +108,43 @@ fn payload() -> impl Strategy<Value = Vec<u8>> {
         [0, 60, 0, 60],
         [0, 60, 0, 0],
     ];
-    let begin = select(&METHODS[..]).prop_map(Vec::from);
-    let rest = prop_oneof![vec(any::<u8>(), 0..300), nearly_a_table()];
+    let start = select(&METHODS[..]).prop_map(Vec::from);
+    let rest = prop_oneof![vec(any::<u8>(), 0..300), table_bytes()];
     prop_oneof![
-        4 => (begin, rest).prop_map(|(begin, rest)| [begin, rest].concat()),
+        4 => (start, rest).prop_map(|(start, rest)| [start, rest].concat()),
         1 => vec(any::<u8>(), 0..40),
     ]
 }
 
-/// A conversation as brokers hold it, or nearly.
-fn conversation() -> impl Strategy<Value = Vec<u8>> {
+/// Generates valid and corrupt frame sequences from a broker.
+fn frame_stream() -> impl Strategy<Value = Vec<u8>> {
     let start = Just(frame((1, 0, vec![0, 10, 0, 10, 0, 9, 0, 0, 0, 0])));
     let kind = prop_oneof![8 => select(&[1, 2, 3, 8][..]), 1 => any::<u8>()];
     let frames = vec((kind, 0..3_u16, payload()).prop_map(frame), 0..8);
-    let talk = (start, frames).prop_map(|(start, frames)| [start, frames.concat()].concat());
-    prop_oneof![changed(talk), vec(any::<u8>(), 0..200)]
+    let stream = (start, frames).prop_map(|(start, frames)| [start, frames.concat()].concat());
+    prop_oneof![mutated(stream), vec(any::<u8>(), 0..200)]
 }
 
-type Scanned = Result<Option<Reply>, Violation>;
+type ScanResult = Result<Option<Reply>, Violation>;
 
-/// The verdict on a conversation that comes in pieces of these sizes, and what is let through.
-fn scanned(bytes: &[u8], sizes: &[usize]) -> (Scanned, Vec<u8>) {
+/// Scans `bytes` in reads of the given `sizes`. Returns the result and the bytes passed on.
+fn scan(bytes: &[u8], sizes: &[usize]) -> (ScanResult, Vec<u8>) {
     let mut scanner = FrameScanner::default();
     let mut bytes = bytes.to_vec();
-    let (mut close, mut begin) = (None, 0);
+    let mut close = None;
+    let mut start = 0;
     for size in sizes.iter().cycle() {
-        if begin == bytes.len() {
+        if start == bytes.len() {
             break;
         }
-        let end = bytes.len().min(begin + size);
-        match scanner.scan(&mut bytes[begin..end]) {
+        let end = bytes.len().min(start + size);
+        match scanner.scan(&mut bytes[start..end]) {
             Ok(found) => close = close.or(found),
             Err(violation) => return (Err(violation), Vec::new()),
         }
         let held = scanner.head.capacity();
         assert!(held <= 1024, "{held} bytes are kept");
-        begin = end;
+        start = end;
     }
     (Ok(close), bytes)
 }
@@ -148,12 +152,13 @@ fn scanned(bytes: &[u8], sizes: &[usize]) -> (Scanned, Vec<u8>) {
 #[test]
 fn fuzz_frames() {
     fuzz::check(
-        &(conversation(), vec(1..70_usize, 1..6)),
+        &(frame_stream(), vec(1..70_usize, 1..6)),
         |(bytes, sizes)| {
-            let whole = scanned(&bytes, &[usize::MAX]);
-            prop_assert_eq!(&scanned(&bytes, &sizes), &whole);
-            // What passes is for amiquip's parser, which must neither panic nor run out of its stack.
-            let mut rest = &whole.1[..];
+            let complete = scan(&bytes, &[usize::MAX]);
+            prop_assert_eq!(&scan(&bytes, &sizes), &complete);
+            // Accepted bytes reach amiquip's parser, which must neither panic nor overflow the
+            // stack.
+            let mut rest = &complete.1[..];
             while rest.len() >= 7 {
                 let size = u32::from_be_bytes([rest[3], rest[4], rest[5], rest[6]]);
                 let is_content_header = rest[0] == 2;
@@ -173,9 +178,9 @@ fn fuzz_frames() {
 fn fuzz_start_ok() {
     let start_ok = vec(any::<u8>(), 0..60)
         .prop_map(|rest| frame((1, 0, [&[0, 10, 0, 11, 0, 0, 0, 2][..], &rest].concat())));
-    fuzz::check(&(changed(start_ok), ".{0,300}"), |(bytes, name)| {
+    fuzz::check(&(mutated(start_ok), ".{0,300}"), |(bytes, name)| {
         let next = Outbound::new(name, None).next(&bytes, FRAME_MAX);
-        if let Outgoing::Replace(frame, _) = next {
+        if let Outgoing::Replace { bytes: frame, .. } = next {
             let size = u32::from_be_bytes([frame[3], frame[4], frame[5], frame[6]]);
             prop_assert_eq!(frame.len(), size as usize + 8);
         }

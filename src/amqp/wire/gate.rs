@@ -1,17 +1,17 @@
-//! Frames that are handed over shortly after each other leave together, but for the first, which may leave alone.
+//! Coalesces frames queued in quick succession into one write. The first may still be sent alone.
 //!
-//! amiquip passes each frame of a message to its own thread. On a busy machine that thread is woken for each,
-//! and sends it alone. In bulk this took half a thread switch for each message, and the broker spends up to
-//! 0.2 ms of CPU time on each packet.
+//! amiquip passes each frame to its I/O thread separately. On a busy machine that thread wakes for
+//! every frame and sends it alone. In bulk publishing this cost half a context switch per message,
+//! and the broker spends up to 0.2 ms of CPU time per packet.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// How long the sending thread waits at most. The other one hands over dozens of messages in that time, unless
-/// it is kept from running.
-const LIMIT: Duration = Duration::from_millis(1);
+/// The longest that the I/O thread is held back. The publishing thread queues dozens of messages in
+/// that time unless it is descheduled.
+const MAX_DELAY: Duration = Duration::from_millis(1);
 
-/// Between the thread that hands frames over and the one that sends them.
+/// Lets the publishing thread briefly hold back the I/O thread.
 #[derive(Debug, Default)]
 pub(in crate::amqp) struct Gate {
     state: Mutex<State>,
@@ -21,42 +21,42 @@ pub(in crate::amqp) struct Gate {
 #[derive(Debug, Default)]
 struct State {
     is_closed: bool,
-    /// How many times it was closed: who waits may find it closed again.
-    closings: u64,
+    /// Counts the calls of `close`, so that a waiter notices that the gate opened in between.
+    generation: u64,
 }
 
 impl Gate {
-    /// Nothing is sent for a moment, unless the gate is opened meanwhile.
+    /// Holds back writes until [`Gate::open`], or for at most [`MAX_DELAY`].
     pub(in crate::amqp) fn close(&self) {
         let mut state = self.lock();
         state.is_closed = true;
-        state.closings += 1;
+        state.generation += 1;
     }
 
-    /// It is closed no longer.
+    /// Releases held writes.
     pub(in crate::amqp) fn open(&self) {
         self.lock().is_closed = false;
         self.opened.notify_one();
     }
 
-    /// Waits a moment for the gate to open. After a moment it stays open until it is closed again.
-    pub(in crate::amqp) fn pass(&self) {
+    /// Waits for the gate to open. On timeout, opens it until the next [`Gate::close`].
+    pub(in crate::amqp) fn wait(&self) {
         let state = self.lock();
         if !state.is_closed {
             return;
         }
-        let closing = state.closings;
-        let is_the_same = |state: &State| state.is_closed && state.closings == closing;
+        let generation = state.generation;
+        let is_still_closed = |state: &State| state.is_closed && state.generation == generation;
         let waited = self
             .opened
-            .wait_timeout_while(state, LIMIT, |state| is_the_same(state));
+            .wait_timeout_while(state, MAX_DELAY, |state| is_still_closed(state));
         let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        if is_the_same(&state) {
+        if is_still_closed(&state) {
             state.is_closed = false;
         }
     }
 
-    /// Nothing that holds the lock can panic.
+    /// Locks the state. Poisoning is ignored because no critical section can panic.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,27 +70,27 @@ mod tests {
     use std::time::Instant;
 
     #[test]
-    fn who_sends_waits_for_the_end_of_a_burst() {
+    fn writer_waits_for_the_end_of_a_burst() {
         let gate = Gate::default();
-        let is_handed_over = AtomicBool::new(false);
+        let is_queued = AtomicBool::new(false);
         let deadline = Instant::now() + Duration::from_secs(60);
-        // The machine may keep a thread from running for longer than the gate stays closed.
+        // Retry, because a loaded machine may deschedule a thread for longer than `MAX_DELAY`.
         while Instant::now() < deadline {
-            is_handed_over.store(false, Ordering::SeqCst);
+            is_queued.store(false, Ordering::SeqCst);
             gate.close();
-            let began = Instant::now();
-            let (waited, saw) = thread::scope(|scope| {
+            let started = Instant::now();
+            let (waited, saw_queued) = thread::scope(|scope| {
                 let sender = scope.spawn(|| {
-                    gate.pass();
-                    (began.elapsed(), is_handed_over.load(Ordering::SeqCst))
+                    gate.wait();
+                    (started.elapsed(), is_queued.load(Ordering::SeqCst))
                 });
-                thread::sleep(LIMIT / 4);
-                is_handed_over.store(true, Ordering::SeqCst);
+                thread::sleep(MAX_DELAY / 4);
+                is_queued.store(true, Ordering::SeqCst);
                 gate.open();
                 sender.join().unwrap()
             });
-            if waited < LIMIT {
-                assert!(saw);
+            if waited < MAX_DELAY {
+                assert!(saw_queued);
                 return;
             }
         }
@@ -98,25 +98,25 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_leaves_with_the_burst_that_follows_or_in_a_moment() {
+    fn gate_opens_explicitly_or_on_timeout() {
         let gate = Gate::default();
         gate.close();
         gate.open();
         assert!(!gate.lock().is_closed);
         gate.close();
-        let began = Instant::now();
-        gate.pass();
-        assert!(began.elapsed() >= LIMIT);
+        let started = Instant::now();
+        gate.wait();
+        assert!(started.elapsed() >= MAX_DELAY);
         assert!(!gate.lock().is_closed);
     }
 
     #[test]
-    fn it_does_not_wait_for_long_and_only_once() {
+    fn gate_stays_open_after_a_timeout() {
         let gate = Gate::default();
         gate.close();
-        let began = Instant::now();
-        gate.pass();
-        assert!(began.elapsed() >= LIMIT);
+        let started = Instant::now();
+        gate.wait();
+        assert!(started.elapsed() >= MAX_DELAY);
         assert!(!gate.lock().is_closed);
     }
 }

@@ -1,25 +1,24 @@
-//! What passes between amiquip and the socket, or TLS, checked before amiquip acts on it.
+//! The stream between amiquip and the socket or TLS, which validates and adjusts frames.
 //!
-//! amiquip trusts the sizes that a peer announces: an HTTP server on the port made it reserve
-//! 1.3 GB. So the frame headers are followed here, and a peer that does not speak AMQP 0-9-1, or
-//! announces more than was agreed, is refused before anything is reserved for it.
+//! amiquip trusts the sizes that a peer announces: an HTTP server on the port made it allocate 1.3
+//! GB. `frames` therefore scans incoming frame headers and rejects a peer that does not speak AMQP
+//! 0-9-1 or exceeds the negotiated sizes, before anything is allocated. It also records the reason
+//! of a `connection.close`, which amiquip reports at most once.
 //!
-//! During the handshake this also (a) replaces the client properties in `connection.start-ok`,
-//! which amiquip does not let us set, so that RabbitMQ names the connection in its listings and
-//! tells refused credentials at once instead of closing silently after three seconds, (b) keeps the
-//! reason of a `connection.close`, which amiquip tells once, or not at all, and (c) sends some of
-//! amiquip's frames earlier (`early_open`). `outbound` follows what amiquip writes.
+//! `outbound` rewrites some outgoing frames, using `start_ok` for the client properties and
+//! `early_open` to save a round trip. `gate` coalesces writes.
 
+mod early_open;
 mod frames;
 #[cfg(test)]
 mod fuzz;
 mod gate;
 mod outbound;
+mod start_ok;
 
 pub(super) use frames::{FRAME_MAX, Violation};
 pub(super) use gate::Gate;
 
-use super::OpenOptions;
 use crate::base::{Fault, Reply};
 use amiquip::IoStream;
 use frames::FrameScanner;
@@ -33,37 +32,37 @@ use std::os::fd::RawFd;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// What passing bytes have shown, for those who wait for an answer.
+/// Connection state that the I/O thread shares with the threads that use the connection.
 #[derive(Debug, Default)]
-pub(super) struct Observed {
+pub(super) struct WireState {
     /// The broker's `connection.close`.
     pub(super) close: OnceLock<Reply>,
-    /// Why the peer was refused.
+    /// The protocol violation for which the peer was rejected.
     pub(super) violation: OnceLock<Violation>,
-    /// Why TLS itself failed. amiquip would tell it like any other error of the socket.
+    /// The TLS error, which amiquip would report as a generic socket error.
     pub(super) tls_failure: OnceLock<Fault>,
-    /// The connection was open before that.
+    /// Whether `connection.open-ok` has arrived.
     pub(super) opened: AtomicBool,
-    /// The largest frame that was agreed on, in bytes.
+    /// The negotiated maximum frame size in bytes.
     pub(super) frame_max: AtomicU32,
-    /// How many bytes the peer's system has taken.
+    /// The total bytes written to the transport.
     pub(super) written: AtomicU64,
-    /// What is written passes it.
+    /// Holds back writes briefly to coalesce them.
     pub(super) gate: Gate,
-    /// The client library has dropped the stream.
-    pub(super) has_ended: AtomicBool,
+    /// Whether amiquip has dropped the stream.
+    pub(super) is_dropped: AtomicBool,
 }
 
-/// The first that a client sends: AMQP 0-9-1.
+/// The protocol header with which an AMQP 0-9-1 client starts.
 const PROTOCOL_HEADER: [u8; 8] = *b"AMQP\0\0\x09\x01";
 
-/// The bytes of `basic.publish` and of a content header, without names, properties and a body.
-const SMALLEST_PUBLISH: u64 = (7 + 9 + 1) + (7 + 14 + 1);
+/// The size of a `basic.publish` and its content header, without names, properties or body.
+const MIN_PUBLISH_BYTES: u64 = (7 + 9 + 1) + (7 + 14 + 1);
 
-/// RabbitMQ tells it once, and once more if there is another reason.
-const BLOCKS_MAX: u64 = 1000;
+/// The limit on consecutive `connection.blocked` frames. RabbitMQ sends one per reason.
+const MAX_CONSECUTIVE_BLOCKS: u64 = 1000;
 
-/// The socket itself, or TLS over it. It never blocks.
+/// A non-blocking socket, with or without TLS.
 pub(super) trait Transport: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Transport for T {}
@@ -75,51 +74,61 @@ pub(super) struct GuardedStream {
     socket: RawFd,
     inbound: FrameScanner,
     outbound: Outbound,
-    /// Bytes that go out in place of what amiquip wants to write, and how many they replace. amiquip offers
-    /// its own again until they are taken.
-    replacement: Option<(VecDeque<u8>, usize)>,
-    /// Wakes amiquip's loop for what is here and not in the socket.
-    alarm: (Registration, SetReadiness),
-    observed: Arc<Observed>,
+    /// Bytes being written in place of amiquip's.
+    replacement: Option<Replacement>,
+    /// Wakes amiquip's event loop for data that is buffered here rather than in the socket.
+    waker: SetReadiness,
+    waker_registration: Registration,
+    wire: Arc<WireState>,
+}
+
+/// Bytes to write instead of the first `original_len` bytes that amiquip offers.
+struct Replacement {
+    bytes: VecDeque<u8>,
+    original_len: usize,
 }
 
 impl GuardedStream {
-    /// Guards `transport`, and greets the broker while amiquip sets itself up.
+    /// Wraps `transport` and sends the protocol header while amiquip initializes.
     pub(super) fn new(
         mut transport: Box<dyn Transport>,
         socket: RawFd,
-        options: &OpenOptions,
-        observed: Arc<Observed>,
+        connection_name: &str,
+        expected_queue: Option<&str>,
+        wire: Arc<WireState>,
     ) -> Self {
-        // What fails here fails again when amiquip writes, which tells it.
+        // An error here recurs, and is reported, on amiquip's first write.
         let sent = transport.write(&PROTOCOL_HEADER).unwrap_or(0);
         let unsent = PROTOCOL_HEADER[sent..].to_vec();
+        let (waker_registration, waker) = Registration::new2();
         Self {
             transport,
             socket,
             inbound: FrameScanner::default(),
-            outbound: Outbound::new(
-                options.connection_name.clone(),
-                options.expected_queue.as_deref(),
-            ),
-            replacement: Some((unsent.into(), PROTOCOL_HEADER.len())),
-            alarm: Registration::new2(),
-            observed,
+            outbound: Outbound::new(connection_name.to_owned(), expected_queue),
+            replacement: Some(Replacement {
+                bytes: unsent.into(),
+                original_len: PROTOCOL_HEADER.len(),
+            }),
+            waker,
+            waker_registration,
+            wire,
         }
     }
 
-    /// Checks what was read.
+    /// Validates incoming bytes and updates the shared state.
     fn check(&mut self, bytes: &mut [u8]) -> Result<(), Violation> {
-        let (inbound, observed) = (&mut self.inbound, &self.observed);
+        let inbound = &mut self.inbound;
+        let wire = &self.wire;
         if let Some(close) = inbound.scan(bytes)? {
-            let _ = observed.close.set(close);
+            let _ = wire.close.set(close);
         }
-        observed.opened.store(inbound.is_open, Ordering::Relaxed);
+        wire.opened.store(inbound.is_open, Ordering::Relaxed);
         let frame_max = inbound.frame_max();
-        observed.frame_max.store(frame_max, Ordering::Relaxed);
-        let most = observed.written.load(Ordering::Relaxed) / SMALLEST_PUBLISH * 2;
-        if inbound.answers > most || inbound.blocks_in_a_row > BLOCKS_MAX {
-            return Err(Violation::TooManyAnswers);
+        wire.frame_max.store(frame_max, Ordering::Relaxed);
+        let max_replies = wire.written.load(Ordering::Relaxed) / MIN_PUBLISH_BYTES * 2;
+        if inbound.replies > max_replies || inbound.consecutive_blocks > MAX_CONSECUTIVE_BLOCKS {
+            return Err(Violation::TooManyReplies);
         }
         Ok(())
     }
@@ -127,7 +136,11 @@ impl GuardedStream {
     /// Writes the replacement. amiquip offers the same bytes again after `WouldBlock`, so none of
     /// the original may be reported as written before all of the replacement is.
     fn write_replacement(&mut self) -> io::Result<usize> {
-        let Some((bytes, original)) = &mut self.replacement else {
+        let Some(Replacement {
+            bytes,
+            original_len,
+        }) = &mut self.replacement
+        else {
             return Ok(0);
         };
         while !bytes.is_empty() {
@@ -136,37 +149,37 @@ impl GuardedStream {
                 count => drop(bytes.drain(..count)),
             }
         }
-        let original = *original;
+        let original_len = *original_len;
         self.replacement = None;
-        if !self.outbound.early.ready.is_empty() {
-            self.alarm.1.set_readiness(Ready::readable())?;
+        if !self.outbound.early_open.ready.is_empty() {
+            self.waker.set_readiness(Ready::readable())?;
         }
-        Ok(original)
+        Ok(original_len)
     }
 }
 
 impl Drop for GuardedStream {
-    /// Its thread ends, and drops the channels' ends next.
+    /// Runs as the I/O thread exits, just before amiquip's receivers disconnect.
     fn drop(&mut self) {
-        self.observed.has_ended.store(true, Ordering::Release);
+        self.wire.is_dropped.store(true, Ordering::Release);
     }
 }
 
 impl Read for GuardedStream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
-            if !self.outbound.early.ready.is_empty() {
-                return self.outbound.early.ready.read(buffer);
+            if !self.outbound.early_open.ready.is_empty() {
+                return self.outbound.early_open.ready.read(buffer);
             }
             let count = self.transport.read(buffer)?;
             self.check(&mut buffer[..count]).map_err(|violation| {
-                let _ = self.observed.violation.set(violation);
-                io::Error::new(io::ErrorKind::InvalidData, violation.told().0)
+                let _ = self.wire.violation.set(violation);
+                io::Error::new(io::ErrorKind::InvalidData, violation.description())
             })?;
-            if count == 0 || !self.outbound.early.is_ahead {
+            if count == 0 || !self.outbound.early_open.is_pending {
                 return Ok(count);
             }
-            self.outbound.early.incoming(&buffer[..count]);
+            self.outbound.early_open.receive(&buffer[..count]);
         }
     }
 }
@@ -175,17 +188,23 @@ impl Write for GuardedStream {
     fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
         if self.replacement.is_none() {
             match self.outbound.next(buffer, self.inbound.frame_max()) {
-                Outgoing::Pass(most) => {
-                    let observed = &self.observed;
-                    observed.gate.pass();
-                    let count = self.transport.write(&buffer[..most])?;
-                    self.outbound.written(buffer, count);
-                    observed.written.fetch_add(count as u64, Ordering::Relaxed);
+                Outgoing::Pass(len) => {
+                    let wire = &self.wire;
+                    wire.gate.wait();
+                    let count = self.transport.write(&buffer[..len])?;
+                    self.outbound.advance(buffer, count);
+                    wire.written.fetch_add(count as u64, Ordering::Relaxed);
                     return Ok(count);
                 }
-                Outgoing::Replace(bytes, original) => {
-                    self.outbound.written(buffer, original);
-                    self.replacement = Some((bytes.into(), original));
+                Outgoing::Replace {
+                    bytes,
+                    original_len,
+                } => {
+                    self.outbound.advance(buffer, original_len);
+                    self.replacement = Some(Replacement {
+                        bytes: bytes.into(),
+                        original_len,
+                    });
                 }
             }
         }
@@ -200,7 +219,12 @@ impl Write for GuardedStream {
 impl Evented for GuardedStream {
     fn register(&self, poll: &Poll, token: Token, ready: Ready, opts: PollOpt) -> io::Result<()> {
         EventedFd(&self.socket).register(poll, token, ready, opts)?;
-        poll.register(&self.alarm.0, token, Ready::readable(), PollOpt::edge())
+        poll.register(
+            &self.waker_registration,
+            token,
+            Ready::readable(),
+            PollOpt::edge(),
+        )
     }
 
     fn reregister(&self, poll: &Poll, token: Token, ready: Ready, opts: PollOpt) -> io::Result<()> {
@@ -208,7 +232,7 @@ impl Evented for GuardedStream {
     }
 
     fn deregister(&self, poll: &Poll) -> io::Result<()> {
-        poll.deregister(&self.alarm.0)?;
+        poll.deregister(&self.waker_registration)?;
         EventedFd(&self.socket).deregister(poll)
     }
 }

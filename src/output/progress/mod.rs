@@ -1,5 +1,6 @@
-//! Progress, drawn where stderr is a terminal: one bar for what `new_task` does, a row for each slot of a worker.
+//! Progress display when stderr is a terminal: one bar for `new_task`, and a row per worker slot.
 
+mod layout;
 mod tasks;
 
 pub use tasks::TaskBars;
@@ -9,13 +10,13 @@ use std::fmt;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
-/// How often bars move. Ten times a second looks smooth and costs next to nothing.
+/// The redraw interval. Ten frames per second look smooth at negligible cost.
 pub const TICK: Duration = Duration::from_millis(100);
 
-/// The bar, which may be hidden.
+/// The progress bar of `new_task`.
 pub struct SendBar {
     bar: ProgressBar,
-    ticked: Option<Instant>,
+    last_draw: Option<Instant>,
 }
 
 impl Default for SendBar {
@@ -25,14 +26,17 @@ impl Default for SendBar {
 }
 
 impl SendBar {
-    /// A bar, if stderr is a terminal and the user does not want it `quiet`.
+    /// Creates a bar, which is hidden if `quiet` is set or stderr is not a terminal.
     pub fn new(quiet: bool) -> Self {
         let bar = if is_drawn(quiet) {
             ProgressBar::new_spinner()
         } else {
             ProgressBar::hidden()
         };
-        Self { bar, ticked: None }
+        Self {
+            bar,
+            last_draw: None,
+        }
     }
 
     /// Whether anything is drawn.
@@ -40,46 +44,49 @@ impl SendBar {
         !self.bar.is_hidden()
     }
 
-    /// One task was sent, and its result is waited for.
+    /// Shows that the result of a single task is pending.
     pub fn one_result(&mut self) {
         self.tick(None, || "waiting for the result".to_owned());
     }
 
-    /// Tasks are being sent. `bytes` says how much of the input was read, and how much it is.
+    /// Shows publishing progress. `bytes` is the input position and the input size, if known.
     pub fn sending(&mut self, bytes: Option<(u64, u64)>, sent: u64, confirmed: u64) {
         let rate = confirmed as f64 / self.bar.elapsed().as_secs_f64();
         self.tick(bytes, || {
-            let (sent, confirmed) = (HumanCount(sent), HumanCount(confirmed));
+            let sent = HumanCount(sent);
+            let confirmed = HumanCount(confirmed);
             format!("sent {sent}, confirmed {confirmed}, {rate:.0}/s")
         });
     }
 
-    /// All were sent, and results are waited for.
+    /// Shows how many results have arrived, after all tasks were sent.
     pub fn results(&mut self, done: u64, failed: u64, tasks: u64) {
-        let ended = done + failed;
-        self.tick(Some((ended, tasks)), || {
-            let (ended, all, failed) = (HumanCount(ended), HumanCount(tasks), HumanCount(failed));
-            format!("{ended} of {all} results, {failed} failed")
+        let finished = done + failed;
+        self.tick(Some((finished, tasks)), || {
+            let finished = HumanCount(finished);
+            let total = HumanCount(tasks);
+            let failed = HumanCount(failed);
+            format!("{finished} of {total} results, {failed} failed")
         });
     }
 
-    /// Runs `print`, which writes to the terminal, with the bar out of the way.
+    /// Hides the bar while `print` writes to the terminal.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
         self.bar.suspend(print)
     }
 
-    /// Takes the bar away.
+    /// Removes the bar permanently.
     pub fn clear(&mut self) {
         self.bar.finish_and_clear();
         self.bar = ProgressBar::hidden();
     }
 
-    /// Moves the bar, if it is time. `part` says how much of how much, where that is known.
-    fn tick(&mut self, part: Option<(u64, u64)>, text: impl FnOnce() -> String) {
-        if !self.is_visible() || !is_due(&mut self.ticked) {
+    /// Redraws the bar if due. `progress` is the position and the total, if known.
+    fn tick(&mut self, progress: Option<(u64, u64)>, text: impl FnOnce() -> String) {
+        if !self.is_visible() || !is_due(&mut self.last_draw) {
             return;
         }
-        let template = if let Some((position, length)) = part {
+        let template = if let Some((position, length)) = progress {
             self.bar.set_length(length);
             self.bar.set_position(position);
             "[{bar:20.green}] {percent:>3} %{left}: {wide_msg}"
@@ -94,35 +101,35 @@ impl SendBar {
     }
 }
 
-/// The time that is left, once there is something to tell it from.
+/// Writes the estimated remaining time, once there is progress to extrapolate from.
 fn time_left(state: &ProgressState, text: &mut dyn fmt::Write) {
     if state.pos() > 0 {
         let _ = write!(text, ", {:#} left", HumanDuration(state.eta()));
     }
 }
 
-/// Whether bars are drawn, where the user may want it `quiet`.
+/// Whether progress should be drawn.
 fn is_drawn(quiet: bool) -> bool {
     !quiet && io::stderr().is_terminal()
 }
 
-/// Whether bars that moved at `ticked` are to move, which is noted there.
-fn is_due(ticked: &mut Option<Instant>) -> bool {
+/// Whether a redraw is due. If so, sets `last_draw` to the current time.
+fn is_due(last_draw: &mut Option<Instant>) -> bool {
     let now = Instant::now();
-    let is_due = ticked.is_none_or(|at| now >= at + TICK);
+    let is_due = last_draw.is_none_or(|at| now >= at + TICK);
     if is_due {
-        *ticked = Some(now);
+        *last_draw = Some(now);
     }
     is_due
 }
 
-/// Puts the cursor where a terminal's echo of Ctrl+C does not wrap into a row that nobody takes away:
-/// indicatif leaves it behind the last column.
+/// Moves the cursor to the first column. indicatif leaves it after the last one, where the echo of
+/// Ctrl+C would wrap into a row that is never cleared.
 fn park_cursor() {
     let _ = io::stderr().write_all(b"\r");
 }
 
-/// The templates are constants; one that did not parse would be shown plainly.
+/// Builds a style from a constant template, falling back to a plain spinner if it is invalid.
 fn style(template: &str) -> ProgressStyle {
     ProgressStyle::with_template(template)
         .unwrap_or_else(|_| ProgressStyle::default_spinner())

@@ -13,9 +13,9 @@ fn close(code: u16, text: &str) -> Vec<u8> {
     frame(METHOD, 0, &payload)
 }
 
-/// All the ways of cutting `bytes` into reads of one size give the same answer.
+/// Scans `bytes` with every read size and asserts that the results agree.
 fn scan(bytes: &[u8]) -> Result<Option<Reply>, Violation> {
-    let answers: Vec<_> = (1..=bytes.len())
+    let results: Vec<_> = (1..=bytes.len())
         .map(|size| {
             let mut scanner = FrameScanner::default();
             let mut close = None;
@@ -25,12 +25,12 @@ fn scan(bytes: &[u8]) -> Result<Option<Reply>, Violation> {
             Ok(close)
         })
         .collect();
-    assert!(answers.iter().all(|answer| *answer == answers[0]));
-    answers[0].clone()
+    assert!(results.iter().all(|result| *result == results[0]));
+    results[0].clone()
 }
 
 #[test]
-fn a_conversation_passes_in_pieces_of_any_size() {
+fn accepts_valid_frames_in_reads_of_any_size() {
     let mut bytes = start();
     bytes.extend(frame(HEARTBEAT, 0, &[]));
     let deliver = [&[0, 60, 0, 60][..], &[7; 2000]].concat();
@@ -42,7 +42,7 @@ fn a_conversation_passes_in_pieces_of_any_size() {
 }
 
 #[test]
-fn the_reason_of_a_close_is_kept() {
+fn records_the_close_reason() {
     let text = "ACCESS_REFUSED - Login was refused";
     for (code, text) in [(403, text.to_owned()), (320, "x".repeat(255))] {
         let bytes = [start(), close(code, &text)].concat();
@@ -51,7 +51,7 @@ fn the_reason_of_a_close_is_kept() {
 }
 
 #[test]
-fn other_protocols_are_told_from_the_first_bytes() {
+fn detects_other_protocols() {
     assert_eq!(
         scan(b"HTTP/1.1 400 Bad Request\r\n\r\n"),
         Err(Violation::NotAmqp)
@@ -63,7 +63,7 @@ fn other_protocols_are_told_from_the_first_bytes() {
 }
 
 #[test]
-fn sizes_that_were_not_agreed_are_refused() {
+fn rejects_oversized_frames() {
     let huge = [METHOD, 0, 0, 0xff, 0xff, 0xff, 0xff];
     assert_eq!(scan(&huge), Err(Violation::NotAmqp));
     let later = [&start()[..], &huge].concat();
@@ -75,16 +75,16 @@ fn sizes_that_were_not_agreed_are_refused() {
     assert_eq!(scan(&short), Err(Violation::BadFrame));
 }
 
-/// Brokers add headers of their own to what just fitted into a frame.
+/// The broker may add headers to a message that only just fitted into a frame.
 #[test]
-fn a_content_header_may_be_larger_than_was_agreed() {
+fn content_header_may_exceed_frame_max() {
     let headers = vec![0; FRAME_MAX as usize];
     let content = [&[0, 60, 0, 0][..], &[0; 8], &[0, 0], &headers].concat();
     let large = [start(), frame(CONTENT_HEADER, 1, &content)].concat();
     let deliver = [&[0, 60, 0, 60][..], &headers].concat();
     let refused = [start(), frame(METHOD, 1, &deliver)].concat();
-    let endless = (CONTENT_HEADER_MAX + 1).to_be_bytes();
-    let endless = [&start()[..], &[CONTENT_HEADER, 0, 1], &endless].concat();
+    let oversized = (CONTENT_HEADER_MAX + 1).to_be_bytes();
+    let oversized = [&start()[..], &[CONTENT_HEADER, 0, 1], &oversized].concat();
     for size in [1000, usize::MAX] {
         let scan = |bytes: &[u8]| -> Result<(), Violation> {
             let mut scanner = FrameScanner::default();
@@ -95,19 +95,19 @@ fn a_content_header_may_be_larger_than_was_agreed() {
         };
         assert_eq!(scan(&large), Ok(()));
         assert_eq!(scan(&refused), Err(Violation::BadFrame));
-        assert_eq!(scan(&endless), Err(Violation::BadFrame));
+        assert_eq!(scan(&oversized), Err(Violation::BadFrame));
     }
 }
 
 #[test]
-fn a_frame_without_its_end_is_refused() {
+fn rejects_a_missing_frame_end() {
     let mut bytes = start();
     *bytes.last_mut().unwrap() = 0;
     assert_eq!(scan(&bytes), Err(Violation::BadFrame));
 }
 
 #[test]
-fn what_is_kept_until_it_is_asked_for_is_counted() {
+fn counts_frames_that_amiquip_buffers() {
     let method = |id: [u8; 4]| frame(METHOD, 1, &[&id[..], &[1; 30]].concat());
     let [returned, ack, nack] = [50, 80, 120].map(|id| method([0, 60, 0, id]));
     let [blocked, unblocked] = [60, 61].map(|id| method([0, 10, 0, id]));
@@ -118,7 +118,7 @@ fn what_is_kept_until_it_is_asked_for_is_counted() {
         for part in bytes.clone().chunks_mut(size) {
             scanner.scan(part).unwrap();
         }
-        let counted = (scanner.answers, scanner.blocks_in_a_row);
+        let counted = (scanner.replies, scanner.consecutive_blocks);
         assert_eq!(counted, (4, 2), "in pieces of {size}");
     }
 }

@@ -1,0 +1,142 @@
+//! Explains why a connection could not be established.
+
+use super::errors::{closed, describe};
+use super::wire::{Violation, WireState};
+use crate::base::{Endpoint, Fault, Kind, LogIn, Reply, escape, refusal};
+use amiquip::Error;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Explains a failed handshake, preferring what the stream observed to amiquip's `error`.
+pub(super) fn handshake_failed(
+    endpoint: &Endpoint,
+    timeout: Duration,
+    wire: &WireState,
+    error: Error,
+) -> Fault {
+    if let Some(fault) = wire.tls_failure.get() {
+        return fault.clone();
+    }
+    if let Some(violation) = wire.violation.get() {
+        return protocol_violation(endpoint, *violation);
+    }
+    match wire.close.get() {
+        // A close that follows `connection.open-ok` is not a refusal of the login.
+        Some(reason) if wire.opened.load(Ordering::Relaxed) => return closed(reason),
+        Some(reason) => return refusal::explain_handshake(endpoint, reason.clone()),
+        None => {}
+    }
+    match error {
+        Error::ServerClosedConnection { code, message } => {
+            let text = message;
+            refusal::explain_handshake(endpoint, Reply { code, text })
+        }
+        Error::UnsupportedAuthMechanism { available, .. } => {
+            unsupported_mechanism(endpoint, &available)
+        }
+        // The socket was closed after the credentials were sent. A broker that refuses them gives a
+        // reason, whereas one that is shutting down does not.
+        Error::InvalidCredentials | Error::UnexpectedSocketClose => cannot_connect(
+            endpoint,
+            "the connection was closed during the handshake; the broker may be starting or stopping",
+        ),
+        Error::MissedServerHeartbeats => timed_out(endpoint, timeout, NO_RESPONSE),
+        other => cannot_connect(endpoint, &describe(&other)),
+    }
+}
+
+fn unsupported_mechanism(endpoint: &Endpoint, available: &str) -> Fault {
+    let reason = match endpoint.log_in {
+        LogIn::Password => "does not take passwords (PLAIN)",
+        // RabbitMQ offers EXTERNAL only to clients that presented a trusted certificate.
+        LogIn::Certificate => {
+            "does not offer log-in by certificate (EXTERNAL): that takes amqps:// with --cert, and \
+             on the broker the plugin rabbitmq_auth_mechanism_ssl, EXTERNAL among its \
+             `auth_mechanisms`, and `ssl_options.verify = verify_peer`"
+        }
+    };
+    let text = format!(
+        "the broker at {} {reason}; it offers {}",
+        endpoint.address(),
+        escape(available.as_bytes())
+    );
+    Fault::new(Kind::Refused, text)
+}
+
+fn protocol_violation(endpoint: &Endpoint, violation: Violation) -> Fault {
+    let problem = violation.description();
+    let hint = violation.hint();
+    let kind = match hint {
+        "" => Kind::Unreachable,
+        _ => Kind::NotAmqp,
+    };
+    Fault::new(
+        kind,
+        format!("cannot connect to {endpoint}: {problem}{hint}"),
+    )
+}
+
+pub(super) fn unknown_host(endpoint: &Endpoint, error: &io::Error) -> Fault {
+    let host = escape(endpoint.host.as_bytes());
+    cannot_connect(endpoint, &format!("cannot look up `{host}`: {error}"))
+}
+
+pub(super) fn unreachable(endpoint: &Endpoint, failures: &[(SocketAddr, io::Error)]) -> Fault {
+    let refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    if !failures.is_empty() && failures.iter().all(|(_, error)| refused(error)) {
+        // A refusal at the default address suggests that no broker is installed yet.
+        let reason = if endpoint.address() == "localhost:5672" {
+            "connection refused; to start a broker: `docker run -d -p 127.0.0.1:5672:5672 rabbitmq:4`, or on \
+             Debian `sudo apt install rabbitmq-server`"
+        } else {
+            "connection refused; is the broker running at this address?"
+        };
+        return cannot_connect(endpoint, reason);
+    }
+    let messages = failures.iter();
+    let messages = messages.map(|(address, error)| format!("{address}: {error}"));
+    match messages.collect::<Vec<_>>().as_slice() {
+        [] => cannot_connect(endpoint, "its name has no address"),
+        messages => cannot_connect(endpoint, &messages.join("; ")),
+    }
+}
+
+/// The timeout description for a broker that does not respond.
+pub(super) const NO_RESPONSE: &str = "no answer";
+
+/// The fault for an expired `--connect-timeout`. `problem` describes the step that timed out.
+pub(super) fn timed_out(endpoint: &Endpoint, timeout: Duration, problem: &str) -> Fault {
+    let limit = humantime::format_duration(timeout);
+    let reason = format!("{problem} within {limit} (--connect-timeout)");
+    cannot_connect(endpoint, &reason)
+}
+
+/// The fault for a connection attempt that the user interrupted.
+pub(super) fn cancelled() -> Fault {
+    Fault::new(Kind::Interrupted, "interrupted while connecting")
+}
+
+pub(super) fn cannot_connect(endpoint: &Endpoint, reason: &str) -> Fault {
+    let hint = match endpoint.port {
+        15672 => "; port 15672 is usually RabbitMQ's web page, and AMQP is on 5672",
+        _ => "",
+    };
+    Fault::new(
+        Kind::Unreachable,
+        format!("cannot connect to {endpoint}: {reason}{hint}"),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn management_port_gets_a_hint() {
+        let message = |url| cannot_connect(&Endpoint::parse(url).unwrap(), "closed").to_string();
+        assert!(message("amqp://me@h:15672").contains("AMQP is on 5672"));
+        assert!(!message("amqp://me@h:5672").contains("15672"));
+    }
+}

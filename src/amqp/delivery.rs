@@ -1,0 +1,72 @@
+//! Deliveries and their acknowledgement.
+
+use super::properties::Properties;
+use std::collections::BTreeMap;
+
+/// A consumer's acknowledgement mode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AckMode {
+    /// The client acknowledges each delivery.
+    ByUs,
+    /// The broker discards each message as it sends it (`no_ack`).
+    ByTheBroker,
+}
+
+/// A message delivered by the broker.
+#[derive(Debug)]
+pub struct Delivery {
+    /// The body.
+    pub body: Vec<u8>,
+    /// The properties and headers.
+    pub properties: Properties,
+    /// The exchange that the message was published to; empty for the default exchange.
+    pub exchange: String,
+    /// Whether the message may have been delivered before.
+    pub redelivered: bool,
+    /// The token for acknowledging or requeueing the message.
+    pub token: AckToken,
+}
+
+/// Identifies a delivery. It includes the channel because on another channel the same delivery tag
+/// would settle a different task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct AckToken {
+    /// The process-wide number of the channel that received the delivery.
+    pub channel: u64,
+    /// The delivery tag, starting at 1 on each channel.
+    pub tag: u64,
+}
+
+/// One `basic.ack` frame.
+pub(super) struct Ack<T> {
+    pub(super) delivery: T,
+    /// Whether the frame also acknowledges all earlier deliveries.
+    pub(super) multiple: bool,
+}
+
+/// Removes `tags` from `unsettled` and returns the fewest frames that acknowledge them.
+///
+/// A frame has `multiple` set only if no earlier delivery remains unsettled, because the broker
+/// must keep every unfinished task.
+pub(super) fn coalesce_acks<T>(
+    unsettled: &mut BTreeMap<u64, T>,
+    tags: impl IntoIterator<Item = u64>,
+) -> Vec<Ack<T>> {
+    let settled = tags.into_iter();
+    let settled = settled.filter_map(|tag| Some((tag, unsettled.remove(&tag)?)));
+    let mut settled: Vec<(u64, T)> = settled.collect();
+    settled.sort_unstable_by_key(|(tag, _)| *tag);
+    let first_unsettled = unsettled.keys().next().copied().unwrap_or(u64::MAX);
+    let prefix_len = settled.partition_point(|(tag, _)| *tag < first_unsettled);
+    settled.drain(..prefix_len.saturating_sub(1));
+    let frames = settled.into_iter().enumerate();
+    frames
+        .map(|(index, (_, delivery))| Ack {
+            delivery,
+            multiple: index == 0 && prefix_len > 1,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

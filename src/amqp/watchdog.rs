@@ -1,0 +1,213 @@
+//! Adds timeouts and cancellation to amiquip's blocking calls.
+//!
+//! amiquip has no timeouts: a request to a frozen broker, or `close` on a blocked connection, waits
+//! until the socket is shut down. The watchdog shuts it down when a guarded call exceeds its
+//! timeout or the user requests an immediate stop.
+
+use super::CLOSE_TIMEOUT;
+use super::wire::WireState;
+use crate::base::{Fault, WhenCancelled, spawn};
+use crossbeam_channel::{Receiver, Sender, bounded, never, select};
+use std::net::{Shutdown, TcpStream};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+/// Writing this many bytes restarts a call's timeout, because the call is queued after earlier
+/// data. Heartbeats stay below it, at 8 bytes at most once per second.
+const MIN_PROGRESS_BYTES: u64 = 1024;
+
+/// The grace period of a send-only call after cancellation.
+const SEND_GRACE: Duration = Duration::from_secs(2);
+
+/// Tracks the deadlines of the guarded calls on one connection.
+///
+/// Every acknowledgement is a guarded call, so guards must be cheap. Starting a call wakes the
+/// watchdog thread only if it would otherwise sleep past the new deadline.
+#[derive(Debug)]
+pub(super) struct Watchdog {
+    pub(super) socket: TcpStream,
+    is_aborted: AtomicBool,
+    /// The connection's shared state, including the count of bytes written.
+    pub(super) wire: Arc<WireState>,
+    state: Mutex<State>,
+    /// Wakes the watchdog thread, which exits when this sender is dropped.
+    waker: Sender<()>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    calls: Vec<Call>,
+    /// The thread's next scheduled wake-up.
+    wakes_at: Option<Instant>,
+    is_cancelled: bool,
+}
+
+#[derive(Debug)]
+struct Call {
+    id: u64,
+    /// How long the call may go without write progress.
+    timeout: Duration,
+    /// How long the call may continue after cancellation.
+    grace: Duration,
+    /// When the connection is aborted unless the call has returned.
+    deadline: Instant,
+    /// The connection's byte count when the timeout last started.
+    written: u64,
+}
+
+impl Watchdog {
+    /// Starts a watchdog thread for the connection on `socket`.
+    pub(super) fn start(
+        socket: TcpStream,
+        when_cancelled: WhenCancelled,
+    ) -> Result<Arc<Self>, Fault> {
+        let (watchdog, wakeups) = Self::new(socket);
+        let watchdog = Arc::new(watchdog);
+        let weak = Arc::downgrade(&watchdog);
+        spawn("watchdog", move || {
+            run(&weak, &wakeups, when_cancelled);
+        })?;
+        Ok(watchdog)
+    }
+
+    fn new(socket: TcpStream) -> (Self, Receiver<()>) {
+        // One pending wake-up is enough.
+        let (waker, wakeups) = bounded(1);
+        let watchdog = Self {
+            socket,
+            is_aborted: AtomicBool::new(false),
+            wire: Arc::default(),
+            state: Mutex::default(),
+            waker,
+        };
+        (watchdog, wakeups)
+    }
+
+    /// Shuts down the socket, so that every blocked call returns an error.
+    pub(super) fn abort(&self) {
+        self.is_aborted.store(true, Ordering::SeqCst);
+        // An error means that the socket is already closed.
+        let _ = self.socket.shutdown(Shutdown::Both);
+    }
+
+    /// Whether the client aborted the connection.
+    pub(super) fn is_aborted(&self) -> bool {
+        self.is_aborted.load(Ordering::SeqCst)
+    }
+
+    /// Guards a call until the returned value is dropped. Cancellation aborts the call immediately.
+    pub(super) fn guard(&self, timeout: Duration) -> Guard<'_> {
+        self.guard_with_grace(timeout, Duration::ZERO)
+    }
+
+    /// Guards a call that expects no reply, with a short grace period after cancellation.
+    pub(super) fn guard_sending(&self, timeout: Duration) -> Guard<'_> {
+        self.guard_with_grace(timeout, SEND_GRACE)
+    }
+
+    /// Guards a call that may continue for `grace` after cancellation.
+    pub(super) fn guard_with_grace(&self, timeout: Duration, grace: Duration) -> Guard<'_> {
+        let mut state = self.state();
+        let now = Instant::now();
+        let deadline = now + timeout;
+        let id = state.calls.last().map_or(0, |call| call.id + 1);
+        state.calls.push(Call {
+            id,
+            timeout,
+            grace,
+            deadline,
+            written: self.wire.written.load(Ordering::Relaxed),
+        });
+        if state.is_cancelled {
+            state.cancel(now);
+        }
+        if state.is_cancelled || state.wakes_at.is_none_or(|at| at > deadline) {
+            let _ = self.waker.try_send(());
+        }
+        Guard {
+            watchdog: self,
+            call_id: id,
+        }
+    }
+
+    /// Locks the state. Poisoning is ignored because no critical section can panic.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Aborts the connection if a deadline has passed. Returns the time of the next check.
+    fn check_deadlines(&self, now: Instant) -> Option<Instant> {
+        let mut state = self.state();
+        let written = self.wire.written.load(Ordering::Relaxed);
+        if !state.is_cancelled {
+            for call in &mut state.calls {
+                if written.saturating_sub(call.written) >= MIN_PROGRESS_BYTES {
+                    call.written = written;
+                    call.deadline = now + call.timeout;
+                }
+            }
+        }
+        if state.calls.iter().any(|call| call.deadline <= now) {
+            self.abort();
+            state.calls.clear();
+        }
+        // Check often enough that even a call with the shortest timeout need not wake the thread.
+        let next_check = now + CLOSE_TIMEOUT;
+        let deadline = state.calls.iter().map(|call| call.deadline).min();
+        state.wakes_at = deadline.map(|at| at.min(next_check));
+        state.wakes_at
+    }
+}
+
+/// The watchdog thread's loop, which runs until the watchdog is dropped.
+fn run(watchdog: &Weak<Watchdog>, wakeups: &Receiver<()>, mut when_cancelled: WhenCancelled) {
+    loop {
+        let now = Instant::now();
+        let Some(until) = watchdog
+            .upgrade()
+            .map(|watchdog| watchdog.check_deadlines(now))
+        else {
+            return;
+        };
+        let timeout = until.map_or(Duration::MAX, |at| at.saturating_duration_since(now));
+        select! {
+            recv(wakeups) -> wakeup => if wakeup.is_err() {
+                return;
+            },
+            recv(when_cancelled) -> _ => {
+                if let Some(watchdog) = watchdog.upgrade() {
+                    watchdog.state().cancel(Instant::now());
+                }
+                when_cancelled = never();
+            }
+            default(timeout) => {}
+        }
+    }
+}
+
+impl State {
+    /// Shortens every deadline to the call's grace period.
+    fn cancel(&mut self, now: Instant) {
+        self.is_cancelled = true;
+        for call in &mut self.calls {
+            call.deadline = call.deadline.min(now + call.grace);
+        }
+    }
+}
+
+/// Stops guarding a call when dropped.
+pub(super) struct Guard<'a> {
+    watchdog: &'a Watchdog,
+    call_id: u64,
+}
+
+impl Drop for Guard<'_> {
+    fn drop(&mut self) {
+        let mut state = self.watchdog.state();
+        state.calls.retain(|call| call.id != self.call_id);
+    }
+}
+
+#[cfg(test)]
+mod tests;
