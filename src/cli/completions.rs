@@ -22,7 +22,10 @@ pub(super) fn completions(shell: Shell, command: Command) -> String {
         |anchor: &str, code: &str| script.replacen(anchor, &format!("{anchor}{code}"), 1);
     match shell {
         Shell::Bash => insert_after("    COMPREPLY=()\n", include_str!("command.bash")),
-        Shell::Zsh => insert_after(&format!("_{name}() {{\n"), include_str!("command.zsh")),
+        Shell::Zsh => subcommand_first(&insert_after(
+            &format!("_{name}() {{\n"),
+            include_str!("command.zsh"),
+        )),
         Shell::Fish => script + &include_str!("command.fish").replace("NAME", &name),
         _ => script,
     }
@@ -42,4 +45,13 @@ fn without_files(argument: Arg) -> Arg {
     } else {
         argument
     }
+}
+
+/// Corrects a zsh script that expects the subcommand as the second word, after COMMAND.
+fn subcommand_first(script: &str) -> String {
+    let lines = script.split_inclusive('\n');
+    let script: String = lines
+        .filter(|line| !line.starts_with("'::command -- "))
+        .collect();
+    script.replace("$line[2]", "$line[1]")
 }

@@ -2,6 +2,7 @@
 
 use super::common::Common;
 use clap::{Arg, Args as _, Command, Parser};
+use std::ffi::OsString;
 
 /// The options of the main command that the help of each subcommand repeats.
 const REPEATED_OPTIONS: [&str; 3] = ["url", "queue", "log_format"];
@@ -45,7 +46,7 @@ pub(super) fn command<P: CommandLine>() -> Command {
 }
 
 /// The command for printing help: `-h` and the help of subcommands leave out most options.
-pub(super) fn command_for_help<P: CommandLine>() -> Command {
+pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Command {
     let command = command::<P>();
     let style = *command.get_styles().get_header();
     let sections = P::HELP.lines().map(|line| match line {
@@ -53,7 +54,14 @@ pub(super) fn command_for_help<P: CommandLine>() -> Command {
         line => format!("{line}\n"),
     });
     let command = command.after_long_help(sections.collect::<String>().trim_end().to_owned());
+    // In `-h`, the list of subcommands leaves no room for headings between the options.
+    let has_headings = !command.has_subcommands() || arguments.iter().any(|word| word == "--help");
     let command = command.mut_args(|arg| {
+        let arg = if has_headings {
+            arg
+        } else {
+            arg.help_heading(None)
+        };
         let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
         arg.hide_short_help(!is_common)
     });

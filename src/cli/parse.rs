@@ -29,7 +29,7 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
     });
     parsed.unwrap_or_else(|error| {
         if error.kind() == ErrorKind::DisplayHelp {
-            let help = command_for_help::<P>().try_get_matches_from(arguments);
+            let help = command_for_help::<P>(arguments).try_get_matches_from(arguments);
             help.err().unwrap_or(error).exit();
         }
         let error = clarified(error, &command, arguments);

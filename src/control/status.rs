@@ -18,6 +18,9 @@ pub struct WorkerStatus {
     /// The worker has no command and only simulates work.
     pub simulated: bool,
     pub slots: u64,
+    /// The delays of the delay queues that the worker uses or may use.
+    pub delays_ms: Vec<u64>,
+    pub dead_letter_queue: String,
     /// How many of the consumers that the broker counts on the work queue are this worker's.
     pub consumers: u64,
     /// Deliveries since the worker started.

@@ -105,8 +105,10 @@ fn the_manual_pages_are_read() {
         assert_eq!(ended.stderr, "", "{ended}");
         let headings = ended.stdout.lines();
         let headings = headings.filter(|line| line.starts_with(char::is_uppercase));
-        // Only worker has placeholders.
-        let headings: Vec<&str> = headings.filter(|line| *line != "PLACEHOLDERS").collect();
+        // Only worker has placeholders and subcommands.
+        let headings: Vec<&str> = headings
+            .filter(|line| !["PLACEHOLDERS", "SUBCOMMANDS"].contains(line))
+            .collect();
         let expected = "NAME, SYNOPSIS, DESCRIPTION, OPTIONS, EXIT STATUS, ENVIRONMENT, SIGNALS, \
                         FILES, EXAMPLES, SEE ALSO";
         assert_eq!(headings.join(", "), expected, "{ended}");

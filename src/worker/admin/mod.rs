@@ -3,14 +3,19 @@
 mod cancel;
 mod config;
 mod dead;
+mod delete;
+mod observe;
 mod purge;
+mod status;
 mod status_line;
 mod steer;
+mod wait;
 
 pub use cancel::{CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
 pub use steer::Steering;
+pub use wait::OnUnknown;
 
 use crate::base::{ExitCode, Fault, Kind, is_cancelled};
 use crate::output::Report;
@@ -18,6 +23,8 @@ use crate::output::Report;
 /// An administrative command, whether it was given as a subcommand or as a flag.
 #[derive(Clone, Debug)]
 pub enum Action {
+    Status(Refresh),
+    Wait(OnUnknown),
     /// The one line of `--status`.
     StatusLine(Refresh),
     Steer(Steering),
@@ -27,11 +34,14 @@ pub enum Action {
     ReplayDead(Selection),
     DropDead(Selection, Consent),
     Purge(Consent),
+    Delete(Consent),
 }
 
 /// Carries out `action`.
 pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
     let result = match action {
+        Action::Status(refresh) => status::run(config, refresh, report),
+        Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
         Action::StatusLine(refresh) => status_line::run(config, refresh, report),
         Action::Steer(steering) => steer::run(config, &steering, report),
         Action::Cancel(target) => cancel::run(config, target, report),
@@ -40,6 +50,7 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),
         Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
         Action::Purge(consent) => purge::run(config, consent, report),
+        Action::Delete(consent) => delete::run(config, consent, report),
     };
     report.flush();
     // A signal closes the connection, so a pending request fails as if the broker were lost.

@@ -1,126 +1,102 @@
-//! `worker --status`: how many tasks are ready, delayed and dead, and how many workers there are.
+//! `worker --status`: the broker's counts on one line, in a format that scripts rely on.
 
 use super::config::{Config, Refresh};
-use crate::amqp::Connection;
-use crate::base::{Fault, Kind};
-use crate::management::{Management, QueueStats};
+use super::observe::{DelayFinder, Poller, StatsPoller, paused_workers, repeat, work_queue};
+use crate::amqp::Declared;
+use crate::base::Fault;
+use crate::management::QueueStats;
 use crate::output::{Fields, Report};
-use crate::queues::{Destination, inspect};
-use crate::worker::paused_mark;
+use crate::queues::{QueueName, inspect};
 use serde_json::json;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// How often it is shown with `--watch`.
-const INTERVAL: Duration = Duration::from_secs(1);
-
-/// How soon a management API is asked again that has told nothing.
-const ASKS_AGAIN: Duration = Duration::from_secs(10);
-
-/// What is kept from one look to the next.
-#[derive(Default)]
-struct Status {
-    management: Option<Management>,
-    /// When the management API last told nothing, if it has not told anything since.
-    silent: Option<Instant>,
-    /// When the last look was, and how many tasks were ready.
-    last: Option<(Instant, u32)>,
-}
-
-/// Shows the counts of the queues, once or until a signal comes.
-pub fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
-    let mut status = Status {
-        management: config.management.clone(),
-        ..Status::default()
-    };
-    loop {
-        let first =
-            |mut connection| Ok((status.look(config, &mut connection, report)?, connection));
-        let ((mut text, mut fields), mut connection) = config.connect(report, first)?;
-        loop {
-            report.event("status", || Some(text), || fields);
-            report.flush();
-            report.result()?;
-            let next = status.last.filter(|_| refresh == Refresh::Watch);
-            if next.is_none_or(|(at, _)| config.sleep_until(at + INTERVAL).is_err()) {
-                return connection.close().or(Ok(()));
-            }
-            (text, fields) = match status.look(config, &mut connection, report) {
-                Err(_) if crate::base::is_cancelled(config.interrupt()) => return Ok(()),
-                Err(fault) if fault.is_transient() => {
-                    break report.warn(&format!("{fault}; reconnecting"));
-                }
-                seen => seen?,
-            };
-        }
-    }
-}
-
-impl Status {
-    /// The counts, for people and for programs. AMQP cannot list queues, so without the management API only the retries
-    /// of a worker with the same options count as delayed.
-    fn look(
-        &mut self,
-        config: &Config,
-        connection: &mut Connection,
-        report: &Report,
-    ) -> Result<(String, Fields), Fault> {
-        let (at, name) = (Instant::now(), &config.queue.name);
-        let Some(work) = inspect(connection, name.as_str())? else {
-            let text = format!(
-                "queue `{name}` does not exist yet; the first new_task or worker creates it"
-            );
-            return Err(Fault::new(Kind::Queue, text));
-        };
-        let mut count =
-            |queue: &str| inspect(connection, queue).map(|is| is.map_or(0, |is| is.ready));
-        let mut retries = 0;
-        for &delay in &config.retry_delays {
-            retries += u64::from(count(&Destination::Delay(delay).queue(name))?);
-        }
-        let dead = count(config.dead_letters.as_str())?;
-        let (told, paused) = (
-            self.ask(config, report)?,
-            paused_mark::count(connection, name)?,
+/// Prints the line once, or every second until a signal arrives.
+pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
+    let name = &config.queue.name;
+    let mut poller = Poller::new(config);
+    let mut delays = DelayFinder::new(config);
+    let mut stats = StatsPoller::default();
+    let mut previous: Option<Counts> = None;
+    repeat(config, refresh, || {
+        let counts = poller.poll(report, |connection| {
+            Ok(Counts {
+                at: Instant::now(),
+                work: work_queue(connection, name)?,
+                in_delay_queues: delays.search(connection)?.tasks(),
+                dead: inspect(connection, config.dead_letters.as_str())?
+                    .unwrap_or_default()
+                    .ready,
+                stats: stats.fetch(config, report)?,
+                paused: paused_workers(connection, name)?,
+            })
+        })?;
+        let rate = previous
+            .replace(counts)
+            .map(|previous| counts.ready_per_second(&previous));
+        report.event(
+            "status",
+            || Some(counts.text(name, rate)),
+            || counts.fields(name, rate),
         );
-        // The API hears of them some seconds later.
-        let (label, delayed) = match told.and_then(|told| told.delayed) {
-            Some(delayed) => ("delayed", delayed.max(retries)),
-            None => ("retries", retries),
-        };
-        let (ready, consumers) = (work.ready, work.consumers);
-        let mut fields = json!({
-            "queue": name.as_str(), "ready": ready, "consumers": consumers, "paused": paused,
-            "delayed": delayed, "dead": dead,
-        });
-        let (mut text, mut held) = (format!("queue {name}: ready {ready}"), String::new());
-        if let Some(QueueStats { unacknowledged, .. }) = told {
-            fields["unacknowledged"] = json!(unacknowledged);
-            held = format!(", unacknowledged {unacknowledged}");
-        }
-        if let Some((then, before)) = self.last.replace((at, ready)) {
-            let rate = (f64::from(ready) - f64::from(before)) / (at - then).as_secs_f64();
-            fields["ready_per_second"] = json!(rate);
-            text = format!("{text} ({rate:+.1}/s)");
-        }
-        text = format!("{text}{held}, consumers {consumers}");
-        text.extend((paused > 0).then(|| format!(" ({paused} paused)")));
-        Ok((format!("{text}, {label} {delayed}, dead {dead}"), fields))
+        report.flush();
+        report.result()
+    })
+}
+
+#[derive(Clone, Copy)]
+struct Counts {
+    at: Instant,
+    work: Declared,
+    in_delay_queues: u64,
+    dead: u32,
+    stats: Option<QueueStats>,
+    paused: u32,
+}
+
+impl Counts {
+    fn ready_per_second(&self, previous: &Self) -> f64 {
+        let change = f64::from(self.work.ready) - f64::from(previous.work.ready);
+        change / (self.at - previous.at).as_secs_f64()
     }
 
-    /// What the management API tells, if it may be asked. That it does not is told once; then it is asked now and then, as
-    /// it may take all of its time.
-    fn ask(&mut self, config: &Config, report: &Report) -> Result<Option<QueueStats>, Fault> {
-        let asks = self.silent.is_none_or(|at| at.elapsed() >= ASKS_AGAIN);
-        let Some(management) = self.management.as_ref().filter(|_| asks) else {
-            return Ok(None);
-        };
-        let told = management.ask(&config.queue.name);
-        match (&told, self.silent) {
-            (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
-            (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),
-            _ => {}
+    /// The label and the number of delayed tasks. The management API sees new ones seconds late.
+    fn delayed(&self) -> (&'static str, u64) {
+        match self.stats.and_then(|stats| stats.delayed) {
+            Some(listed) => ("delayed", listed.max(self.in_delay_queues)),
+            None => ("retries", self.in_delay_queues),
         }
-        self.silent = told.is_err().then(Instant::now);
-        Ok(told.ok())
+    }
+
+    fn text(&self, name: &QueueName, rate: Option<f64>) -> String {
+        let (label, delayed) = self.delayed();
+        let parts = [
+            Some(format!("queue {name}: ready {}", self.work.ready)),
+            rate.map(|rate| format!(" ({rate:+.1}/s)")),
+            self.stats
+                .map(|stats| format!(", unacknowledged {}", stats.unacknowledged)),
+            Some(format!(", consumers {}", self.work.consumers)),
+            (self.paused > 0).then(|| format!(" ({} paused)", self.paused)),
+            Some(format!(", {label} {delayed}, dead {}", self.dead)),
+        ];
+        parts.into_iter().flatten().collect()
+    }
+
+    fn fields(&self, name: &QueueName, rate: Option<f64>) -> Fields {
+        let (_, delayed) = self.delayed();
+        let mut fields = json!({
+            "queue": name.as_str(),
+            "ready": self.work.ready,
+            "consumers": self.work.consumers,
+            "paused": self.paused,
+            "delayed": delayed,
+            "dead": self.dead,
+        });
+        if let Some(stats) = self.stats {
+            fields["unacknowledged"] = json!(stats.unacknowledged);
+        }
+        if let Some(rate) = rate {
+            fields["ready_per_second"] = json!(rate);
+        }
+        fields
     }
 }

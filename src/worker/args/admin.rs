@@ -3,14 +3,39 @@
 use crate::cli::positive;
 use crate::task::ShortString;
 use crate::worker::admin::{
-    Action, CancelTarget, Consent, Refresh, Selection, Steering, is_batch_id,
+    Action, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering, is_batch_id,
 };
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroU16;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum AdminCommand {
+    /// Show progress, workers and running tasks
+    ///
+    /// A number that is unknown is shown as `?`, and a lower bound as `5+`.
+    Status {
+        /// Refresh every second, with a progress bar, until Ctrl+C
+        #[arg(short, long)]
+        watch: bool,
+
+        #[command(flatten)]
+        api: ManagementArgs,
+    },
+
+    /// Wait until no task is waiting, running or delayed
+    ///
+    /// Exits with 0, or with 1 if there are dead letters. A consumer that does not reply may hold
+    /// tasks, so the wait lasts until it replies or disconnects.
+    Wait {
+        /// Do not wait for consumers that do not reply, or for queues that cannot be read
+        #[arg(long)]
+        ignore_unknown: bool,
+
+        #[command(flatten)]
+        api: ManagementArgs,
+    },
+
     /// Let running tasks finish, and start no others
     ///
     /// Tasks can still be sent. The pause also holds for workers that start later, and across a
@@ -60,6 +85,22 @@ pub enum AdminCommand {
     ///
     /// Running, prefetched and delayed tasks are not affected.
     Purge(ConsentArgs),
+
+    /// Delete the queue and everything that belongs to it
+    ///
+    /// That includes delayed tasks, dead letters, named results, cancellations and a pause. Refuses
+    /// while workers are connected.
+    Delete(ConsentArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ManagementArgs {
+    /// Also count unacknowledged and delayed tasks with RabbitMQ's management API
+    ///
+    /// URL is like `http://HOST:15672`. Without USER:PASSWORD@, the credentials of --url are used.
+    /// The user needs the tag `management`. These counts lag by a few seconds.
+    #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
+    management: Option<String>,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -123,8 +164,19 @@ pub struct ConsentArgs {
 }
 
 impl AdminCommand {
+    /// The value of `--management`.
+    pub fn management(&self) -> Option<String> {
+        match self {
+            Self::Status { api, .. } | Self::Wait { api, .. } => api.management.clone(),
+            _ => None,
+        }
+    }
+
     pub fn into_action(self) -> Action {
         match self {
+            Self::Status { watch, .. } => Action::Status(refresh(watch)),
+            Self::Wait { ignore_unknown, .. } if ignore_unknown => Action::Wait(OnUnknown::Ignore),
+            Self::Wait { .. } => Action::Wait(OnUnknown::KeepWaiting),
             Self::Pause => Action::Steer(Steering::Pause),
             Self::Resume => Action::Steer(Steering::Resume),
             Self::Concurrency { slots, target } => Action::Steer(Steering::Concurrency {
@@ -147,6 +199,7 @@ impl AdminCommand {
                 }
             }
             Self::Purge(args) => Action::Purge(consent(args.yes)),
+            Self::Delete(args) => Action::Delete(consent(args.yes)),
         }
     }
 }

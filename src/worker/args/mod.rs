@@ -9,7 +9,7 @@ use crate::amqp::connector::RetryFor;
 use crate::base::{Fault, Kind, WhenCancelled};
 use crate::cli::{CommandLine, Common};
 use crate::management::{Address, Management};
-use crate::worker::admin::{Action, Config};
+use crate::worker::admin::{Action, Config, Refresh};
 use admin::AdminCommand;
 use admin_flags::AdminFlags;
 use clap::Parser;
@@ -63,7 +63,7 @@ pub struct WorkerArgs {
 
 impl CommandLine for WorkerArgs {
     const COMMON_OPTIONS: &str =
-        "command concurrency lines exit_when_empty timeout retries url queue";
+        "command concurrency lines exit_when_empty timeout retries fail url queue";
     const GLOBAL_OPTIONS: &[&str] = &[
         "retry-for",
         "dead-letter-queue",
@@ -104,7 +104,10 @@ impl WorkerArgs {
     ) -> Result<Config, Fault> {
         let address = self.management_address(action)?;
         let scheme = address.as_ref().map(Address::scheme);
-        let retry_for = self.retry_for.unwrap_or(ADMIN_RETRY_FOR);
+        let retry_for = self.retry_for.unwrap_or(match action {
+            Action::Wait(_) | Action::Status(Refresh::Watch) => RetryFor::Forever,
+            _ => ADMIN_RETRY_FOR,
+        });
         let connector = self
             .common
             .connector(connection_name, retry_for, interrupt, scheme)?;
@@ -133,12 +136,13 @@ impl WorkerArgs {
     /// The address of the management API, if one is given and `action` uses it.
     fn management_address(&self, action: &Action) -> Result<Option<Address>, Fault> {
         let option = match action {
-            Action::StatusLine(_) => &self.admin_flags.management,
+            Action::StatusLine(_) => self.admin_flags.management.clone(),
+            Action::Status(_) | Action::Wait(_) => {
+                self.subcommand.as_ref().and_then(AdminCommand::management)
+            }
             _ => return Ok(None),
         };
-        let url = option
-            .clone()
-            .or_else(|| std::env::var("AMQP_MANAGEMENT_URL").ok());
+        let url = option.or_else(|| std::env::var("AMQP_MANAGEMENT_URL").ok());
         let url = url.filter(|url| !url.is_empty());
         url.as_deref().map(Address::parse).transpose()
     }

@@ -268,7 +268,7 @@ impl Admin {
 
 impl Drop for Admin {
     fn drop(&mut self) {
-        for suffix in ["", ".dead", ".cancelled"] {
+        for suffix in ["", ".dead", ".cancelled", ".index.delays", ".index.results"] {
             self.delete_queue(&format!("{}{suffix}", self.queue));
         }
         if let Ok(channel) = self.connection.borrow_mut().open_channel(None) {

@@ -1,0 +1,189 @@
+//! Indexes of the auxiliary queues whose names depend on options, since AMQP cannot list queues.
+//!
+//! An index is a classic queue with one message per entry. Whoever creates a delay queue or named
+//! results appends an entry; only administrative commands read them. Work never depends on an
+//! index: a failed write is ignored, and the indexes are deleted when `max-queues` is reached.
+
+use super::name::QueueName;
+use super::request::{Ask, What, inspect};
+use super::work_queue::{Declare, WorkQueue};
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::{
+    BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
+    QueueArguments,
+};
+use crate::base::refusal::is_missing;
+use crate::base::{Fault, Kind, Limit};
+use crossbeam_channel::never;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// An index keeps this many entries, and this many bytes, then drops the oldest.
+const MAX_ENTRIES: i64 = 10_000;
+const MAX_BYTES: i64 = 1 << 20;
+
+/// How long a writer waits for its confirm, and a reader for its turn.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// One of the two indexes of a work queue. They are separate so that the names of results, which
+/// accumulate, never displace a delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Index {
+    /// Each entry is a delay in milliseconds.
+    Delays,
+    /// Each entry is the NAME of `new_task --results NAME`.
+    Results,
+}
+
+impl Index {
+    pub const ALL: [Self; 2] = [Self::Delays, Self::Results];
+
+    /// The name of the index's queue.
+    pub fn queue(self, work: &QueueName) -> String {
+        match self {
+            Self::Delays => format!("{}.index.delays", work.as_str()),
+            Self::Results => format!("{}.index.results", work.as_str()),
+        }
+    }
+
+    /// A single active consumer makes readers take turns, so that each receives all entries.
+    pub fn arguments() -> QueueArguments {
+        QueueArguments::default()
+            .with_text("x-queue-type", "classic")
+            .with_flag("x-single-active-consumer")
+            .with_number("x-max-length", MAX_ENTRIES)
+            .with_number("x-max-length-bytes", MAX_BYTES)
+    }
+
+    /// The entries, or `None` if the index does not exist. Any sender can write entries, so they
+    /// are untrusted.
+    pub fn read(
+        self,
+        connection: &mut Connection,
+        work: &QueueName,
+    ) -> Result<Option<BTreeSet<String>>, Fault> {
+        let queue = self.queue(work);
+        if inspect(connection, &queue)?.is_none() {
+            return Ok(None);
+        }
+        let busy = || {
+            Fault::new(
+                Kind::NotTaken,
+                format!("queue `{queue}` is busy; try again"),
+            )
+        };
+        // Closing this channel requeues all entries in one step, for the next reader.
+        let channel = connection.channel()?;
+        let options = ConsumeOptions::new(Prefetch::Unlimited);
+        let mut consumer = channel.consume(connection, &queue, options)?;
+        let mut entries = match consumer.wait(&never::<()>(), TIMEOUT) {
+            ConsumerEvent::Delivery(first) => vec![first],
+            ConsumerEvent::Ended(fault) => return Err(fault),
+            ConsumerEvent::Cancelled => return Ok(None),
+            _ if channel.inspect(&queue)?.consumers > 1 => return Err(busy()),
+            _ => Vec::new(),
+        };
+        let deadline = Instant::now() + TIMEOUT;
+        while channel.inspect(&queue)?.ready > 0 {
+            if Instant::now() > deadline {
+                return Err(busy());
+            }
+        }
+        entries.extend(consumer.cancel()?);
+        let entries = entries
+            .into_iter()
+            .map(|entry| String::from_utf8(entry.body));
+        Ok(Some(entries.flatten().collect()))
+    }
+}
+
+/// Changes the indexes of a work queue. Each change uses a short-lived connection, so that a
+/// refusal, an alarm or a node that is down cannot disturb the connection that carries tasks.
+#[derive(Clone)]
+pub struct IndexWriter {
+    connector: Connector,
+    work: WorkQueue,
+}
+
+impl IndexWriter {
+    pub fn new(connector: &Connector, work: &WorkQueue) -> Self {
+        let mut connector = connector.clone();
+        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        connector.options.expected_queue = None;
+        Self {
+            connector,
+            work: work.clone(),
+        }
+    }
+
+    /// Appends `entry`, if the broker allows it.
+    pub fn record(&self, index: Index, entry: &str) {
+        let queue = index.queue(&self.work.name);
+        self.try_with_connection(|connection| {
+            connection.channel()?.declare(&queue, &Index::arguments())?;
+            let properties = Properties::persistent();
+            connection
+                .publish(&queue, properties, entry.as_bytes(), TIMEOUT)
+                .map(drop)
+        });
+    }
+
+    /// Sends `request` like [`Ask::put`], and maintains the indexes.
+    ///
+    /// A delay queue is recorded when it is found missing, before it is created, so that no crash
+    /// leaves it unlisted. A request that `max-queues` refuses is repeated without the indexes.
+    pub fn put(
+        &self,
+        request: &Ask,
+        channel: Channel,
+        version: BrokerVersion,
+    ) -> (Result<(), Fault>, Option<Channel>) {
+        let (mut result, channel) = request.put(channel, version);
+        if let Err(fault) = &result {
+            if let Some(delay) = self.missing_delay(request, fault) {
+                self.record(Index::Delays, delay);
+            } else if fault.limit() == Some(Limit::Queues) && self.release() {
+                self.try_with_connection(|connection| {
+                    (result, _) = request.put(connection.channel()?, version);
+                    Ok(())
+                });
+            }
+        }
+        (result, channel)
+    }
+
+    /// The delay in the queue's name, if `request` has found a delay queue missing.
+    fn missing_delay<'a>(&self, request: &'a Ask, fault: &Fault) -> Option<&'a str> {
+        let suffix = request.queue.strip_prefix(self.work.name.as_str())?;
+        let is_missing = request.what == What::Look && is_missing(fault.reply()?, &request.queue);
+        suffix.strip_prefix(".delay.").filter(|_| is_missing)
+    }
+
+    /// Deletes the indexes to make room for a queue that the work needs. Returns whether there was one.
+    pub fn release(&self) -> bool {
+        let mut has_deleted = false;
+        for queue in Index::ALL.map(|index| index.queue(&self.work.name)) {
+            self.try_with_connection(|connection| {
+                if inspect(connection, &queue)?.is_some() {
+                    let channel = connection.channel()?;
+                    // The declaration fails if this is somebody else's queue.
+                    channel.declare(&queue, &Index::arguments())?;
+                    channel.delete(&queue)?;
+                    has_deleted = true;
+                }
+                Ok(())
+            });
+        }
+        has_deleted
+    }
+
+    fn try_with_connection(&self, change: impl FnOnce(&mut Connection) -> Result<(), Fault>) {
+        if self.work.declare == Declare::No {
+            return;
+        }
+        if let Ok(mut connection) = self.connector.begin(None, Ok, |_| {}) {
+            let _ = change(&mut connection);
+            let _ = connection.close();
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Finds the delay queues of a work queue.
+
+use crate::amqp::{Connection, Declared};
+use crate::base::{Fault, Kind, milliseconds};
+use crate::queues::{Destination, Index, QueueName, inspect};
+use crate::worker::admin::config::Config;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+/// Common delays, in seconds. They find queues that are not indexed, such as an earlier release's.
+const GUESSES: [u64; 7] = [1, 5, 10, 30, 60, 300, 3600];
+
+/// How often delays are guessed again. Each wrong guess leaves a line in the broker's log.
+const GUESS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most delays that workers can suggest.
+const MAX_HINTS: usize = 1000;
+
+/// The result of one search.
+#[derive(Debug, Default)]
+pub struct DelayQueues {
+    pub found: BTreeMap<Duration, Declared>,
+    pub has_index: bool,
+    /// Why the index, or a queue that is known to exist, could not be read.
+    pub fault: Option<Fault>,
+}
+
+impl DelayQueues {
+    pub fn tasks(&self) -> u64 {
+        self.found
+            .values()
+            .map(|queue| u64::from(queue.ready))
+            .sum()
+    }
+}
+
+/// Combines the index, the command line, the workers' hints and guesses. All are in milliseconds.
+pub struct DelayFinder {
+    work: QueueName,
+    /// Delays whose queues are indexed or have been seen.
+    known: BTreeSet<u64>,
+    /// Delays that workers are configured with, whose queues may appear at any time.
+    hints: BTreeSet<u64>,
+    guessed_at: Option<Instant>,
+}
+
+impl DelayFinder {
+    pub fn new(config: &Config) -> Self {
+        Self {
+            work: config.queue.name.clone(),
+            known: BTreeSet::new(),
+            hints: config
+                .retry_delays
+                .iter()
+                .copied()
+                .map(milliseconds)
+                .collect(),
+            guessed_at: None,
+        }
+    }
+
+    /// Adds the delays that a worker has reported.
+    pub fn hint(&mut self, delays: &[u64]) {
+        let room = MAX_HINTS.saturating_sub(self.hints.len());
+        self.hints.extend(delays.iter().take(room));
+    }
+
+    /// Makes the next search include the guesses.
+    pub fn guess_again(&mut self) {
+        self.guessed_at = None;
+    }
+
+    /// Finds the delay queues and counts their tasks.
+    pub fn search(&mut self, connection: &mut Connection) -> Result<DelayQueues, Fault> {
+        let mut queues = DelayQueues::default();
+        match Index::Delays.read(connection, &self.work) {
+            Ok(entries) => {
+                queues.has_index = entries.is_some();
+                let entries = entries.into_iter().flatten();
+                self.known
+                    .extend(entries.flat_map(|entry| entry.parse::<u64>()));
+            }
+            Err(fault) => queues.fault = Some(fault),
+        }
+        let mut candidates = &self.known | &self.hints;
+        let is_guessing = self
+            .guessed_at
+            .is_none_or(|at| at.elapsed() >= GUESS_INTERVAL);
+        if is_guessing {
+            candidates.extend(GUESSES.map(|seconds| seconds * 1000));
+        }
+        candidates.remove(&0);
+        while let Some(ms) = candidates.pop_first() {
+            let delay = Duration::from_millis(ms);
+            match inspect(connection, &Destination::Delay(delay).queue(&self.work)) {
+                Ok(Some(counts)) => {
+                    queues.found.insert(delay, counts);
+                    self.known.insert(ms);
+                    if is_guessing {
+                        // Backoff doubles, and a publisher adds 1 ms to avoid an unusable queue.
+                        candidates.extend(ms.checked_mul(2));
+                        candidates.extend(ms.checked_add(1));
+                    }
+                }
+                Ok(None) => {}
+                Err(fault) if fault.kind != Kind::Refused => return Err(fault),
+                Err(fault) if self.known.contains(&ms) || self.hints.contains(&ms) => {
+                    queues.fault = Some(fault)
+                }
+                Err(_) => {}
+            }
+        }
+        if is_guessing {
+            self.guessed_at = Some(Instant::now());
+        }
+        Ok(queues)
+    }
+}

@@ -1,0 +1,80 @@
+//! Repeats an observation across lost connections.
+
+use crate::amqp::Connection;
+use crate::base::{Fault, is_cancelled};
+use crate::output::Report;
+use crate::worker::admin::config::{Config, Refresh, interrupted};
+use std::time::{Duration, Instant};
+
+/// A connection that is opened on first use and reopened after a transient error.
+pub struct Poller<'a> {
+    config: &'a Config,
+    connection: Option<Connection>,
+    reconnects: u64,
+}
+
+impl<'a> Poller<'a> {
+    pub fn new(config: &'a Config) -> Self {
+        Self {
+            config,
+            connection: None,
+            reconnects: 0,
+        }
+    }
+
+    /// How often the connection has been lost.
+    pub fn reconnects(&self) -> u64 {
+        self.reconnects
+    }
+
+    /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
+    pub fn poll<T>(
+        &mut self,
+        report: &Report,
+        mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        if let Some(connection) = &mut self.connection {
+            match observe(connection) {
+                Err(_) if is_cancelled(self.config.interrupt()) => return Err(interrupted()),
+                Err(fault) if fault.is_transient() => {
+                    report.warn(&format!("{fault}; reconnecting"))
+                }
+                result => return result,
+            }
+            self.connection = None;
+            self.reconnects += 1;
+        }
+        self.config.connect(report, |mut connection| {
+            let observation = observe(&mut connection)?;
+            self.connection = Some(connection);
+            Ok(observation)
+        })
+    }
+}
+
+impl Drop for Poller<'_> {
+    fn drop(&mut self) {
+        if let Some(connection) = &mut self.connection {
+            let _ = connection.close();
+        }
+    }
+}
+
+/// Calls `show` once, or every second. After the first call, a signal ends the loop without error.
+pub fn repeat(
+    config: &Config,
+    refresh: Refresh,
+    mut show: impl FnMut() -> Result<(), Fault>,
+) -> Result<(), Fault> {
+    const INTERVAL: Duration = Duration::from_secs(1);
+    let mut started = Instant::now();
+    show()?;
+    while refresh == Refresh::Watch && config.sleep_until(started + INTERVAL).is_ok() {
+        started = Instant::now();
+        match show() {
+            Err(_) if is_cancelled(config.interrupt()) => break,
+            result => result?,
+        }
+    }
+    Ok(())
+}

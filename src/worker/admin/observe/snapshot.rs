@@ -1,0 +1,136 @@
+//! One observation of a queue and its workers, and the totals that follow from it.
+
+use super::count::Count;
+use super::delays::DelayQueues;
+use crate::base::{Fault, counted};
+use crate::control::WorkerStatus;
+use crate::control::stream::Pause;
+use crate::management::QueueStats;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// Whether `worker pause` is in force.
+#[derive(Clone, Debug, Default)]
+pub enum PauseState {
+    #[default]
+    Unknown,
+    NotPaused,
+    Paused(Pause),
+}
+
+/// The counts are read one after another, so a task that moves may be missed or counted twice.
+/// No text is escaped.
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    /// Tasks that are ready in the work queue.
+    pub ready: u64,
+    pub delays: DelayQueues,
+    pub dead: Count,
+    /// The workers that replied, ordered by host and pid.
+    pub workers: Vec<WorkerStatus>,
+    /// Consumers that did not reply.
+    pub silent: u64,
+    /// Why no request could be sent to the workers.
+    pub survey_fault: Option<Fault>,
+    /// The broker's memory or disk alarm.
+    pub alarm: Option<String>,
+    pub pause: PauseState,
+    /// The counts of the management API, which lag by seconds.
+    pub stats: Option<QueueStats>,
+}
+
+impl Snapshot {
+    /// The sum of a counter over the workers that replied.
+    pub fn total(&self, counter: impl Fn(&WorkerStatus) -> u64) -> u64 {
+        self.workers
+            .iter()
+            .map(counter)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// Whether every worker has replied.
+    pub fn is_complete(&self) -> bool {
+        self.silent == 0 && self.survey_fault.is_none()
+    }
+
+    /// Tasks that are ready or prefetched.
+    pub fn waiting(&self) -> u64 {
+        self.ready
+            .saturating_add(self.total(|worker| worker.prefetched))
+    }
+
+    pub fn running(&self) -> Count {
+        let running = self.total(|worker| worker.running);
+        if self.is_complete() {
+            Count::Exactly(running)
+        } else {
+            Count::AtLeast(running)
+        }
+    }
+
+    pub fn delayed(&self) -> Count {
+        let found = self.delays.tasks();
+        // Silent consumers may be workers that do not maintain the index.
+        let all_found =
+            self.delays.fault.is_none() && (self.delays.has_index || self.is_complete());
+        match self.stats.and_then(|stats| stats.delayed) {
+            Some(listed) => Count::Exactly(listed.max(found)),
+            None if all_found => Count::Exactly(found),
+            None => Count::AtLeast(found),
+        }
+    }
+
+    /// The tasks that are known to be waiting, running or delayed.
+    pub fn remaining(&self) -> u64 {
+        self.waiting()
+            .saturating_add(self.running().minimum())
+            .saturating_add(self.delayed().minimum())
+    }
+
+    pub fn is_paused(&self) -> Option<bool> {
+        match self.pause {
+            PauseState::Unknown => None,
+            PauseState::NotPaused => Some(false),
+            PauseState::Paused(_) => Some(true),
+        }
+    }
+
+    /// What keeps tasks from running, one sentence each.
+    pub fn obstacles(&self) -> Vec<String> {
+        let mut obstacles = Vec::new();
+        if let Some(alarm) = &self.alarm {
+            obstacles.push(format!(
+                "broker alarm ({alarm}): nothing can be sent, and workers cannot reply"
+            ));
+        }
+        if let PauseState::Paused(Pause { at, host }) = &self.pause {
+            let at = UNIX_EPOCH.checked_add(Duration::from_secs(*at));
+            let at = at
+                .filter(|at| *at <= SystemTime::now())
+                .map(humantime::format_rfc3339_seconds);
+            let since = at.map(|at| format!(" at {at}")).unwrap_or_default();
+            obstacles.push(format!("paused from {host}{since}, until `worker resume`"));
+        }
+        if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {
+            obstacles.push("no worker is connected".to_owned());
+        }
+        obstacles
+    }
+
+    /// What could not be observed, one sentence each.
+    pub fn blind_spots(&self) -> Vec<String> {
+        let mut spots = Vec::new();
+        let consumers = counted(self.silent, "consumer");
+        match &self.survey_fault {
+            Some(fault) => spots.push(format!("cannot query the workers ({consumers}): {fault}")),
+            None if self.silent == 0 => {}
+            None if self.alarm.is_some() => spots.push(format!("no reply from {consumers}")),
+            None => spots.push(format!(
+                "no reply from {consumers}: frozen, an earlier release, foreign or restricted"
+            )),
+        }
+        if let (Some(fault), None) = (&self.delays.fault, self.delayed().exact()) {
+            spots.push(format!("cannot find all delayed tasks: {fault}"));
+        }
+        spots
+    }
+}

@@ -1,0 +1,36 @@
+//! Polls the management API, which is optional and may fail.
+
+use crate::base::{Fault, Kind};
+use crate::management::QueueStats;
+use crate::output::Report;
+use crate::worker::admin::config::Config;
+use std::time::{Duration, Instant};
+
+/// How long a failing API is left alone, since each request may last until its timeout.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub struct StatsPoller {
+    /// When the latest request failed, if it did.
+    failed_at: Option<Instant>,
+}
+
+impl StatsPoller {
+    /// The API's counts, if it is configured and replies. Warns once per outage.
+    pub fn fetch(&mut self, config: &Config, report: &Report) -> Result<Option<QueueStats>, Fault> {
+        let is_due = self
+            .failed_at
+            .is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
+        let Some(management) = config.management.as_ref().filter(|_| is_due) else {
+            return Ok(None);
+        };
+        let stats = management.ask(&config.queue.name);
+        match (&stats, self.failed_at) {
+            (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
+            (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),
+            _ => {}
+        }
+        self.failed_at = stats.is_err().then(Instant::now);
+        Ok(stats.ok())
+    }
+}

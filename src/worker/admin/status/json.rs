@@ -1,0 +1,68 @@
+//! The status as a JSON event. An unknown value is `null`.
+
+use super::view::View;
+use crate::control::{RunningTask, WorkerStatus};
+use crate::output::Fields;
+use serde_json::json;
+
+pub fn fields(view: &View) -> Fields {
+    let snapshot = view.snapshot;
+    let workers: Vec<_> = snapshot.workers.iter().map(worker_fields).collect();
+    let tasks: Vec<_> = view
+        .tasks()
+        .into_iter()
+        .map(|(worker, task)| task_fields(worker, task))
+        .collect();
+    json!({
+        "queue": view.queue.as_str(),
+        "waiting": snapshot.waiting(),
+        "running": snapshot.running().exact(),
+        "delayed": snapshot.delayed().exact(),
+        "dead": snapshot.dead.exact(),
+        "done": view.history.done().exact(),
+        "at_least": {
+            "running": snapshot.running().minimum(),
+            "delayed": snapshot.delayed().minimum(),
+            "dead": snapshot.dead.minimum(),
+            "done": view.history.done().minimum(),
+        },
+        "unacknowledged": snapshot.stats.map(|stats| stats.unacknowledged),
+        "done_per_second": view.throughput(),
+        "seconds_left": view.time_left().map(|left| left.as_secs()),
+        "paused": snapshot.is_paused(),
+        "alarm": snapshot.alarm,
+        "silent": snapshot.silent,
+        "warnings": snapshot.blind_spots(),
+        "workers": workers,
+        "tasks": tasks,
+    })
+}
+
+fn worker_fields(worker: &WorkerStatus) -> Fields {
+    json!({
+        "host": worker.host,
+        "pid": worker.pid,
+        "version": worker.version,
+        "uptime_ms": worker.uptime_ms,
+        "slots": worker.slots,
+        "running": worker.running,
+        "prefetched": worker.prefetched,
+        "done": worker.done,
+        "failed": worker.failed,
+        "state": worker.state,
+        "reason": worker.reason,
+        "simulated": worker.simulated,
+    })
+}
+
+fn task_fields(worker: &WorkerStatus, task: &RunningTask) -> Fields {
+    json!({
+        "id": task.id,
+        "body": task.body,
+        "attempt": task.attempt,
+        "age_ms": task.age_ms,
+        "cancelled": task.cancelled,
+        "host": worker.host,
+        "pid": worker.pid,
+    })
+}

@@ -1,0 +1,70 @@
+//! `worker status`: progress, workers and running tasks, once or as a live view.
+
+mod history;
+mod json;
+mod screen;
+mod table;
+mod view;
+
+use super::config::{Config, Refresh};
+use super::observe::{Observer, Poller, repeat};
+use crate::base::Fault;
+use crate::output::Report;
+use console::Term;
+use history::History;
+use screen::Layout;
+use std::time::Instant;
+use view::View;
+
+const CURSOR_HOME: &str = "\x1b[H";
+const ERASE_LINE_END: &str = "\x1b[K";
+const ERASE_BELOW: &str = "\x1b[J";
+
+/// Prints the status once, or every second until a signal arrives.
+pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
+    let mut poller = Poller::new(config);
+    let mut observer = Observer::new(config);
+    let mut history = History::default();
+    let mut is_first = true;
+    let alert = report.stands_out();
+    repeat(config, refresh, || {
+        let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
+        history.update(&snapshot, Instant::now());
+        let view = View {
+            queue: &config.queue.name,
+            snapshot: &snapshot,
+            history: &history,
+        };
+        let text = || match (refresh, terminal_size()) {
+            (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
+            (Refresh::Once, Some((_, width))) => {
+                screen::render(&view, Layout::Scrolling { width }, alert).join("\n")
+            }
+            (Refresh::Watch, None) => screen::log_line(&view),
+            (Refresh::Watch, Some((height, width))) => {
+                // Scrolling preserves the terminal's earlier contents. No terminal mode is changed,
+                // so the last frame stays visible and nothing needs restoring after a kill.
+                let scroll = "\n".repeat(if is_first { height } else { 0 });
+                let lines = screen::render(&view, Layout::Live { width, height }, alert);
+                let frame = lines.join(&format!("{ERASE_LINE_END}\n"));
+                format!("{scroll}{CURSOR_HOME}{frame}{ERASE_BELOW}")
+            }
+        };
+        report.event("status", || Some(text()), || json::fields(&view));
+        is_first = false;
+        report.flush();
+        report.result()
+    })
+}
+
+/// The rows and columns of stdout that can be filled without scrolling or wrapping.
+fn terminal_size() -> Option<(usize, usize)> {
+    if std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
+        return None;
+    }
+    let (rows, columns) = Term::stdout().size_checked()?;
+    Some((
+        rows.saturating_sub(1).into(),
+        columns.saturating_sub(1).into(),
+    ))
+}

@@ -1,0 +1,123 @@
+use super::*;
+use crate::base::fuzz;
+use crate::control::RunningTask;
+use crate::worker::admin::observe::Snapshot;
+use crate::worker::admin::status::history::History;
+use proptest::prelude::*;
+use std::time::Instant;
+
+const ID: &str = "019b5507-3c1e-7000-8000-29fb9ab6ea20";
+
+fn fleet(size: u32) -> Snapshot {
+    let worker = |number| WorkerStatus {
+        id: format!("{number}"),
+        host: format!("render-farm-node-{number:03}"),
+        pid: 1000 + number,
+        state: WorkerState::Active,
+        slots: 1,
+        running: 1,
+        done: 10,
+        recent_done: 1,
+        recent_ms: 10_000,
+        tasks: vec![RunningTask {
+            id: ID.to_owned(),
+            body: format!("/mnt/archive/2026/films/clip-{number}.mov"),
+            age_ms: u64::from(number) * 1000,
+            ..RunningTask::default()
+        }],
+        ..WorkerStatus::default()
+    };
+    Snapshot {
+        ready: 2700,
+        workers: (0..size).map(worker).collect(),
+        ..Snapshot::default()
+    }
+}
+
+/// The live view after these snapshots, checked to fit its screen.
+fn live(snapshots: &[Snapshot], width: usize, height: usize) -> String {
+    let mut history = History::default();
+    for snapshot in snapshots {
+        history.update(snapshot, Instant::now());
+    }
+    let view = View {
+        queue: &"q".parse().unwrap(),
+        snapshot: snapshots.last().unwrap(),
+        history: &history,
+    };
+    let lines = render(&view, Layout::Live { width, height }, Style::new());
+    assert!(lines.len() <= height);
+    for line in &lines {
+        assert!(console::measure_text_width(line) <= width, "{line}");
+        assert!(!line.contains(char::is_control), "{line}");
+    }
+    lines.join("\n")
+}
+
+#[test]
+fn of_300_workers_the_faulty_one_and_the_oldest_task_are_shown() {
+    let mut snapshot = fleet(300);
+    snapshot.workers[200].state = WorkerState::BackingOff;
+    let screen = live(&[snapshot], 79, 23);
+    for text in [
+        " 50%",
+        "done 3000, throughput 30.0/s, time left 1m40s",
+        "node-200:1200",
+        "backing off",
+        "… and 292 more: 292 working",
+        "4m59s",
+        "clip-299.mov",
+        ID,
+    ] {
+        assert!(screen.contains(text), "{text}\n{screen}");
+    }
+}
+
+#[test]
+fn a_worker_that_exits_beside_a_foreign_consumer_is_not_unresponsive() {
+    let with_silent = |size, silent| Snapshot {
+        silent,
+        ..fleet(size)
+    };
+    let exited = live(&[with_silent(3, 1), with_silent(2, 1)], 79, 23);
+    assert!(!exited.contains(":1002"), "{exited}");
+    assert!(exited.contains("done 30+"), "{exited}");
+    let frozen = live(&[with_silent(3, 1), with_silent(2, 2)], 79, 23);
+    assert!(frozen.contains(":1002"), "{frozen}");
+}
+
+#[test]
+fn fuzz_any_reply_fits_any_screen() {
+    let numbers = prop_oneof![Just(0), Just(u64::MAX), any::<u64>()];
+    let inputs = (
+        "[a世é\u{301}\x1b\n\\[ ]{0,60}",
+        numbers,
+        1..100_usize,
+        0..30_usize,
+    );
+    fuzz::check(&inputs, |(text, number, width, height)| {
+        let mut snapshot = fleet(3);
+        for worker in &mut snapshot.workers {
+            let task = &mut worker.tasks[0];
+            for field in [
+                &mut worker.host,
+                &mut worker.reason,
+                &mut task.id,
+                &mut task.body,
+            ] {
+                field.clone_from(&text);
+            }
+            for field in [
+                &mut worker.running,
+                &mut worker.prefetched,
+                &mut worker.done,
+                &mut worker.recent_ms,
+                &mut task.age_ms,
+            ] {
+                *field = number;
+            }
+        }
+        live(&[snapshot], width, height);
+        Ok(())
+    });
+}

@@ -1,0 +1,66 @@
+//! The figures that both the text and the JSON form of a status show.
+
+use super::history::History;
+use crate::control::{RunningTask, WorkerStatus};
+use crate::queues::QueueName;
+use crate::worker::admin::observe::Snapshot;
+use std::cmp::Reverse;
+use std::time::Duration;
+
+pub struct View<'a> {
+    pub queue: &'a QueueName,
+    pub snapshot: &'a Snapshot,
+    pub history: &'a History,
+}
+
+impl View<'_> {
+    /// Tasks done per second by the workers that replied; `None` if none has finished one recently.
+    pub fn throughput(&self) -> Option<f64> {
+        let measured = self
+            .snapshot
+            .workers
+            .iter()
+            .filter(|worker| worker.recent_ms > 0);
+        let rate: f64 = measured
+            .map(|worker| worker.recent_done as f64 * 1000.0 / worker.recent_ms as f64)
+            .sum();
+        (rate > 0.0).then_some(rate)
+    }
+
+    /// The time that the remaining tasks take at the current throughput. Throughput says nothing
+    /// about a paused queue, or about the last running or delayed tasks.
+    pub fn time_left(&self) -> Option<Duration> {
+        if self.snapshot.waiting() == 0 || self.snapshot.is_paused() == Some(true) {
+            return None;
+        }
+        let seconds = self.snapshot.remaining() as f64 / self.throughput()?;
+        Duration::try_from_secs_f64(seconds.ceil()).ok()
+    }
+
+    /// The percentage of known tasks that are done. It is 100 only if certainly none remains.
+    pub fn percent_done(&self) -> Option<usize> {
+        let done = self.history.done();
+        if done.minimum() == 0 && done.exact().is_none() {
+            return None;
+        }
+        let done = u128::from(done.minimum());
+        let remaining = self
+            .snapshot
+            .remaining()
+            .saturating_add(self.snapshot.silent);
+        (done * 100)
+            .checked_div(done + u128::from(remaining))?
+            .try_into()
+            .ok()
+    }
+
+    /// The running tasks of all workers, oldest first.
+    pub fn tasks(&self) -> Vec<(&WorkerStatus, &RunningTask)> {
+        let workers = self.snapshot.workers.iter();
+        let mut tasks: Vec<_> = workers
+            .flat_map(|worker| worker.tasks.iter().map(move |task| (worker, task)))
+            .collect();
+        tasks.sort_by_key(|(_, task)| Reverse(task.age_ms));
+        tasks
+    }
+}
