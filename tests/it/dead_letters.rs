@@ -1,4 +1,4 @@
-//! `worker --list-dead`, `--replay-dead`, `--drop-dead`, `--status`: what it does without working.
+//! `worker --list-dead`, `--replay-dead`, `--drop-dead`, `--status`.
 
 use crate::env::{self, Admin, Ended, Kind, Scratch, Version, assert_same, numbered};
 use rustix::process::Signal;
@@ -21,12 +21,12 @@ fn with_dead_letters(what: &str, tasks: &[(&str, &str)]) -> Admin {
 }
 
 #[test]
-fn those_of_one_task_are_shown_and_replayed_once() {
+fn duplicates_are_listed_and_replayed_once() {
     // A user may give one id to several tasks.
     let tasks = [("same", "a"), ("same", "a"), ("same", "b"), ("other", "c")];
     let admin = with_dead_letters("twice", &tasks);
     let dead = format!("{}.dead", admin.queue);
-    // Without an id equal ones are different tasks.
+    // Equal letters without an ID are different tasks.
     admin.publish_to(&dead, &["d"; 2]);
     let listed = worker(&admin, &["--list-dead"]).expect(0);
     let listed = listed.says("note: 6 dead letters in queue");
@@ -63,9 +63,9 @@ fn with_many_dead_letters(queue_type: &str, count: u32) -> Admin {
     admin
 }
 
-/// They go back by the hundred, and a quorum queue keeps the order of 32 frames that are on their way.
+/// Letters are requeued in batches of 100, and a quorum queue keeps the order of only 32 pending frames.
 #[test]
-fn many_are_back_in_their_places_when_a_listing_ends() {
+fn a_listing_requeues_many_letters_in_order() {
     for queue_type in ["classic", "quorum"] {
         let admin = with_many_dead_letters(queue_type, 3_500);
         for _ in 0..2 {
@@ -75,7 +75,7 @@ fn many_are_back_in_their_places_when_a_listing_ends() {
             assert_same(bodies.join("\n").as_bytes(), numbered(3_500).trim_end());
             listed.says("3500 dead letters in queue");
         }
-        // One that is interrupted gives them back, too.
+        // An interrupted listing requeues the letters too.
         let mut listing = env::on("worker", &env::shared().url, &admin.queue);
         listing.args(["--list-dead", "--log-format", "json"]);
         let mut listing = env::spawn(listing);
@@ -87,10 +87,10 @@ fn many_are_back_in_their_places_when_a_listing_ends() {
 }
 
 #[test]
-fn to_look_counts_towards_no_delivery_limit() {
+fn listing_counts_towards_no_delivery_limit() {
     let version = env::shared().version();
     if version < Version(4, 3, 0) {
-        env::left_out(version, "whatever is given back counts before 4.3");
+        env::left_out(version, "every requeue counts before 4.3");
         return;
     }
     let admin = with_many_dead_letters("quorum", 2);
@@ -102,7 +102,7 @@ fn to_look_counts_towards_no_delivery_limit() {
 }
 
 #[test]
-fn they_are_dropped_when_the_user_means_it() {
+fn dropping_needs_consent() {
     let admin = with_dead_letters("dropped", &[("1", "a"), ("2", "b"), ("3", "c")]);
     let dead = format!("{}.dead", admin.queue);
     let asked = worker(&admin, &["--drop-dead"]).expect(1);

@@ -66,6 +66,9 @@ mod saved_files;
 /// What a worker does without working.
 mod dead_letters;
 
+/// The subcommands that observe and clean up a queue.
+mod administration;
+
 /// Tasks that are taken back.
 mod cancelling;
 

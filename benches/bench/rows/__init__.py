@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ..row import Row
-from . import bulk, commands, consume, lines, one, wait
+from . import bulk, commands, consume, fleet, lines, one, wait
 
 
 def all_rows(quick: bool) -> list[Row]:
-    modules = [one, bulk, consume, commands, lines, wait]
+    modules = [one, bulk, consume, commands, lines, wait, fleet]
     return [row for module in modules for row in module.rows(quick)]
