@@ -163,8 +163,8 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
         })
     };
     let delays = DelayFinder::new(config).search(connection)?;
-    if let Some(fault) = delays.fault {
-        return Err(fault);
+    if let Some(fault) = delays.fault() {
+        return Err(fault.clone());
     }
     for delay in delays.found.into_keys().rev().map(Destination::Delay) {
         let arguments = delay.arguments(&config.queue, QueueType::Quorum);

@@ -2,8 +2,8 @@
 
 use super::config::{Config, Refresh};
 use super::observe::{DelayFinder, Poller, StatsPoller, paused_workers, repeat, work_queue};
-use crate::amqp::Declared;
-use crate::base::Fault;
+use crate::amqp::{Connection, Declared};
+use crate::base::{Fault, Kind};
 use crate::management::QueueStats;
 use crate::output::{Fields, Report};
 use crate::queues::{QueueName, inspect};
@@ -22,7 +22,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             Ok(Counts {
                 at: Instant::now(),
                 work: work_queue(connection, name)?,
-                in_delay_queues: delays.search(connection)?.tasks(),
+                in_delay_queues: count_delayed(&mut delays, connection, report)?,
                 dead: inspect(connection, config.dead_letters.as_str())?
                     .unwrap_or_default()
                     .ready,
@@ -41,6 +41,24 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
         report.flush();
         report.result()
     })
+}
+
+/// Counts the delayed tasks. `--status` does not require permission to read the index.
+fn count_delayed(
+    finder: &mut DelayFinder,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<u64, Fault> {
+    let queues = finder.search(connection)?;
+    if let Some(fault) = &queues.index_fault {
+        let text = format!("retries with unusual delays may not be counted: {fault}");
+        match fault.kind {
+            Kind::Refused => report.detail(&text),
+            _ => report.warn(&text),
+        }
+    }
+    let tasks = queues.tasks();
+    queues.refusal.map_or(Ok(tasks), Err)
 }
 
 #[derive(Clone, Copy)]

@@ -92,7 +92,7 @@ fn has_blind_spot(snapshot: &Snapshot) -> bool {
 
 /// Fails if a permission is missing, which no amount of waiting would fix.
 fn check_permissions(snapshot: &Snapshot) -> Result<(), Fault> {
-    let mut faults = snapshot.survey_fault.iter().chain(&snapshot.delays.fault);
+    let mut faults = snapshot.survey_fault.iter().chain(snapshot.delays.fault());
     let Some(fault) = faults.find(|fault| fault.kind == Kind::Refused) else {
         return Ok(());
     };

@@ -21,11 +21,18 @@ const MAX_HINTS: usize = 1000;
 pub struct DelayQueues {
     pub found: BTreeMap<Duration, Declared>,
     pub has_index: bool,
-    /// Why the index, or a queue that is known to exist, could not be read.
-    pub fault: Option<Fault>,
+    /// Why the index could not be read.
+    pub index_fault: Option<Fault>,
+    /// The refusal to count a queue that is known to exist, or that workers are configured to use.
+    pub refusal: Option<Fault>,
 }
 
 impl DelayQueues {
+    /// Why queues may be missing from the result.
+    pub fn fault(&self) -> Option<&Fault> {
+        self.refusal.as_ref().or(self.index_fault.as_ref())
+    }
+
     pub fn tasks(&self) -> u64 {
         self.found
             .values()
@@ -80,7 +87,7 @@ impl DelayFinder {
                 self.known
                     .extend(entries.flat_map(|entry| entry.parse::<u64>()));
             }
-            Err(fault) => queues.fault = Some(fault),
+            Err(fault) => queues.index_fault = Some(fault),
         }
         let mut candidates = &self.known | &self.hints;
         let is_guessing = self
@@ -105,7 +112,7 @@ impl DelayFinder {
                 Ok(None) => {}
                 Err(fault) if fault.kind != Kind::Refused => return Err(fault),
                 Err(fault) if self.known.contains(&ms) || self.hints.contains(&ms) => {
-                    queues.fault = Some(fault)
+                    queues.refusal = Some(fault);
                 }
                 Err(_) => {}
             }

@@ -71,7 +71,7 @@ impl Snapshot {
         let found = self.delays.tasks();
         // Silent consumers may be workers that do not maintain the index.
         let all_found =
-            self.delays.fault.is_none() && (self.delays.has_index || self.is_complete());
+            self.delays.fault().is_none() && (self.delays.has_index || self.is_complete());
         match self.stats.and_then(|stats| stats.delayed) {
             Some(listed) => Count::Exactly(listed.max(found)),
             None if all_found => Count::Exactly(found),
@@ -128,7 +128,7 @@ impl Snapshot {
                 "no reply from {consumers}: frozen, an earlier release, foreign or restricted"
             )),
         }
-        if let (Some(fault), None) = (&self.delays.fault, self.delayed().exact()) {
+        if let (Some(fault), None) = (self.delays.fault(), self.delayed().exact()) {
             spots.push(format!("cannot find all delayed tasks: {fault}"));
         }
         spots
