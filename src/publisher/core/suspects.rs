@@ -204,6 +204,10 @@ pub(super) fn blame(fault: &Fault) -> Blame {
         // It is about a result that waits for its turn.
         return Blame::Nobody;
     }
+    if fault.is_limit() {
+        // A limit concerns a connection, channel or queue, never a message.
+        return Blame::Nobody;
+    }
     match fault.reply().map(|reply| reply.code) {
         // 505 where the client library has answered in the middle of a message.
         None | Some(320 | 404 | 505) => Blame::Nobody,

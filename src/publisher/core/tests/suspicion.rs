@@ -249,3 +249,16 @@ fn connections_that_break_without_a_word_blame_nobody() {
     assert_eq!(published(&bench.pass()), [1]);
     assert_eq!(bench.ack(1), [safe(1, "q.dead")]);
 }
+
+#[test]
+fn channel_limit_is_not_blamed_on_a_message() {
+    let text = "NOT_ALLOWED - number of channels opened for user 'u' has reached the maximum \
+                allowed user limit of 2";
+    let mut bench = Bench::new(config());
+    bench.publish(1, dead());
+    for _ in 0..3 {
+        let did = bench.handle(Input::ConnectionLost(closed(530, text)));
+        assert_eq!(published(&bench.go_on(did)), [1]);
+    }
+    assert_eq!(bench.ack(1), [safe(1, "q.dead")]);
+}
