@@ -1,30 +1,29 @@
-//! The state of the connection, and of the channel that is published on; and since when nothing was heard.
+//! The state of the connection and the publishing channel, including the stall timer.
 //!
-//! A message that still leaves cannot be confirmed, however long it takes: what counts is the time
-//! since all that was published has left.
+//! The broker cannot confirm a message that is still being written, so the stall timer runs only
+//! from the moment the published bytes have been written.
 
 use crate::base::Backoff;
 use std::time::{Duration, Instant};
 
-/// How long to wait before a channel is opened again that was closed for an unknown reason.
-const FIRST_CHANNEL: Duration = Duration::from_millis(10);
+/// The initial delay before reopening a channel that the broker closed.
+const MIN_CHANNEL_BACKOFF: Duration = Duration::from_millis(10);
 
-/// This many connections in a row that break without a word, and without anything confirmed, are no
-/// chance: a message may be the cause.
-const NO_CHANCE: u32 = 3;
+/// After more unexplained connection losses in a row than this, a message is the suspected cause.
+const MAX_UNEXPLAINED_LOSSES: u32 = 3;
 
-/// A connection that stood for this time was of use, also if nothing was confirmed over it: `--retry-for` is about
-/// brokers that cannot be reached.
-const STANDS: Duration = Duration::from_secs(10);
+/// A connection that lasts this long restarts the `--retry-for` period even without a confirm,
+/// because that option is about unreachable brokers.
+const STABLE_AFTER: Duration = Duration::from_secs(10);
 
-/// A connection over which all went well for this time says nothing of how patient the one before it had to be.
-const WELL: Duration = Duration::from_secs(10 * 60);
+/// A connection that works for this long resets the doubled stall timeouts.
+const HEALTHY_AFTER: Duration = Duration::from_secs(10 * 60);
 
-/// How many bytes may wait to leave. A broker that is out of memory stops reading before it says so, and handing over
-/// more would wait with it.
-const UNSENT: u64 = 8 << 20;
+/// The limit on queued but unwritten bytes. A broker that is low on memory stops reading before it
+/// sends `connection.blocked`, and queueing more would block the driver.
+const MAX_UNWRITTEN_BYTES: u64 = 8 << 20;
 
-/// How far a connection or channel is.
+/// The lifecycle phase of a connection or channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConnectionPhase {
     Closed,
@@ -32,30 +31,30 @@ pub(super) enum ConnectionPhase {
     Open,
 }
 
-/// The connection and its channel.
+/// The state of the connection and its publishing channel.
 #[derive(Debug)]
 pub(super) struct ConnectionState {
     pub(super) phase: ConnectionPhase,
     pub(super) channel: ConnectionPhase,
-    /// The broker takes nothing for now; why.
+    /// The broker's reason for blocking the connection, if it is blocked.
     pub(super) blocked: Option<String>,
-    /// Since when the broker could have confirmed the oldest message in flight, and has not.
-    pub(super) silent_since: Instant,
-    /// A count of bytes of this connection: once this many have left, it has the message.
-    mark: u64,
-    /// Bytes that were handed over for sending, at least.
-    handed: u64,
-    /// Bytes that have left.
+    /// The start of the stall timer: when the oldest in-flight message could first be confirmed.
+    pub(super) stall_timer_start: Instant,
+    /// The byte count at which the oldest in-flight message has been written completely.
+    oldest_end: u64,
+    /// A lower bound on the bytes queued for writing.
+    queued: u64,
+    /// The bytes written so far.
     written: u64,
-    steps: Backoff,
-    channel_steps: Backoff,
-    /// No channel is opened before this moment.
-    pub(super) channel_from: Option<Instant>,
-    /// Connections that broke in a row without a word, while messages were in flight and none was settled.
-    pub(super) broke: u32,
-    /// When the first connection was lost since something was confirmed.
+    backoff: Backoff,
+    channel_backoff: Backoff,
+    /// The earliest time to open a channel.
+    pub(super) channel_not_before: Option<Instant>,
+    /// Consecutive unexplained connection losses with messages in flight and none settled.
+    pub(super) unexplained_losses: u32,
+    /// The time of the first connection loss since the last confirm.
     lost_since: Option<Instant>,
-    opened: Instant,
+    opened_at: Instant,
 }
 
 impl ConnectionState {
@@ -64,37 +63,37 @@ impl ConnectionState {
             phase: ConnectionPhase::Closed,
             channel: ConnectionPhase::Closed,
             blocked: None,
-            silent_since: now,
-            mark: 0,
-            handed: 0,
+            stall_timer_start: now,
+            oldest_end: 0,
+            queued: 0,
             written: 0,
-            steps: Backoff::default(),
-            channel_steps: Backoff::new(FIRST_CHANNEL, Backoff::MAX),
-            channel_from: None,
-            broke: 0,
+            backoff: Backoff::default(),
+            channel_backoff: Backoff::new(MIN_CHANNEL_BACKOFF, Backoff::MAX),
+            channel_not_before: None,
+            unexplained_losses: 0,
             lost_since: None,
-            opened: now,
+            opened_at: now,
         }
     }
 
-    /// A connection stands.
-    pub(super) fn opened(&mut self, now: Instant) {
+    /// Records that a connection was opened.
+    pub(super) fn on_opened(&mut self, now: Instant) {
         self.phase = ConnectionPhase::Open;
-        self.opened = now;
-        self.channel_from = None;
-        self.handed = 0;
+        self.opened_at = now;
+        self.channel_not_before = None;
+        self.queued = 0;
         self.written = 0;
     }
 
-    /// Whether a message may be the cause that connections break without a word.
+    /// Whether unexplained losses are frequent enough to suspect a message.
     pub(super) fn is_suspicious(&self) -> bool {
-        self.broke > NO_CHANCE
+        self.unexplained_losses > MAX_UNEXPLAINED_LOSSES
     }
 
-    /// It is gone. Returns the time since the first loss after the last confirm.
-    pub(super) fn lost(&mut self, now: Instant) -> Duration {
-        let stood = now.saturating_duration_since(self.opened);
-        if self.phase == ConnectionPhase::Open && stood >= STANDS {
+    /// Records a connection loss. Returns the time since the first loss after the last confirm.
+    pub(super) fn on_lost(&mut self, now: Instant) -> Duration {
+        let uptime = now.saturating_duration_since(self.opened_at);
+        if self.phase == ConnectionPhase::Open && uptime >= STABLE_AFTER {
             self.lost_since = None;
         }
         self.phase = ConnectionPhase::Closed;
@@ -103,70 +102,71 @@ impl ConnectionState {
         now.saturating_duration_since(*self.lost_since.get_or_insert(now))
     }
 
-    /// The channel is gone, and the connection stands.
-    pub(super) fn channel_closed(&mut self, now: Instant) {
+    /// Records that the broker closed only the channel.
+    pub(super) fn on_channel_closed(&mut self, now: Instant) {
         self.channel = ConnectionPhase::Closed;
-        self.channel_from = Some(now + self.channel_steps.step());
+        self.channel_not_before = Some(now + self.channel_backoff.step());
     }
 
-    /// Something was confirmed: all is well.
-    pub(super) fn confirmed(&mut self) {
+    /// Resets the backoffs after a confirm.
+    pub(super) fn on_confirm(&mut self) {
         if self.lost_since.take().is_some() {
-            self.steps.reset();
+            self.backoff.reset();
         }
-        self.channel_steps.reset();
+        self.channel_backoff.reset();
     }
 
-    /// How long to wait before connecting. The first time, not at all.
-    pub(super) fn pause(&mut self) -> Duration {
+    /// Returns the next reconnect delay, which is zero for the first connection.
+    pub(super) fn next_delay(&mut self) -> Duration {
         match self.lost_since {
             None => Duration::ZERO,
-            Some(_) => self.steps.step(),
+            Some(_) => self.backoff.step(),
         }
     }
 
-    /// Whether all went well for long before the present silence.
-    pub(super) fn went_well(&self) -> bool {
-        self.silent_since >= self.opened + WELL
+    /// Whether the connection worked for [`HEALTHY_AFTER`] before the stall timer last started.
+    pub(super) fn was_healthy(&self) -> bool {
+        self.stall_timer_start >= self.opened_at + HEALTHY_AFTER
     }
 
     pub(super) fn is_open(&self) -> bool {
         self.phase == ConnectionPhase::Open
     }
 
-    /// Whether messages may be handed over, with `in_flight` already. The bytes of a closed channel may never leave,
-    /// so with none in flight there is always room for one.
+    /// Whether another message may be published. With none in flight the unwritten bytes are
+    /// ignored, because those of a closed channel may never be written.
     pub(super) fn may_publish(&self, in_flight: usize) -> bool {
-        let unsent = self.handed.saturating_sub(self.written);
+        let unwritten = self.queued.saturating_sub(self.written);
         self.channel == ConnectionPhase::Open
             && self.blocked.is_none()
-            && (in_flight == 0 || unsent < UNSENT)
+            && (in_flight == 0 || unwritten < MAX_UNWRITTEN_BYTES)
     }
 
-    /// A message of at least `bytes` is handed over.
-    pub(super) fn hand_over(&mut self, bytes: usize) {
+    /// Records that a message of at least `bytes` was queued for writing.
+    pub(super) fn record_queued(&mut self, bytes: usize) {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
-        self.handed = self.handed.max(self.written).saturating_add(bytes);
+        self.queued = self.queued.max(self.written).saturating_add(bytes);
     }
 
-    /// All that was handed over is settled. The bytes of a closed channel may never leave.
-    pub(super) fn all_left(&mut self) {
-        self.handed = self.written;
+    /// Resets the unwritten count once nothing is in flight. A closed channel's bytes may never be
+    /// written.
+    pub(super) fn reset_unwritten(&mut self) {
+        self.queued = self.written;
     }
 
-    /// The oldest message in flight is another one, or the time that has passed is no silence.
-    pub(super) fn listen_anew(&mut self, now: Instant) {
-        self.silent_since = now;
-        self.mark = self.handed;
+    /// Restarts the stall timer, for a new oldest message or after a period that does not count.
+    pub(super) fn restart_stall_timer(&mut self, now: Instant) {
+        self.stall_timer_start = now;
+        self.oldest_end = self.queued;
     }
 
-    /// `written` bytes have left so far. Whether more have than before, and of messages.
-    pub(super) fn left(&mut self, written: u64, now: Instant) -> bool {
-        let before = std::mem::replace(&mut self.written, written);
-        if written > before && before < self.mark {
-            self.silent_since = now;
+    /// Updates the total bytes written. Returns whether any of the new bytes belonged to messages.
+    pub(super) fn record_written(&mut self, written: u64, now: Instant) -> bool {
+        let previous = std::mem::replace(&mut self.written, written);
+        if written > previous && previous < self.oldest_end {
+            self.stall_timer_start = now;
         }
-        written > before && before < self.handed
+        written > previous && previous < self.queued
     }
 }
 

@@ -1,10 +1,10 @@
-//! How the core handles its inputs.
+//! Handles the core's inputs.
 
 use super::connection::ConnectionPhase;
-use super::in_flight::{Entry, Mark};
+use super::entry::{Entry, EntryState};
 use super::io::{Action, Content, Input, Message, Notice, Scope, Sent, Upkeep};
-use super::pace::Refusal;
-use super::route::{QueueState, WORK, first_state};
+use super::route::{QueueState, WORK_ROUTE, initial_state};
+use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
 use crate::amqp::{Confirm, PublishNews};
 use crate::base::{Fault, Kind};
@@ -12,64 +12,63 @@ use crate::queues::{Declare, Destination};
 use std::time::Instant;
 
 impl<P: Content> Core<P> {
-    /// Takes in what happened.
+    /// Updates the state with an input that occurred at `now`.
     pub fn handle(&mut self, input: Input<P>, now: Instant) {
         if !matches!(input, Input::Message(_)) {
-            self.checked = None;
+            self.checked_at = None;
         }
         match input {
-            Input::Message(message) => self.message(message),
+            Input::Message(message) => self.on_message(message),
             Input::Withdraw(number) => self.withdraw(number),
-            Input::Answered(number) => self.answered(number, now),
-            Input::Connected { looks } => self.connected(looks, now),
+            Input::Answered(number) => self.on_result(number, now),
+            Input::Connected { looks } => self.on_connected(looks, now),
             Input::ConnectFailed(fault) => {
-                self.connection.lost(now);
-                // Where that may pass, it is tried again.
+                self.connection.on_lost(now);
+                // Without a retry limit, the next poll retries a transient failure.
                 if !fault.is_transient() || self.config.retry_for.is_some() {
                     self.outbox.push_back(Action::GiveUp(fault));
                 }
             }
-            Input::ChannelOpened => self.channel_opened(now),
-            Input::Answer { number, answer } => self.answer(number, answer, now),
-            Input::News(news) => self.news(news, now),
-            Input::ChannelClosed(fault) => self.channel_closed(&fault, now),
-            Input::ConnectionLost(fault) => self.connection_lost(fault, now),
-            Input::Written(bytes) => self.written(bytes, now),
+            Input::ChannelOpened => self.on_channel_opened(now),
+            Input::Answer { number, answer } => self.on_declare_reply(number, answer, now),
+            Input::News(event) => self.on_publish_event(event, now),
+            Input::ChannelClosed(fault) => self.on_channel_closed(&fault, now),
+            Input::ConnectionLost(fault) => self.on_connection_lost(fault, now),
+            Input::Written(bytes) => self.on_written(bytes, now),
         }
     }
 
-    /// A connection was made on which frames have `frame_max` bytes at most. To be told before
-    /// [`Input::Connected`].
+    /// Sets the negotiated maximum frame size. Call this before passing [`Input::Connected`].
     pub fn agreed(&mut self, frame_max: usize) {
-        self.limits.agreed(frame_max);
+        self.limits.set_frame_max(frame_max);
         self.refuse_too_large();
     }
 
-    fn news(&mut self, news: PublishNews, now: Instant) {
-        match news {
+    fn on_publish_event(&mut self, event: PublishNews, now: Instant) {
+        match event {
             PublishNews::Settled {
                 tag,
                 multiple,
                 verdict,
-            } => self.settled(tag, multiple, verdict, now),
+            } => self.on_settled(tag, multiple, verdict, now),
             PublishNews::Returned { queue, id, reason } => {
-                self.returned(&queue, id.as_deref(), &reason, now);
+                self.on_returned(&queue, id.as_deref(), &reason, now);
             }
             PublishNews::Blocked(reason) => {
                 if self.connection.blocked.as_ref() != Some(&reason) {
-                    self.tell(Notice::Blocked(reason.clone()));
+                    self.notify(Notice::Blocked(reason.clone()));
                 }
                 self.connection.blocked = Some(reason);
             }
             PublishNews::Unblocked => {
-                self.tell(Notice::Unblocked);
+                self.notify(Notice::Unblocked);
                 self.connection.blocked = None;
-                self.connection.listen_anew(now);
+                self.connection.restart_stall_timer(now);
             }
         }
     }
 
-    fn message(
+    fn on_message(
         &mut self,
         Message {
             number,
@@ -79,18 +78,18 @@ impl<P: Content> Core<P> {
     ) {
         let entry = Entry {
             number,
-            route: self.routes.find(&to, &self.config),
+            route: self.routes.find_or_insert(&to, &self.config),
             to,
-            mark: Mark::None,
+            state: EntryState::Pending,
             sent: Sent::No,
             suspicion: None,
             payload,
         };
-        if self.limits.is_dead_end(&entry.to) {
-            return self.confirmed(entry);
+        if self.limits.is_unreachable(&entry.to) {
+            return self.confirm(entry);
         }
-        match self.limits.refuse(&entry.payload) {
-            Some(fault) => self.refused(entry, fault, Scope::Message),
+        match self.limits.violation(&entry.payload) {
+            Some(fault) => self.refuse(entry, fault, Scope::Message),
             None => self.routes[entry.route].waiting.push_back(entry),
         }
     }
@@ -106,139 +105,154 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Whether one in flight may have arrived. `None`: it has its verdict, or gets one later.
+    /// Withdraws an in-flight message and returns whether it may have arrived. Returns `None` if
+    /// its outcome was already reported or depends on the confirm.
     fn withdraw_in_flight(&mut self, number: u64) -> Option<Sent> {
         let is_blocked = self.connection.blocked.is_some();
-        let entry = self.in_flight.of_number(number)?;
-        let (mark, sent) = match entry.mark {
-            Mark::Answered => return None,
-            // No queue took it.
-            Mark::Returned => (Mark::Withdrawn, Some(entry.sent)),
-            // What a blocked broker does not read may take as long as it likes.
-            _ if is_blocked => (Mark::Withdrawn, Some(Sent::Perhaps)),
-            _ => (Mark::Unwanted, None),
+        let entry = self.in_flight.find_mut(number)?;
+        let (state, sent) = match entry.state {
+            EntryState::ResultReceived => return None,
+            // This attempt was unroutable, so only an earlier one can have arrived.
+            EntryState::Returned => (EntryState::Withdrawn, Some(entry.sent)),
+            // A blocked broker may delay the confirm indefinitely.
+            _ if is_blocked => (EntryState::Withdrawn, Some(Sent::Perhaps)),
+            _ => (EntryState::Withdrawing, None),
         };
-        entry.mark = mark;
+        entry.state = state;
         sent
     }
 
-    fn answered(&mut self, number: u64, now: Instant) {
+    fn on_result(&mut self, number: u64, now: Instant) {
         self.progress = now;
-        self.connection.confirmed();
-        if let Some(entry) = self.in_flight.of_number(number) {
-            entry.mark = Mark::Answered;
+        self.connection.on_confirm();
+        if let Some(entry) = self.in_flight.find_mut(number) {
+            entry.state = EntryState::ResultReceived;
         }
         for entry in self.routes.take_if(|entry| entry.number == number) {
-            self.confirmed(entry);
+            self.confirm(entry);
         }
     }
 
-    fn connected(&mut self, looks: bool, now: Instant) {
-        if looks && self.expects_work() {
-            // If it is not there the broker says so, and closes that channel.
-            self.routes[WORK].answers.push(Ok(()));
+    fn on_connected(&mut self, looks: bool, now: Instant) {
+        if looks && self.expects_work_queue() {
+            // Assume that the queue exists. Otherwise the broker closes the first channel with 404.
+            self.routes[WORK_ROUTE].replies.push(Ok(()));
         }
-        self.connection.opened(now);
-        if let Some(since) = self.down_since.take() {
+        self.connection.on_opened(now);
+        if let Some(since) = self.disconnected_since.take() {
             self.progress += now.saturating_duration_since(since);
         }
     }
 
-    fn channel_opened(&mut self, now: Instant) {
-        // What the one before had in flight is of no more use.
-        let left = self.take_in_flight(Sent::Perhaps);
-        self.routes.take_back(left);
+    fn on_channel_opened(&mut self, now: Instant) {
+        // The previous channel's confirms will never arrive.
+        let unconfirmed = self.take_in_flight(Sent::Perhaps);
+        self.routes.requeue(unconfirmed);
         self.connection.channel = ConnectionPhase::Open;
         for index in 0..self.routes.list.len() {
             self.declare_found(index);
-            self.routes[index].pace.wants_channel = false;
+            self.routes[index].throttle.wants_channel = false;
         }
-        self.connection.listen_anew(now);
+        self.connection.restart_stall_timer(now);
     }
 
-    fn written(&mut self, bytes: u64, now: Instant) {
+    fn on_written(&mut self, bytes: u64, now: Instant) {
         let mut routes = self.routes.list.iter();
-        if self.connection.left(bytes, now) && routes.all(|route| route.pace.refusal().is_none()) {
+        let has_progressed = self.connection.record_written(bytes, now);
+        if has_progressed && routes.all(|route| route.throttle.refusal().is_none()) {
             self.progress = now;
         }
     }
 
-    pub(super) fn settled(&mut self, tag: u64, multiple: bool, verdict: Confirm, now: Instant) {
-        let (oldest, open) = (self.in_flight.first, self.in_flight.len());
-        let (routes, outbox) = (&mut self.routes, &mut self.outbox);
-        let mut again = Vec::new();
+    pub(super) fn on_settled(&mut self, tag: u64, multiple: bool, verdict: Confirm, now: Instant) {
+        let first_tag_before = self.in_flight.first_tag();
+        let len_before = self.in_flight.len();
+        let routes = &mut self.routes;
+        let outbox = &mut self.outbox;
+        let mut republish = Vec::new();
         let mut unroutable = Vec::new();
-        let mut taken = false;
+        let mut any_accepted = false;
         self.in_flight.settle(tag, multiple, |mut entry| {
-            // It is not the cause of anything.
+            // A settled message did not close the channel.
             entry.suspicion = None;
             let route = &mut routes[entry.route];
-            route.pace.window.remove(entry.payload.body_len());
-            let is_taken = match (verdict, entry.mark) {
-                (_, Mark::Withdrawn) => return,
-                (Confirm::Nack, Mark::Unwanted) => {
+            route.throttle.window.remove(entry.payload.body_len());
+            let is_accepted = match (verdict, entry.state) {
+                (_, EntryState::Withdrawn) => return,
+                (Confirm::Nack, EntryState::Withdrawing) => {
                     return outbox.push_back(withdrawn(entry.number, entry.sent));
                 }
-                (_, Mark::Answered) | (Confirm::Ack, Mark::None | Mark::Unwanted) => true,
-                // A result that nobody can receive counts as confirmed.
+                (_, EntryState::ResultReceived)
+                | (Confirm::Ack, EntryState::Pending | EntryState::Withdrawing) => true,
+                // A result that no client can receive counts as confirmed.
                 _ => matches!(entry.to, Destination::Reply(_)),
             };
-            if is_taken {
-                taken = true;
-                route.confirmed();
+            if is_accepted {
+                any_accepted = true;
+                route.on_confirm();
                 outbox.push_back(confirmed(entry, &route.queue));
             } else if verdict == Confirm::Ack {
                 unroutable.push(entry);
             } else {
-                route.pace.refused(Refusal::Nack, now);
-                again.push(entry);
+                route.throttle.on_refusal(Refusal::Nack, now);
+                republish.push(entry);
             }
         });
-        if self.in_flight.len() < open {
-            self.connection.broke = 0;
+        if self.in_flight.len() < len_before {
+            self.connection.unexplained_losses = 0;
         }
         if self.in_flight.is_empty() {
-            self.connection.all_left();
+            self.connection.reset_unwritten();
         }
-        if self.in_flight.first > oldest {
-            self.connection.listen_anew(now);
+        if self.in_flight.first_tag() > first_tag_before {
+            self.connection.restart_stall_timer(now);
         }
-        if taken {
+        if any_accepted {
             self.progress = now;
-            self.connection.confirmed();
+            self.connection.on_confirm();
         }
-        self.routes.take_back(again);
-        self.unroutable(unroutable);
+        self.routes.requeue(republish);
+        self.on_unroutable(unroutable);
     }
 
-    /// No queue took these.
-    fn unroutable(&mut self, entries: Vec<Entry<P>>) {
+    /// Retries returned messages, or refuses them if the missing work queue may not be declared.
+    fn on_unroutable(&mut self, entries: Vec<Entry<P>>) {
         let Some(first) = entries.first() else { return };
         let work = &self.config.work;
         let route = &self.routes[first.route];
-        let fails = first.route == WORK
+        let is_permanent = first.route == WORK_ROUTE
             && work.declare == Declare::No
             && self.config.upkeep != Upkeep::Others;
-        let fault = route.pace.refusal().filter(|_| fails).map(|refusal| {
-            let text = refusals::refusal(refusal, &route.queue, work.declare);
-            Fault::new(Kind::NotTaken, text)
-        });
+        let fault = route
+            .throttle
+            .refusal()
+            .filter(|_| is_permanent)
+            .map(|refusal| {
+                let text = refusals::describe(refusal, &route.queue, work.declare);
+                Fault::new(Kind::NotTaken, text)
+            });
         let Some(fault) = fault else {
-            let again = entries.into_iter().map(|entry| Entry {
-                mark: Mark::None,
+            let republish = entries.into_iter().map(|entry| Entry {
+                state: EntryState::Pending,
                 ..entry
             });
-            return self.routes.take_back(again.collect());
+            return self.routes.requeue(republish.collect());
         };
         for entry in entries {
-            self.refused(entry, fault.clone(), Scope::Destination);
+            self.refuse(entry, fault.clone(), Scope::Destination);
         }
     }
 
-    pub(super) fn returned(&mut self, queue: &str, id: Option<&str>, reason: &str, now: Instant) {
-        // Work queues have no such names: it is an address that the broker made up.
+    pub(super) fn on_returned(
+        &mut self,
+        queue: &str,
+        id: Option<&str>,
+        reason: &str,
+        now: Instant,
+    ) {
+        // Only broker-generated reply addresses have this prefix.
         if queue.starts_with("amq.") {
-            // A result that nobody takes.
+            // The client waiting for this result is gone.
             return;
         }
         // Two delays may share a queue.
@@ -247,25 +261,25 @@ impl<P: Content> Core<P> {
             .filter(|&index| &*self.routes[index].queue == queue)
             .collect();
         if routes.is_empty() {
-            routes.push(WORK);
+            routes.push(WORK_ROUTE);
         }
-        for (number, sent) in self.in_flight.came_back(&routes, id) {
+        for (number, sent) in self.in_flight.mark_returned(&routes, id) {
             self.outbox.push_back(withdrawn(number, sent));
         }
         for index in routes {
             let route = &mut self.routes[index];
-            let is_result = matches!(route.real, Destination::Results(_));
-            // It may be gone. An answer that is awaited will show it.
-            if !route.is_asked() {
+            let is_result = matches!(route.actual, Destination::Results(_));
+            // The queue may have been deleted. A pending request will detect that anyway.
+            if !route.is_requested() {
                 route.state = if is_result {
                     QueueState::Unknown
                 } else {
-                    first_state(&route.real, &self.config)
+                    initial_state(&route.actual, &self.config)
                 };
             }
             if !is_result {
                 let reason = reason.to_owned();
-                route.pace.refused(Refusal::Unroutable(reason), now);
+                route.throttle.on_refusal(Refusal::Unroutable(reason), now);
             }
         }
     }

@@ -1,6 +1,6 @@
-//! What the core is told ([`Input`]), what it wants done ([`Action`]), and what it is set up with ([`Config`]).
+//! The core's interface: [`Input`], [`Action`] and [`Config`].
 
-use super::pace::{Refusal, Size};
+use super::throttle::{Refusal, Size};
 use crate::amqp::{PublishNews, QueueArguments};
 use crate::base::Fault;
 use crate::queues::{Ask, Care, Destination, QueueType, WorkQueue};
@@ -8,180 +8,180 @@ use crate::task::Task;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What the core is told, with the present time.
+/// An event for the core to handle.
 #[derive(Debug)]
 pub enum Input<P> {
-    /// A message to be confirmed.
+    /// A new message to publish.
     Message(Message<P>),
-    /// The message of this number is not to be sent any more. Answered by [`PublishOutcome::Withdrawn`],
-    /// or by the verdict that was faster.
+    /// Stop publishing the message with this number. Its outcome is [`PublishOutcome::Withdrawn`]
+    /// unless another outcome comes first.
     Withdraw(u64),
-    /// The result of the task of this number came: so the broker took it, confirmed or not.
+    /// The result of the task with this number arrived, which proves that the broker accepted it.
     Answered(u64),
-    /// Answers [`Action::Connect`].
+    /// [`Action::Connect`] succeeded.
     Connected {
-        /// As the first channel opens, it looks for the queue that [`Action::Connect`] names. Where that is
-        /// missing, the broker closes the channel with 404, and takes nothing that was published on it.
+        /// Whether the first channel passively declares the queue named in [`Action::Connect`]. If
+        /// the queue is missing, the broker closes the channel with 404 and discards its messages.
         looks: bool,
     },
-    /// Answers [`Action::Connect`]: no further try will help, or it took too long.
+    /// [`Action::Connect`] failed permanently or timed out.
     ConnectFailed(Fault),
-    /// Answers [`Action::OpenChannel`].
+    /// [`Action::OpenChannel`] succeeded.
     ChannelOpened,
-    /// Answers [`Action::Ask`]. A refusal closes the channel on which it was asked, which must not be the
-    /// one that is published on.
+    /// The reply to [`Action::Ask`]. A refusal closes the request's channel, so that must not be
+    /// the publishing channel.
     Answer {
-        /// The question's number.
+        /// The request's number.
         number: u64,
-        /// What the broker says.
+        /// Success, or the broker's refusal.
         answer: Result<(), Fault>,
     },
-    /// What the broker says of the publishes of the present channel.
+    /// A broker event on the current publishing channel.
     News(PublishNews),
-    /// The broker has closed the channel that is published on; the connection stands.
+    /// The broker closed the publishing channel; the connection is still open.
     ChannelClosed(Fault),
-    /// The connection is gone. The fault has the broker's code and words if it said why.
+    /// The connection was lost. The fault includes the broker's reply, if there was one.
     ConnectionLost(Fault),
-    /// The number of bytes that have left over this connection so far.
+    /// The total bytes written on the current connection.
     Written(u64),
 }
 
-/// What the core wants done next.
+/// The next step for the driver to perform.
 #[derive(Debug)]
 pub enum Action<'a, P> {
-    /// Connect after a pause, to which jitter may be added. Answered by [`Input::Connected`] or
+    /// Connect after a delay, optionally with jitter. Report [`Input::Connected`] or
     /// [`Input::ConnectFailed`].
     Connect {
-        /// How long to wait first.
+        /// The delay before connecting.
         pause: Duration,
-        /// A queue that is expected to be there.
+        /// A queue for the first channel to declare passively.
         look_for: Option<String>,
     },
-    /// End the connection at once: it is given up. No answer.
+    /// Abort the connection. No input is expected in response.
     Disconnect,
-    /// Open a channel with confirms; it replaces the one before. Answered by
+    /// Open a new publishing channel in confirm mode, replacing the previous one. Report
     /// [`Input::ChannelOpened`], [`Input::ChannelClosed`] or [`Input::ConnectionLost`].
     OpenChannel,
-    /// Ask about a queue, on a channel of its own. Answered by [`Input::Answer`] or
+    /// Send a declare request on a separate channel. Report [`Input::Answer`] or
     /// [`Input::ConnectionLost`].
     Ask {
-        /// The question's number.
+        /// The request's number.
         number: u64,
-        /// What is asked.
+        /// The request to send.
         ask: Ask,
     },
-    /// Declare a queue on the channel that is published on, without waiting. A refusal closes that channel,
-    /// and the broker discards what was published after it.
+    /// Declare a queue on the publishing channel without waiting. A refusal closes the channel, and
+    /// the broker discards the messages published after the declaration.
     Declare {
-        /// Its name.
+        /// The queue's name.
         queue: String,
-        /// Its arguments.
+        /// The queue's arguments.
         arguments: QueueArguments,
     },
-    /// Publish on the present channel, as its next delivery tag.
+    /// Publish a message on the current channel, where it takes the next delivery tag.
     Publish {
-        /// Where to.
+        /// The routing key.
         queue: &'a str,
-        /// Which message.
+        /// The message's number.
         number: u64,
-        /// What.
+        /// The message's content.
         payload: &'a P,
     },
-    /// What became of a message.
+    /// Deliver a message's final outcome.
     PublishOutcome(PublishOutcome<P>),
-    /// Something for the user to know.
+    /// Show a notice to the user.
     Tell(Notice),
-    /// The work queue is of this type.
+    /// Record the detected type of the work queue.
     Learnt(QueueType),
-    /// The limits of the configuration are reached: give up. Messages without a verdict are still
-    /// here: take them out, or go on.
+    /// A configured timeout expired, or publishing is impossible. The core keeps the messages
+    /// without an outcome, so the caller can remove them or continue.
     GiveUp(Fault),
-    /// Nothing is to be done until something comes in, or this moment.
+    /// Wait for the next input, or until the given time.
     Wait(Option<Instant>),
 }
 
-/// What became of a message: one of these, once.
+/// The final outcome of a message, reported exactly once.
 #[derive(Debug)]
 pub enum PublishOutcome<P> {
-    /// It is safe.
+    /// The broker has taken responsibility for the message.
     Confirmed {
-        /// Which message.
+        /// The message's number.
         number: u64,
-        /// The queue that took it; empty for a result.
+        /// The queue that accepted the message; empty for a result sent to a reply address.
         queue: Arc<str>,
-        /// The message.
+        /// The message's content.
         payload: P,
     },
-    /// The broker will never take it.
+    /// The broker refuses the message permanently.
     Refused {
-        /// Which message.
+        /// The message's number.
         number: u64,
-        /// The message.
+        /// The message's content.
         payload: P,
-        /// Why.
+        /// The reason for the refusal.
         fault: Fault,
-        /// What the refusal concerns.
+        /// Whether other messages to the destination are affected too.
         scope: Scope,
     },
-    /// It is not sent any more, as its owner wished.
+    /// The message was withdrawn with [`Input::Withdraw`].
     Withdrawn {
-        /// Which message.
+        /// The message's number.
         number: u64,
-        /// Whether it may have arrived.
+        /// Whether the message may have reached its queue.
         sent: Sent,
     },
 }
 
-/// What a refusal concerns.
+/// The extent of a permanent refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// This message alone.
+    /// Only this message is refused.
     Message,
-    /// Whatever is sent to this destination.
+    /// Every message to this destination is refused.
     Destination,
 }
 
-/// What the user may want to know while messages are still tried.
+/// A temporary condition to report while publishing continues.
 #[derive(Debug)]
 pub enum Notice {
-    /// The connection was lost; messages that were in flight are sent again.
+    /// The connection was lost, and the in-flight messages will be republished.
     Lost {
-        /// Why.
+        /// The cause of the loss.
         fault: Fault,
-        /// How many.
+        /// The number of messages to republish.
         again: usize,
     },
-    /// A destination does not take messages for now; they are sent again.
+    /// A destination temporarily refuses messages, which will be retried.
     Refused {
-        /// Its queue.
+        /// The destination's queue.
         queue: Arc<str>,
-        /// How many messages wait.
+        /// The number of messages waiting for the destination.
         waiting: usize,
-        /// Why.
+        /// The latest refusal.
         refusal: Refusal,
     },
-    /// The broker takes nothing for now; why.
+    /// The broker has blocked publishing for the given reason.
     Blocked(String),
-    /// The broker takes messages again.
+    /// The broker accepts messages again.
     Unblocked,
 }
 
-/// A message with what is published.
+/// A payload that the core can publish.
 pub trait Content: 'static {
-    /// What is published.
+    /// The body and properties to publish.
     fn task(&self) -> &Task;
 
-    /// `message_id`, by which a message that came back is recognised.
+    /// The `message_id`, which identifies a returned message.
     fn id(&self) -> Option<&str> {
         self.task().properties.id()
     }
 
-    /// Bytes of the body.
+    /// The body size in bytes.
     fn body_len(&self) -> usize {
         self.task().body.len()
     }
 
-    /// Bytes of the content header frame's payload. It cannot be split over frames.
+    /// The payload size of the content header, which must fit into one frame.
     fn header_len(&self) -> usize {
         self.task().properties.header_len()
     }
@@ -193,54 +193,52 @@ impl Content for Task {
     }
 }
 
-/// A message to be confirmed.
+/// A message to publish.
 #[derive(Clone, Debug)]
 pub struct Message<P> {
-    /// Its number, which is also in its verdict. Of messages to one destination those with smaller
-    /// numbers are sent first.
+    /// Identifies the message in its outcome. Each destination publishes lower numbers first.
     pub number: u64,
-    /// Where it goes.
+    /// The message's destination.
     pub to: Destination,
-    /// What it consists of.
+    /// The message's content.
     pub payload: P,
 }
 
-/// Whether a message without a verdict may have arrived.
+/// Whether an unconfirmed message may have reached its queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// It did not: it was never sent, or the broker refused it.
+    /// The message was never published, or the broker refused it.
     No,
-    /// It may have.
+    /// The message was published, and its fate is unknown.
     Perhaps,
 }
 
-/// How messages are sent.
+/// The publisher's settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The work queue.
     pub work: WorkQueue,
-    /// Who makes sure of it.
+    /// Who declares the work queue.
     pub upkeep: Upkeep,
-    /// Its type, which the dead-letter queue is to have as well.
+    /// The work queue's type, which the dead-letter queue also gets.
     pub queue_type: QueueType,
-    /// How many may be unconfirmed for each destination.
+    /// The limit on unconfirmed messages per destination.
     pub window: Size,
-    /// How long the broker may go without confirming anything, while a connection stands.
+    /// The maximum connected time without a confirm.
     pub confirm_timeout: Option<Duration>,
-    /// How long connections may be lost one after the other with nothing confirmed.
+    /// How long to keep reconnecting while nothing is confirmed.
     pub retry_for: Option<Duration>,
-    /// How long a channel is kept on which the broker refuses messages. A new one may help, where
-    /// a queue's leader has died; but results come to the channel that their tasks were sent on.
+    /// How long to keep a channel on which messages are nacked. A new channel can help after a
+    /// queue's leader has died, but it loses the direct replies addressed to the old one.
     pub keep_channel: Duration,
 }
 
-/// Who makes sure of the work queue.
+/// Who is responsible for declaring the work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Upkeep {
-    /// This core, over a connection that it makes at once; also before a message goes to a delay queue:
-    /// without the work queue the message would not come back.
+    /// This core connects immediately and declares the work queue. It does so for delayed messages
+    /// too, which would otherwise be dropped when their delay expires.
     Ours(Care),
-    /// Somebody else on another connection: it is there, or comes back. A connection is made when there is
-    /// something to send.
+    /// Another connection keeps the queue declared. The core connects only when it has a message.
     Others,
 }

@@ -1,57 +1,60 @@
-//! The publishing core: gets each message confirmed, or finds out why that cannot be.
+//! The publisher's state machine, which gets each message confirmed or determines why it cannot be.
 //!
-//! A state machine without I/O, threads, clock or randomness. [`Core::handle`] takes an [`Input`]
-//! and the present time; [`Core::poll`] returns the next [`Action`] until that is
-//! [`Action::Wait`]. Its driver carries out the actions and hands back their results: `driver` with
-//! a real broker, a simulation with a model of one.
+//! The core has no I/O, threads, clock or randomness. [`Core::handle`] takes an [`Input`] and the
+//! current time, and [`Core::poll`] returns [`Action`]s until [`Action::Wait`]. A driver performs
+//! the actions and feeds back their results, using a real broker or the simulation's model.
 //!
-//! What it promises:
-//! - Each message gets exactly one [`PublishOutcome`]. Until then it is sent again, for as long as the
-//!   [`Config`] allows. Messages without one can be taken out with [`Core::take_unfinished`].
-//! - A verdict concerns one message. After the end of a channel or connection that a message may
-//!   have caused, those that were in flight are sent one at a time, until the cause is found.
-//! - Destinations are independent. One that refuses or is not there slows down nobody else; one that
-//!   does not confirm costs the connection, and is given more time after each.
-//! - Nothing is sent to a quorum queue that was made here less than two seconds ago.
-//! - A message of which bytes still leave is not given up.
-//! - A result that nobody can receive counts as confirmed.
+//! Invariants:
+//! - Each message gets exactly one [`PublishOutcome`], and is republished until then within the
+//!   limits of the [`Config`]. [`Core::take_unfinished`] removes the messages without an outcome.
+//! - An outcome concerns a single message. If a message may have closed the channel or connection,
+//!   the in-flight messages are republished one at a time until the cause is found.
+//! - Destinations are independent. A missing or refusing queue delays no other. A queue that does
+//!   not confirm causes a reconnect, and its stall timeout doubles each time.
+//! - Nothing is published to a quorum queue that this core created less than two seconds ago.
+//! - A message does not time out while its bytes are still being written.
+//! - A result that no client can receive counts as confirmed.
 //!
-//! The parts keep their own state and return values: the routes to all destinations, each with its
-//! queue and pace; the messages in flight; the connection; the limits.
+//! State lives in `route` (per destination, with its `throttle`), `in_flight`, `connection` and
+//! `limits`. The transitions are in `inputs`, `poll`, `declaring`, `timeouts` and `recovery`.
 
 mod connection;
-mod ensuring;
+mod declaring;
+mod entry;
 mod in_flight;
 mod inputs;
 mod io;
-mod overdue;
-mod pace;
+mod limits;
 mod poll;
+mod recovery;
 mod refusals;
 mod route;
-mod suspects;
+mod suspicion;
 #[cfg(test)]
 mod tests;
+mod throttle;
+mod timeouts;
 
 pub use crate::queues::Destination;
 pub use io::{
     Action, Config, Content, Input, Message, Notice, PublishOutcome, Scope, Sent, Upkeep,
 };
-pub use overdue::PATIENCE;
-pub use pace::{Refusal, Size};
-pub use refusals::refusal as describe;
+pub use refusals::describe;
+pub use throttle::{Refusal, Size};
+pub use timeouts::PATIENCE;
 
 use crate::base::Fault;
 use crate::queues::Care;
 use connection::ConnectionState;
-use in_flight::{Entry, InFlight};
-use refusals::Limits;
+use entry::Entry;
+use in_flight::InFlight;
+use limits::Limits;
 use route::Routes;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The engine that gets messages confirmed.
+/// The publisher's state machine for payloads of type `P`.
 #[derive(Debug)]
 pub struct Core<P: 'static> {
     config: Config,
@@ -59,27 +62,27 @@ pub struct Core<P: 'static> {
     in_flight: InFlight<Entry<P>>,
     limits: Limits,
     connection: ConnectionState,
-    /// The last time that something was confirmed, or that a new message was sent when none was
-    /// in flight. The time without a connection does not count.
+    /// When a message was last confirmed, or a new one was published with none in flight. Moved
+    /// forward by the time spent disconnected.
     progress: Instant,
-    /// The highest number that was sent.
-    newest: u64,
-    /// Since when there has been no connection.
-    down_since: Option<Instant>,
-    /// Until when to go on listening although something is too late.
-    overdue: Option<Instant>,
-    /// The time-driven state was brought up to this moment.
-    checked: Option<Instant>,
-    /// How much is made sure of before queues are declared on the channel that is published on.
+    /// The highest message number published so far.
+    highest_published: u64,
+    /// When the connection was lost, or `None` while connected.
+    disconnected_since: Option<Instant>,
+    /// The end of the grace period after an expired deadline.
+    grace_until: Option<Instant>,
+    /// The time at which timeouts were last checked.
+    checked_at: Option<Instant>,
+    /// How thoroughly queues are checked before they are declared on the publishing channel.
     care: Care,
-    /// How many questions were asked.
-    questions: u64,
-    /// Verdicts and notices to be given, and what is asked.
+    /// The number of the latest declare request.
+    last_request: u64,
+    /// Actions waiting to be returned by [`Core::poll`].
     outbox: VecDeque<Action<'static, P>>,
 }
 
 impl<P: Content> Core<P> {
-    /// A core that has not begun.
+    /// Creates a disconnected core with no messages.
     pub fn new(config: Config, now: Instant) -> Self {
         Self {
             routes: Routes::new(&config),
@@ -87,99 +90,99 @@ impl<P: Content> Core<P> {
             limits: Limits::default(),
             connection: ConnectionState::new(now),
             progress: now,
-            newest: 0,
-            down_since: Some(now),
-            overdue: None,
-            checked: None,
+            highest_published: 0,
+            disconnected_since: Some(now),
+            grace_until: None,
+            checked_at: None,
             care: match config.upkeep {
                 Upkeep::Ours(care) => care,
                 Upkeep::Others => Care::Thorough,
             },
-            questions: 0,
+            last_request: 0,
             outbox: VecDeque::new(),
             config,
         }
     }
 
-    /// Has the queue of this destination declared as soon as there is a connection: messages will
-    /// go there.
+    /// Declares the queue of `to` as soon as a connection is open, ahead of its first message.
     pub fn prepare(&mut self, to: &Destination) {
-        let index = self.routes.find(to, &self.config);
-        self.routes[index].wanted = true;
+        let index = self.routes.find_or_insert(to, &self.config);
+        self.routes[index].declare_wanted = true;
     }
 
-    /// Whether a message to `to` would be published at once. Call this only with a message at hand: if the
-    /// queue is not known it is asked for.
+    /// Whether a message to `to` would be published immediately. Call this only when a message is
+    /// available, because it also schedules the declaration of an unknown queue.
     pub fn has_room(&mut self, to: &Destination, now: Instant) -> bool {
         let Some(index) = self.routes.position(to) else {
             return false;
         };
         let is_busy = !self.connection.may_publish(self.in_flight.len())
-            || self.is_one_at_a_time(now)
+            || self.is_isolating(now)
             || self.is_draining(now);
         let is_empty = self.unfinished() == 0;
         let route = &mut self.routes[index];
         if is_empty && route.is_undeclared() {
-            // One may come in: it is told of, and given up in time.
+            // Admit one message, so that the failure is reported and eventually times out.
             return true;
         }
-        // Messages may have been refused, and nothing else would look for the queue. Before all else: the
-        // connection may have nothing else to open a channel for.
-        route.wanted |= !route.is_ready();
+        // After a refusal, nothing else would trigger the declaration. Schedule it even while busy,
+        // because there may be no other reason to open a channel.
+        route.declare_wanted |= !route.is_ready();
         !is_busy
             && route.is_ready()
             && route.waiting.is_empty()
-            && route.pace.is_open(now)
-            && route.pace.window.has_room()
+            && route.throttle.is_open(now)
+            && route.throttle.window.has_room()
     }
 
-    /// Whether the broker reads nothing on this connection for now: no answer would come to a request.
+    /// Whether the broker has blocked the connection, so that requests would get no reply.
     pub fn is_blocked(&self) -> bool {
         self.connection.blocked.is_some()
     }
 
-    /// Whether all messages have their verdicts.
+    /// Whether every message's outcome has been returned.
     pub fn is_idle(&mut self) -> bool {
         self.outbox.is_empty() && self.routes.count_waiting() == 0 && self.in_flight.all_withdrawn()
     }
 
-    /// How many messages have no verdict.
+    /// The number of messages that are waiting or in flight.
     pub fn unfinished(&self) -> usize {
         self.in_flight.len() + self.routes.count_waiting()
     }
 
-    /// The next verdict or notice, where nothing else is to be done any more.
+    /// Returns the next queued outcome or notice without starting new work. Used at shutdown.
     pub fn next_output(&mut self) -> Option<Action<'static, P>> {
         self.outbox.pop_front()
     }
 
-    /// How it was set up.
+    /// The core's configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Takes out all that has no verdict, by number, and whether it may have arrived.
+    /// Removes all messages without an outcome. Returns each one's number, payload and whether it
+    /// may have reached the broker, in order of number.
     pub fn take_unfinished(&mut self) -> Vec<(u64, P, Sent)> {
-        let mut all = self.take_in_flight(Sent::Perhaps);
-        all.extend(self.routes.take_if(|_| true));
-        all.sort_unstable_by_key(|entry| entry.number);
-        all.into_iter()
+        let mut entries = self.take_in_flight(Sent::Perhaps);
+        entries.extend(self.routes.take_if(|_| true));
+        entries.sort_unstable_by_key(|entry| entry.number);
+        entries
+            .into_iter()
             .map(|entry| (entry.number, entry.payload, entry.sent))
             .collect()
     }
 
-    /// The last time that something was confirmed, or that a new message was sent when none was in
-    /// flight.
+    /// When a message was last confirmed, or a new one was published with none in flight.
     pub fn progress(&self) -> Instant {
         self.progress
     }
 
-    fn confirmed(&mut self, entry: Entry<P>) {
+    fn confirm(&mut self, entry: Entry<P>) {
         let queue = &self.routes[entry.route].queue;
         self.outbox.push_back(confirmed(entry, queue));
     }
 
-    fn refused(&mut self, entry: Entry<P>, fault: Fault, scope: Scope) {
+    fn refuse(&mut self, entry: Entry<P>, fault: Fault, scope: Scope) {
         self.outbox
             .push_back(Action::PublishOutcome(PublishOutcome::Refused {
                 number: entry.number,
@@ -189,7 +192,7 @@ impl<P: Content> Core<P> {
             }));
     }
 
-    fn tell(&mut self, notice: Notice) {
+    fn notify(&mut self, notice: Notice) {
         self.outbox.push_back(Action::Tell(notice));
     }
 }

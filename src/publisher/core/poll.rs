@@ -1,35 +1,35 @@
-//! What is to be done next.
+//! Chooses the core's next action.
 
 use super::Core;
 use super::connection::ConnectionPhase;
-use super::in_flight::Entry;
+use super::entry::Entry;
 use super::io::{Action, Content, Upkeep};
 use super::route::Route;
 use crate::queues::Destination;
 use std::time::Instant;
 
-/// Bytes that a publish takes at least besides its body, its queue's name and its properties:
-/// RabbitMQ's frames of a method (17) and of a content header (8).
-const FRAMES: usize = 17 + 8;
+/// The minimum bytes of a publish besides its body, routing key and properties: 17 for the method
+/// frame and 8 for the content header's framing.
+const FRAME_OVERHEAD: usize = 17 + 8;
 
 impl<P: Content> Core<P> {
-    /// What is to be done next. To be called until it is [`Action::Wait`].
+    /// Returns the next action. Call this repeatedly until it returns [`Action::Wait`].
     pub fn poll(&mut self, now: Instant) -> Action<'_, P> {
-        if self.checked != Some(now) {
-            self.check(now);
-            self.checked = Some(now);
+        if self.checked_at != Some(now) {
+            self.check_timeouts(now);
+            self.checked_at = Some(now);
         }
         if let Some(action) = self.outbox.pop_front() {
             return action;
         }
         if self.connection.phase == ConnectionPhase::Closed && self.is_connection_wanted() {
             self.connection.phase = ConnectionPhase::Opening;
-            let pause = self.connection.pause();
+            let pause = self.connection.next_delay();
             let work = &self.config.work.name;
-            let look_for = self.expects_work().then(|| work.as_str().to_owned());
+            let look_for = self.expects_work_queue().then(|| work.as_str().to_owned());
             return Action::Connect { pause, look_for };
         }
-        while let Some(index) = self.next_unknown(now) {
+        while let Some(index) = self.next_to_declare(now) {
             self.ensure(index, now);
             if let Some(action) = self.outbox.pop_front() {
                 return action;
@@ -49,22 +49,23 @@ impl<P: Content> Core<P> {
         self.config.upkeep != Upkeep::Others || self.routes.count_waiting() > 0
     }
 
-    /// Whether a channel is to be opened: there is none and something to publish. Or refusals may be
-    /// the fault of the one there is.
+    /// Whether to open a channel, because one is needed or the current one may be causing nacks.
     fn is_channel_wanted(&self, now: Instant) -> bool {
         match self.connection.channel {
             ConnectionPhase::Opening => false,
             ConnectionPhase::Open => self.in_flight.is_empty() && self.is_draining(now),
             ConnectionPhase::Closed => {
-                let from = self.connection.channel_from;
-                if !self.connection.is_open() || from.is_some_and(|from| from > now) {
+                let not_before = self.connection.channel_not_before;
+                if !self.connection.is_open()
+                    || not_before.is_some_and(|not_before| not_before > now)
+                {
                     return false;
                 }
                 let is_wanted = |route: &Route<P>| !route.waiting.is_empty() && route.is_ready();
                 let mut routes = self.routes.list.iter();
-                let is_asking = routes.clone().any(Route::is_asked);
-                (self.config.upkeep != Upkeep::Others && !is_asking)
-                    || self.is_one_at_a_time(now)
+                let has_pending_request = routes.clone().any(Route::is_requested);
+                (self.config.upkeep != Upkeep::Others && !has_pending_request)
+                    || self.is_isolating(now)
                     || routes.any(is_wanted)
             }
         }
@@ -74,7 +75,7 @@ impl<P: Content> Core<P> {
     fn next_entry(&mut self, now: Instant) -> Option<Entry<P>> {
         if !self.connection.may_publish(self.in_flight.len())
             || self.is_draining(now)
-            || self.is_trying()
+            || self.is_suspect_in_flight()
         {
             return None;
         }
@@ -86,12 +87,12 @@ impl<P: Content> Core<P> {
     }
 
     /// Whether messages must be sent one at a time now.
-    pub(super) fn is_one_at_a_time(&self, now: Instant) -> bool {
-        self.is_trying() || self.routes.due_suspect(now).is_some()
+    pub(super) fn is_isolating(&self, now: Instant) -> bool {
+        self.is_suspect_in_flight() || self.routes.due_suspect(now).is_some()
     }
 
-    /// Whether one is in flight that was sent alone by order.
-    pub(super) fn is_trying(&self) -> bool {
+    /// Whether a suspect is in flight, which must remain the only in-flight message.
+    pub(super) fn is_suspect_in_flight(&self) -> bool {
         let last = self.in_flight.last();
         last.is_some_and(|entry| entry.suspicion.is_some())
     }
@@ -99,17 +100,17 @@ impl<P: Content> Core<P> {
     fn publish(&mut self, entry: Entry<P>, now: Instant) -> Action<'_, P> {
         let bytes = entry.payload.body_len();
         let route = &mut self.routes[entry.route];
-        route.pace.window.add(bytes);
-        let wire = FRAMES + bytes + entry.payload.header_len() + route.queue.len();
-        self.connection.hand_over(wire);
+        route.throttle.window.add(bytes);
+        let wire_bytes = FRAME_OVERHEAD + bytes + entry.payload.header_len() + route.queue.len();
+        self.connection.record_queued(wire_bytes);
         if self.in_flight.is_empty() {
-            self.connection.listen_anew(now);
-            if entry.number > self.newest {
+            self.connection.restart_stall_timer(now);
+            if entry.number > self.highest_published {
                 self.progress = now;
             }
         }
-        self.newest = self.newest.max(entry.number);
-        self.in_flight.published(entry);
+        self.highest_published = self.highest_published.max(entry.number);
+        self.in_flight.push(entry);
         let Some(entry) = self.in_flight.last() else {
             return Action::Wait(Some(now));
         };
@@ -124,18 +125,18 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// When something is to be done although nothing comes in.
+    /// The next time at which the core must be polled even without input.
     fn next_due(&self, now: Instant) -> Option<Instant> {
         if !self.connection.is_open() {
             return None;
         }
         let suspects = self.routes.suspects.iter();
         let suspects = suspects.map(|entry| entry.suspicion?.not_before);
-        let channel = self.connection.channel_from;
+        let channel = self.connection.channel_not_before;
         let channel = channel.filter(|_| self.connection.channel == ConnectionPhase::Closed);
         let routes = self.routes.list.iter();
         routes
-            .map(|route| route.pace.closed_until)
+            .map(|route| route.throttle.paused_until)
             .chain(suspects)
             .chain([channel, self.next_deadline(now)])
             .flatten()

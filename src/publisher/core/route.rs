@@ -1,9 +1,9 @@
-//! The destinations, each with what waits for it and what is known of its queue.
+//! Per-destination state: the waiting messages and the declaration of the queue.
 
-use super::in_flight::Entry;
+use super::entry::Entry;
 use super::io::{Config, Content, Upkeep};
-use super::pace::{Pace, Refusal};
-use super::suspects::Suspicion;
+use super::suspicion::Suspicion;
+use super::throttle::{Refusal, Throttle};
 use crate::base::Fault;
 use crate::queues::{Declare, Destination};
 use std::collections::VecDeque;
@@ -11,91 +11,92 @@ use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// What is known of the queue of a destination.
+/// The declaration state of a destination's queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueueState {
     Unknown,
-    /// The question of this number is open.
-    Asked(u64),
-    /// It is there, and is declared on each channel that is published on. That may still be refused.
+    /// The declare request with this number awaits its reply.
+    Requested(u64),
+    /// The queue exists. Each publishing channel declares it without waiting, which may still fail.
     Found,
-    /// Messages may go there.
+    /// The queue needs no further declaration.
     Ready,
 }
 
-/// All that is known of one destination. Results to all addresses share one.
+/// The state of one destination. All reply addresses share one route.
 #[derive(Debug)]
 pub(super) struct Route<P> {
-    /// Where messages are to go.
+    /// The requested destination.
     to: Destination,
-    /// Where they go instead: a delay that is longer by a few milliseconds.
-    pub(super) real: Destination,
-    /// The name of its queue; empty for results.
+    /// The destination in use, whose delay may be a few milliseconds longer than requested.
+    pub(super) actual: Destination,
+    /// The queue's name; empty for reply addresses.
     pub(super) queue: Arc<str>,
     pub(super) state: QueueState,
-    /// What the broker has answered so far.
-    pub(super) answers: Vec<Result<(), Fault>>,
-    /// Its queue is to be declared even if no message waits for it.
-    pub(super) wanted: bool,
-    /// To be published, in the order of their numbers.
+    /// The replies received so far for the declaration in progress.
+    pub(super) replies: Vec<Result<(), Fault>>,
+    /// Whether to declare the queue even if no message is waiting.
+    pub(super) declare_wanted: bool,
+    /// The messages to publish, ordered by number.
     pub(super) waiting: VecDeque<Entry<P>>,
-    pub(super) pace: Pace,
-    /// How often a message there was the oldest one on a connection that was given up, since one went well for long.
-    pub(super) given_up: u32,
+    pub(super) throttle: Throttle,
+    /// How many stalls this route has caused since a connection was last healthy.
+    pub(super) stalls: u32,
 }
 
 impl<P> Route<P> {
-    /// Whether nothing is under way there, and nothing was refused.
+    /// Whether the route has no waiting or in-flight messages and no refusal.
     fn is_idle(&self) -> bool {
-        let in_flight = self.pace.window.used.messages;
-        self.waiting.is_empty() && in_flight == 0 && self.pace.refusal().is_none()
+        let in_flight = self.throttle.window.used.messages;
+        self.waiting.is_empty() && in_flight == 0 && self.throttle.refusal().is_none()
     }
 
-    /// Whether messages may go there, as far as its queue is concerned.
+    /// Whether the queue is known to exist.
     pub(super) fn is_ready(&self) -> bool {
         matches!(self.state, QueueState::Found | QueueState::Ready)
     }
 
-    /// Whether a message may be published there now.
+    /// Whether the queue exists and publishing to it is not paused.
     fn is_open(&self, now: Instant) -> bool {
-        self.is_ready() && self.pace.is_open(now)
+        self.is_ready() && self.throttle.is_open(now)
     }
 
-    pub(super) fn is_asked(&self) -> bool {
-        matches!(self.state, QueueState::Asked(_))
+    pub(super) fn is_requested(&self) -> bool {
+        matches!(self.state, QueueState::Requested(_))
     }
 
-    /// Whether its queue cannot be declared for now.
+    /// Whether the latest attempt to declare the queue failed temporarily.
     pub(super) fn is_undeclared(&self) -> bool {
-        matches!(self.pace.refusal(), Some(Refusal::Undeclared(_)))
+        matches!(self.throttle.refusal(), Some(Refusal::Undeclared(_)))
     }
 
-    /// A message was confirmed: so the queue is there.
-    pub(super) fn confirmed(&mut self) {
-        self.pace.confirmed();
+    /// Records a confirm, which also proves that the queue's declaration succeeded.
+    pub(super) fn on_confirm(&mut self) {
+        self.throttle.on_confirm();
         if self.state == QueueState::Found {
             self.state = QueueState::Ready;
         }
     }
 
-    /// The connection broke, perhaps with the broker: what was not proven is found out over the next.
-    pub(super) fn connection_lost(&mut self) {
+    /// Restarts an unfinished declaration, because the broker itself may have crashed.
+    pub(super) fn on_connection_lost(&mut self) {
         if self.state != QueueState::Ready {
             self.state = QueueState::Unknown;
-            // What was missing may have been made by us just now, and is made once more.
-            if self.answers.iter().all(Result::is_ok) {
-                self.answers.clear();
+            // Keep a "missing" reply: this core may just have created the queue, and must create it
+            // again.
+            if self.replies.iter().all(Result::is_ok) {
+                self.replies.clear();
             }
         }
     }
 }
 
-/// All destinations.
+/// The routes of all destinations.
 #[derive(Debug)]
 pub(super) struct Routes<P> {
     pub(super) list: Vec<Route<P>>,
-    /// Those that may have cost a channel or a connection, in the order of their numbers: they are
-    /// sent one at a time.
+    /// Messages that may have closed a channel or connection, ordered by number. They are published
+    /// one at a time.
     pub(super) suspects: VecDeque<Entry<P>>,
 }
 
@@ -113,7 +114,7 @@ impl<P> IndexMut<usize> for Routes<P> {
 }
 
 /// The index of the work queue's route.
-pub(super) const WORK: usize = 0;
+pub(super) const WORK_ROUTE: usize = 0;
 
 impl<P: Content> Routes<P> {
     pub(super) fn new(config: &Config) -> Self {
@@ -123,13 +124,13 @@ impl<P: Content> Routes<P> {
         }
     }
 
-    /// The index of the route to `to`, which begins now if there was none.
-    pub(super) fn find(&mut self, to: &Destination, config: &Config) -> usize {
+    /// Returns the index of the route to `to`, creating the route if necessary.
+    pub(super) fn find_or_insert(&mut self, to: &Destination, config: &Config) -> usize {
         if let Some(index) = self.position(to) {
             return index;
         }
         let route = route(to.clone(), config);
-        if let Some(free) = self.free_results().filter(|_| is_results(to)) {
+        if let Some(free) = self.idle_results_route().filter(|_| is_results(to)) {
             self.list[free] = route;
             return free;
         }
@@ -137,8 +138,8 @@ impl<P: Content> Routes<P> {
         self.list.len() - 1
     }
 
-    /// Results queues come and go, so the route of an idle one is used for the next.
-    fn free_results(&self) -> Option<usize> {
+    /// Finds an idle results route to reuse, because results queues are short-lived.
+    fn idle_results_route(&self) -> Option<usize> {
         (0..self.list.len()).find(|&index| {
             let mut suspects = self.suspects.iter();
             let route = &self.list[index];
@@ -154,35 +155,35 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// The delay queue does not confirm, or is somebody else's: one whose delay is a millisecond
-    /// longer is used instead. Whether there can be one.
+    /// Replaces a stalled or conflicting delay queue with one whose delay is 1 ms longer. Returns
+    /// `false` if the route has no delay or queues may not be declared.
     pub(super) fn lengthen_delay(&mut self, index: usize, config: &Config) -> bool {
         let work = &config.work;
         let route = &mut self.list[index];
-        let Destination::Delay(delay) = &mut route.real else {
+        let Destination::Delay(delay) = &mut route.actual else {
             return false;
         };
         if work.declare == Declare::No {
             return false;
         }
         *delay += Duration::from_millis(1);
-        route.queue = route.real.queue(&work.name).into();
+        route.queue = route.actual.queue(&work.name).into();
         route.state = QueueState::Unknown;
         true
     }
 
-    /// The next message that may be published together with others.
+    /// Takes the next message that may be published, excluding suspects.
     pub(super) fn next(&mut self, now: Instant) -> Option<Entry<P>> {
-        // Each has a window of its own, so that none can hold up those behind it.
+        // Each route has its own window, so none can starve the later ones.
         let mut open = self.list.iter_mut().filter(|route| route.is_open(now));
         open.find_map(|route| {
-            let has_next = !route.waiting.is_empty() && route.pace.window.has_room();
+            let has_next = !route.waiting.is_empty() && route.throttle.window.has_room();
             has_next.then(|| route.waiting.pop_front())?
         })
     }
 
-    /// The place among the suspects of the one that is to be published alone now. One that its queue would
-    /// not take waits, and holds up nobody else.
+    /// The index of the next suspect that is due. A suspect whose route is not open is skipped, so
+    /// that it does not block other messages.
     pub(super) fn due_suspect(&self, now: Instant) -> Option<usize> {
         self.suspects.iter().position(|entry| {
             let is_due = entry
@@ -192,8 +193,8 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// Has these sent again, each in its turn.
-    pub(super) fn take_back(&mut self, entries: Vec<Entry<P>>) {
+    /// Requeues `entries` for publishing, in order of number.
+    pub(super) fn requeue(&mut self, entries: Vec<Entry<P>>) {
         let mut touched = Vec::new();
         for entry in entries {
             let route = entry.suspicion.is_none().then_some(entry.route);
@@ -215,44 +216,44 @@ impl<P: Content> Routes<P> {
         }
     }
 
-    /// One of these may have cost a channel or a connection.
+    /// Requeues `entries` as suspects.
     pub(super) fn suspect(&mut self, mut entries: Vec<Entry<P>>) {
         for entry in &mut entries {
             entry.suspicion.get_or_insert_default();
         }
-        self.take_back(entries);
+        self.requeue(entries);
     }
 
-    /// The cause is found: the others are innocent, but for those that were alone once.
-    pub(super) fn acquit(&mut self) {
+    /// Clears the suspects once the cause is found, except those that have failed in isolation.
+    pub(super) fn clear_suspects(&mut self) {
         let mut suspects = Vec::from(std::mem::take(&mut self.suspects));
         for entry in &mut suspects {
-            entry.suspicion = entry.suspicion.filter(Suspicion::was_alone);
+            entry.suspicion = entry.suspicion.filter(Suspicion::has_failed_in_isolation);
         }
-        self.take_back(suspects);
+        self.requeue(suspects);
     }
 
-    /// How many messages wait to be published to one destination.
+    /// The number of messages waiting on one route, including suspects.
     pub(super) fn waiting(&self, index: usize) -> usize {
         let suspects = self.suspects.iter();
         self.list[index].waiting.len() + suspects.filter(|entry| entry.route == index).count()
     }
 
-    /// How many messages wait to be published.
+    /// The number of messages waiting on all routes, including suspects.
     pub(super) fn count_waiting(&self) -> usize {
         let waiting = self.list.iter().map(|route| route.waiting.len());
         self.suspects.len() + waiting.sum::<usize>()
     }
 
-    /// Takes out what waits to be published and is so.
-    pub(super) fn take_if(&mut self, wanted: impl Fn(&Entry<P>) -> bool) -> Vec<Entry<P>> {
+    /// Removes and returns the waiting messages that match `predicate`.
+    pub(super) fn take_if(&mut self, predicate: impl Fn(&Entry<P>) -> bool) -> Vec<Entry<P>> {
         let mut taken = Vec::new();
         let waiting = self.list.iter_mut().map(|route| &mut route.waiting);
         for queue in waiting.chain([&mut self.suspects]) {
-            if queue.iter().any(&wanted) {
-                let (some, left) = std::mem::take(queue).into_iter().partition(&wanted);
-                taken.extend::<VecDeque<_>>(some);
-                *queue = left;
+            if queue.iter().any(&predicate) {
+                let (matching, rest) = std::mem::take(queue).into_iter().partition(&predicate);
+                taken.extend::<VecDeque<_>>(matching);
+                *queue = rest;
             }
         }
         taken
@@ -265,26 +266,27 @@ fn is_results(to: &Destination) -> bool {
 
 fn route<P>(to: Destination, config: &Config) -> Route<P> {
     Route {
-        real: to.clone(),
+        actual: to.clone(),
         queue: to.queue(&config.work.name).into(),
-        state: first_state(&to, config),
+        state: initial_state(&to, config),
         to,
-        answers: Vec::new(),
-        wanted: false,
+        replies: Vec::new(),
+        declare_wanted: false,
         waiting: VecDeque::new(),
-        pace: Pace::new(config.window, config.keep_channel),
-        given_up: 0,
+        throttle: Throttle::new(config.window, config.keep_channel),
+        stalls: 0,
     }
 }
 
-/// What is known of a queue at first. If no queue takes a message, it comes back.
-pub(super) fn first_state(to: &Destination, config: &Config) -> QueueState {
-    let is_found_out = match to {
+/// The initial state of a queue. Assuming `Ready` is safe because the broker returns unroutable
+/// messages.
+pub(super) fn initial_state(to: &Destination, config: &Config) -> QueueState {
+    let needs_declare = match to {
         Destination::Reply(_) | Destination::Results(_) => false,
         Destination::Work => config.upkeep != Upkeep::Others && config.work.declare == Declare::Yes,
         Destination::Delay(_) | Destination::Dead(_) => true,
     };
-    if is_found_out {
+    if needs_declare {
         QueueState::Unknown
     } else {
         QueueState::Ready

@@ -1,34 +1,35 @@
-//! Whole courses of events.
+//! Scenario tests of the core, and the harness that drives them.
 
 mod fixtures;
-mod giving_up;
+mod new_queues;
 mod queues;
 mod sending;
 mod suspicion;
+mod timeouts;
 mod withdrawing;
-mod young;
 
-use super::ensuring::YOUTH;
 use super::*;
 use crate::amqp::{Confirm, PublishNews};
+use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::queues::{Care, Declare, QueueType, What, WorkQueue};
 use crate::task::Task;
 use fixtures::{
-    SECOND, closed, config, cut_off, dead, is_quorum, lost, missing, reply, sender, work_queue,
+    DELAY_1S, closed, config, connection_closed, dead, lost, missing, quorum_mismatch, reply,
+    sender, work_queue,
 };
 use std::time::Duration;
 
-/// A message with an id of its number, and these sizes.
+/// A payload that consists only of an ID and sizes.
 #[derive(Clone, Debug, PartialEq)]
-struct Letter {
+struct FakePayload {
     id: String,
     body: usize,
     header: usize,
 }
 
-impl Content for Letter {
+impl Content for FakePayload {
     fn task(&self) -> &Task {
-        unreachable!("its sizes are all that counts")
+        unreachable!("the core reads only the ID and sizes")
     }
     fn id(&self) -> Option<&str> {
         Some(&self.id)
@@ -41,44 +42,44 @@ impl Content for Letter {
     }
 }
 
-/// How a queue is asked for.
+/// The kind of a queue declaration.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Form {
-    Look,
+enum DeclareKind {
+    Passive,
     Declare,
-    Make,
-    /// On the channel that is published on, without waiting.
-    Blind,
+    Create,
+    /// A no-wait declaration on the publishing channel.
+    NoWait,
 }
 
-/// What a core had done, as far as a broker would see it.
+/// A comparable summary of an [`Action`].
 #[derive(Debug, PartialEq)]
-enum Did {
+enum Step {
     Connect(Duration),
     Disconnect,
     OpenChannel,
-    Declare(String, Form),
+    Declare(String, DeclareKind),
     Publish(u64, String),
     Confirmed(u64, String),
     Refused(u64, Scope),
     Withdrawn(u64, Sent),
-    Tell(&'static str),
+    Notify(&'static str),
     GiveUp,
 }
 
-use Did::{Confirmed, Connect, Disconnect, GiveUp, OpenChannel, Refused, Tell, Withdrawn};
+use Step::{Confirmed, Connect, Disconnect, GiveUp, Notify, OpenChannel, Refused, Withdrawn};
 
-struct Bench {
-    core: Core<Letter>,
+struct Harness {
+    core: Core<FakePayload>,
     now: Instant,
-    /// What the core said it waits for.
+    /// The deadline of the latest [`Action::Wait`].
     until: Option<Instant>,
     looks: bool,
-    /// The questions, each with its queue.
-    asked: Vec<(u64, String)>,
+    /// The number and queue of each declare request.
+    requests: Vec<(u64, String)>,
 }
 
-impl Bench {
+impl Harness {
     fn new(config: Config) -> Self {
         let now = Instant::now();
         Self {
@@ -86,22 +87,28 @@ impl Bench {
             now,
             until: None,
             looks: false,
-            asked: Vec::new(),
+            requests: Vec::new(),
         }
     }
 
-    fn handle(&mut self, input: Input<Letter>) -> Vec<Did> {
+    fn handle(&mut self, input: Input<FakePayload>) -> Vec<Step> {
         self.core.handle(input, self.now);
         self.run()
     }
 
-    fn send(&mut self, number: u64, to: Destination) -> Vec<Did> {
+    fn send(&mut self, number: u64, to: Destination) -> Vec<Step> {
         self.send_sized(number, to, 10, 100)
     }
 
-    fn send_sized(&mut self, number: u64, to: Destination, body: usize, header: usize) -> Vec<Did> {
+    fn send_sized(
+        &mut self,
+        number: u64,
+        to: Destination,
+        body: usize,
+        header: usize,
+    ) -> Vec<Step> {
         let id = number.to_string();
-        let payload = Letter { id, body, header };
+        let payload = FakePayload { id, body, header };
         self.handle(Input::Message(Message {
             number,
             to,
@@ -109,7 +116,7 @@ impl Bench {
         }))
     }
 
-    fn settle(&mut self, tag: u64, multiple: bool, verdict: Confirm) -> Vec<Did> {
+    fn settle(&mut self, tag: u64, multiple: bool, verdict: Confirm) -> Vec<Step> {
         self.handle(Input::News(PublishNews::Settled {
             tag,
             multiple,
@@ -117,22 +124,22 @@ impl Bench {
         }))
     }
 
-    fn ack(&mut self, tag: u64) -> Vec<Did> {
+    fn ack(&mut self, tag: u64) -> Vec<Step> {
         self.settle(tag, false, Confirm::Ack)
     }
 
-    fn nack(&mut self, tag: u64) -> Vec<Did> {
+    fn nack(&mut self, tag: u64) -> Vec<Step> {
         self.settle(tag, false, Confirm::Nack)
     }
 
     /// Polls until there is nothing to do.
-    fn run(&mut self) -> Vec<Did> {
-        let mut all = Vec::new();
+    fn run(&mut self) -> Vec<Step> {
+        let mut history = Vec::new();
         loop {
-            let did = match self.core.poll(self.now) {
+            let steps = match self.core.poll(self.now) {
                 Action::Wait(until) => {
                     self.until = until;
-                    return all;
+                    return history;
                 }
                 Action::Connect { pause, look_for } => {
                     self.looks = look_for.is_some();
@@ -141,17 +148,17 @@ impl Bench {
                 Action::Disconnect => Disconnect,
                 Action::OpenChannel => OpenChannel,
                 Action::Ask { number, ask } => {
-                    self.asked.push((number, ask.queue.clone()));
+                    self.requests.push((number, ask.queue.clone()));
                     let form = match ask.what {
-                        What::Look => Form::Look,
-                        What::Declare(_) => Form::Declare,
-                        What::Make(_) => Form::Make,
+                        What::Look => DeclareKind::Passive,
+                        What::Declare(_) => DeclareKind::Declare,
+                        What::Make(_) => DeclareKind::Create,
                     };
-                    Did::Declare(ask.queue, form)
+                    Step::Declare(ask.queue, form)
                 }
-                Action::Declare { queue, .. } => Did::Declare(queue, Form::Blind),
+                Action::Declare { queue, .. } => Step::Declare(queue, DeclareKind::NoWait),
                 Action::Learnt(_) => continue,
-                Action::Publish { queue, number, .. } => Did::Publish(number, queue.to_owned()),
+                Action::Publish { queue, number, .. } => Step::Publish(number, queue.to_owned()),
                 Action::PublishOutcome(PublishOutcome::Confirmed { number, queue, .. }) => {
                     Confirmed(number, queue.to_string())
                 }
@@ -161,7 +168,7 @@ impl Bench {
                 Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent }) => {
                     Withdrawn(number, sent)
                 }
-                Action::Tell(notice) => Tell(match notice {
+                Action::Tell(notice) => Notify(match notice {
                     Notice::Lost { .. } => "lost",
                     Notice::Refused { .. } => "refused",
                     Notice::Blocked(_) => "blocked",
@@ -169,41 +176,46 @@ impl Bench {
                 }),
                 Action::GiveUp(_) => GiveUp,
             };
-            all.push(did);
-            assert!(all.len() < 10_000, "it never waits");
+            history.push(steps);
+            assert!(history.len() < 10_000, "the core never waits");
         }
     }
 
-    /// Answers what waits for an answer, as a broker does on which all is well, until nothing does.
-    fn go_on(&mut self, mut did: Vec<Did>) -> Vec<Did> {
-        let mut all = Vec::new();
+    /// Replies to `steps` and all follow-up requests like a healthy broker. Returns all steps.
+    fn respond(&mut self, mut steps: Vec<Step>) -> Vec<Step> {
+        let mut history = Vec::new();
         loop {
-            let answers: Vec<_> = did.iter().filter_map(|did| self.answer(did)).collect();
-            all.extend(did);
-            if answers.is_empty() {
-                return all;
+            let replies: Vec<_> = steps
+                .iter()
+                .filter_map(|steps| self.answer(steps))
+                .collect();
+            history.extend(steps);
+            if replies.is_empty() {
+                return history;
             }
-            for answer in answers {
+            for answer in replies {
                 self.core.handle(answer, self.now);
             }
-            did = self.run();
+            steps = self.run();
         }
     }
 
-    fn answer(&self, did: &Did) -> Option<Input<Letter>> {
-        match did {
+    fn answer(&self, steps: &Step) -> Option<Input<FakePayload>> {
+        match steps {
             Connect(_) => Some(Input::Connected { looks: self.looks }),
             OpenChannel => Some(Input::ChannelOpened),
-            Did::Declare(_, Form::Blind) => None,
-            Did::Declare(queue, _) => Some(self.answered(queue, Ok(()))),
+            Step::Declare(_, DeclareKind::NoWait) => None,
+            Step::Declare(queue, _) => Some(self.declare_reply(queue, Ok(()))),
             _ => None,
         }
     }
 
-    /// An answer to the last question about this queue.
-    fn answered(&self, queue: &str, answer: Result<(), Fault>) -> Input<Letter> {
-        let mut asked = self.asked.iter().rev();
-        let (number, _) = asked.find(|(_, of)| of == queue).expect("it was not asked");
+    /// Builds the reply to the latest request about `queue`.
+    fn declare_reply(&self, queue: &str, answer: Result<(), Fault>) -> Input<FakePayload> {
+        let mut requests = self.requests.iter().rev();
+        let (number, _) = requests
+            .find(|(_, name)| name == queue)
+            .expect("no request for this queue");
         let number = *number;
         Input::Answer { number, answer }
     }
@@ -213,64 +225,64 @@ impl Bench {
         in_flight.map(|entry| entry.number).collect()
     }
 
-    fn accepted(&mut self, queue: &str) -> Vec<Did> {
-        self.handle(self.answered(queue, Ok(())))
+    fn accepted(&mut self, queue: &str) -> Vec<Step> {
+        self.handle(self.declare_reply(queue, Ok(())))
     }
 
-    fn refused(&mut self, queue: &str, fault: Fault) -> Vec<Did> {
-        self.handle(self.answered(queue, Err(fault)))
+    fn refused(&mut self, queue: &str, fault: Fault) -> Vec<Step> {
+        self.handle(self.declare_reply(queue, Err(fault)))
     }
 
-    /// A message that finds a connection, or makes one.
-    fn publish(&mut self, number: u64, to: Destination) -> Vec<Did> {
-        let did = self.send(number, to);
-        self.go_on(did)
+    /// Submits a message and completes any connecting and declaring that it needs.
+    fn publish(&mut self, number: u64, to: Destination) -> Vec<Step> {
+        let steps = self.send(number, to);
+        self.respond(steps)
     }
 
-    /// Lets time pass until the core wants something, which it must.
-    fn pass(&mut self) -> Vec<Did> {
-        self.now = self.until.expect("it waits for nothing");
-        let did = self.run();
-        self.go_on(did)
+    /// Advances the clock to the core's next deadline, which must exist.
+    fn advance(&mut self) -> Vec<Step> {
+        self.now = self.until.expect("the core has no deadline");
+        let steps = self.run();
+        self.respond(steps)
     }
 
-    /// Lets time pass until it has done something, up to a limit.
-    fn pass_at_most(&mut self, limit: Duration) -> Vec<Did> {
+    /// Advances the clock until the core acts, but by at most `limit`.
+    fn advance_at_most(&mut self, limit: Duration) -> Vec<Step> {
         let end = self.now + limit;
         loop {
             match self.until {
                 Some(until) if until <= end => {
-                    let did = self.pass();
-                    if !did.is_empty() {
-                        return did;
+                    let steps = self.advance();
+                    if !steps.is_empty() {
+                        return steps;
                     }
                 }
                 _ => {
                     self.now = end;
-                    let did = self.run();
-                    return self.go_on(did);
+                    let steps = self.run();
+                    return self.respond(steps);
                 }
             }
         }
     }
 }
 
-fn published(did: &[Did]) -> Vec<u64> {
-    let numbers = did.iter().filter_map(|did| match did {
-        Did::Publish(number, _) => Some(*number),
+fn published(steps: &[Step]) -> Vec<u64> {
+    let numbers = steps.iter().filter_map(|steps| match steps {
+        Step::Publish(number, _) => Some(*number),
         _ => None,
     });
     numbers.collect()
 }
 
-fn declared(queue: &str, form: Form) -> Did {
-    Did::Declare(queue.to_owned(), form)
+fn declared(queue: &str, form: DeclareKind) -> Step {
+    Step::Declare(queue.to_owned(), form)
 }
 
-fn sent(number: u64, queue: &str) -> Did {
-    Did::Publish(number, queue.to_owned())
+fn sent(number: u64, queue: &str) -> Step {
+    Step::Publish(number, queue.to_owned())
 }
 
-fn safe(number: u64, queue: &str) -> Did {
+fn confirmed(number: u64, queue: &str) -> Step {
     Confirmed(number, queue.to_owned())
 }

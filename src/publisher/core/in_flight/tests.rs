@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 fn published(count: u64) -> InFlight<u64> {
     let mut outstanding = InFlight::default();
     for tag in 1..=count {
-        assert_eq!(outstanding.published(tag), tag);
+        assert_eq!(outstanding.push(tag), tag);
     }
     outstanding
 }
@@ -24,11 +24,11 @@ fn single_confirms_settle_in_any_order() {
     assert_eq!(outstanding.len(), 1);
     assert_eq!(settle(&mut outstanding, 1, false), [1]);
     assert!(outstanding.is_empty());
-    assert_eq!(outstanding.published(4), 4);
+    assert_eq!(outstanding.push(4), 4);
 }
 
 #[test]
-fn multiple_settles_only_what_is_still_open() {
+fn multiple_skips_settled_tags() {
     let mut outstanding = published(5);
     assert_eq!(settle(&mut outstanding, 2, false), [2]);
     assert_eq!(settle(&mut outstanding, 4, true), [1, 3, 4]);
@@ -37,19 +37,19 @@ fn multiple_settles_only_what_is_still_open() {
 }
 
 #[test]
-fn repeated_unknown_and_zero_tags_do_no_harm() {
+fn handles_repeated_unknown_and_zero_tags() {
     let mut outstanding = published(3);
     assert_eq!(settle(&mut outstanding, 1, false), [1]);
     assert!(settle(&mut outstanding, 1, false).is_empty());
     assert!(settle(&mut outstanding, 9, true).is_empty());
     assert!(settle(&mut outstanding, 0, false).is_empty());
     assert_eq!(settle(&mut outstanding, 0, true), [2, 3]);
-    assert_eq!(outstanding.published(4), 4);
+    assert_eq!(outstanding.push(4), 4);
     assert_eq!(settle(&mut outstanding, 4, false), [4]);
 }
 
 #[test]
-fn what_a_lost_channel_leaves_comes_back_in_order() {
+fn take_all_preserves_the_order() {
     let mut outstanding = published(4);
     settle(&mut outstanding, 2, false);
     assert!(outstanding.take_all().eq([1, 3, 4]));
@@ -70,26 +70,26 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// Whatever the broker confirms in whatever order, each publish is settled exactly when a
-    /// plain set of open tags says so, and never twice.
+    /// For any sequence of confirms, `InFlight` settles the same tags as a plain set, each once.
     #[test]
-    fn it_agrees_with_a_set_of_tags(steps in proptest::collection::vec(step(), 0..40)) {
+    fn matches_a_set_of_tags(steps in proptest::collection::vec(step(), 0..40)) {
         let mut outstanding = InFlight::default();
-        let (mut open, mut next) = (BTreeSet::new(), 1_u64);
+        let mut open = BTreeSet::new();
+            let mut next = 1_u64;
         for step in steps {
             match step {
                 Step::Publish(count) => for _ in 0..count {
-                    prop_assert_eq!(outstanding.published(next), next);
+                    prop_assert_eq!(outstanding.push(next), next);
                     open.insert(next);
                     next += 1;
                 },
                 Step::Confirm { tag, multiple } => {
-                    let meant: Vec<u64> = open.iter().copied().filter(|&candidate| {
-                        // A tag that was never given settles nothing, also with `multiple`.
+                    let covered: Vec<u64> = open.iter().copied().filter(|&candidate| {
+                        // An unassigned tag settles nothing, even with `multiple`.
                         candidate == tag || multiple && (tag == 0 || candidate < tag && tag < next)
                     }).collect();
-                    prop_assert_eq!(&settle(&mut outstanding, tag, multiple), &meant);
-                    for tag in meant {
+                    prop_assert_eq!(&settle(&mut outstanding, tag, multiple), &covered);
+                    for tag in covered {
                         open.remove(&tag);
                     }
                 }

@@ -1,4 +1,4 @@
-//! What cores are set up with, and what is said to them.
+//! Configurations, destinations and faults for the scenario tests.
 
 use super::*;
 use crate::base::refusal::explain;
@@ -28,7 +28,7 @@ pub(super) fn config() -> Config {
     }
 }
 
-/// As `new_task` sends.
+/// The configuration that `new_task` uses.
 pub(super) fn sender() -> Config {
     Config {
         upkeep: Upkeep::Ours(Care::Quick),
@@ -46,15 +46,15 @@ pub(super) fn reply(address: &str) -> Destination {
     Destination::Reply(format!("amq.rabbitmq.reply-to.{address}"))
 }
 
-pub(super) const SECOND: Destination = Destination::Delay(Duration::from_secs(1));
+pub(super) const DELAY_1S: Destination = Destination::Delay(Duration::from_secs(1));
 
-/// There is no such queue.
+/// The fault for a queue that does not exist.
 pub(super) fn missing(queue: &str) -> Fault {
     closed(404, &format!("NOT_FOUND - no queue '{queue}' in vhost '/'"))
 }
 
-/// The work queue is a quorum queue.
-pub(super) fn is_quorum() -> Fault {
+/// The mismatch that reveals the work queue to be a quorum queue.
+pub(super) fn quorum_mismatch() -> Fault {
     let text = "PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'q' in vhost '/': \
                 received none but current is the value 'quorum' of type 'longstr'";
     closed(406, text)
@@ -69,8 +69,8 @@ pub(super) fn closed(code: u16, text: &str) -> Fault {
     explain(Reply { code, text })
 }
 
-/// The connection was closed with this code.
-pub(super) fn cut_off(code: u16) -> Fault {
+/// The fault for a `connection.close` with `code`.
+pub(super) fn connection_closed(code: u16) -> Fault {
     let text = String::new();
     Fault::new(Kind::Lost, "closed").with_reply(Reply { code, text })
 }

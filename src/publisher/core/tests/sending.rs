@@ -1,183 +1,186 @@
-//! Messages on their way, and their verdicts.
+//! Publishing messages and reporting their outcomes.
 
 use super::*;
 
 #[test]
-fn a_sender_connects_declares_without_waiting_and_publishes() {
-    let mut bench = Bench::new(sender());
-    bench.core.prepare(&Destination::Work);
-    let did = bench.run();
-    assert_eq!(did, [Connect(Duration::ZERO)]);
-    let did = bench.go_on(did);
-    let before = [OpenChannel, declared("q", Form::Blind)];
-    assert_eq!(did[1..], before, "before there is a task");
-    assert!(bench.core.has_room(&Destination::Work, bench.now));
-    let did = bench.send(1, Destination::Work);
-    assert_eq!(did, [sent(1, "q")]);
-    assert_eq!(bench.send(2, Destination::Work), [sent(2, "q")]);
-    assert!(!bench.core.is_idle());
-    let did = bench.settle(2, true, Confirm::Ack);
-    assert_eq!(did, [safe(1, "q"), safe(2, "q")]);
-    assert!(bench.core.is_idle());
-    assert_eq!(bench.until, None);
+fn sender_declares_without_waiting_and_publishes() {
+    let mut harness = Harness::new(sender());
+    harness.core.prepare(&Destination::Work);
+    let steps = harness.run();
+    assert_eq!(steps, [Connect(Duration::ZERO)]);
+    let steps = harness.respond(steps);
+    let before = [OpenChannel, declared("q", DeclareKind::NoWait)];
+    assert_eq!(steps[1..], before, "before there is a task");
+    assert!(harness.core.has_room(&Destination::Work, harness.now));
+    let steps = harness.send(1, Destination::Work);
+    assert_eq!(steps, [sent(1, "q")]);
+    assert_eq!(harness.send(2, Destination::Work), [sent(2, "q")]);
+    assert!(!harness.core.is_idle());
+    let steps = harness.settle(2, true, Confirm::Ack);
+    assert_eq!(steps, [confirmed(1, "q"), confirmed(2, "q")]);
+    assert!(harness.core.is_idle());
+    assert_eq!(harness.until, None);
 }
 
 #[test]
-fn an_idle_worker_needs_no_connection_and_keeps_the_one_it_has() {
-    let mut bench = Bench::new(config());
-    assert_eq!(bench.run(), []);
-    let did = bench.publish(1, dead());
+fn worker_connects_lazily_and_reuses_the_connection() {
+    let mut harness = Harness::new(config());
+    assert_eq!(harness.run(), []);
+    let steps = harness.publish(1, dead());
     let first = [
         Connect(Duration::ZERO),
-        declared("q.dead", Form::Look),
-        declared("q.dead", Form::Declare),
+        declared("q.dead", DeclareKind::Passive),
+        declared("q.dead", DeclareKind::Declare),
         OpenChannel,
         sent(1, "q.dead"),
     ];
-    assert_eq!(did, first);
-    assert_eq!(bench.ack(1), [safe(1, "q.dead")]);
-    assert_eq!(bench.publish(2, dead()), [sent(2, "q.dead")]);
-    assert_eq!(bench.ack(2), [safe(2, "q.dead")]);
-    assert_eq!(bench.handle(Input::ConnectionLost(lost())), [Tell("lost")]);
-    let did = bench.publish(3, dead());
-    assert_eq!(published(&did), [3]);
+    assert_eq!(steps, first);
+    assert_eq!(harness.ack(1), [confirmed(1, "q.dead")]);
+    assert_eq!(harness.publish(2, dead()), [sent(2, "q.dead")]);
+    assert_eq!(harness.ack(2), [confirmed(2, "q.dead")]);
+    assert_eq!(
+        harness.handle(Input::ConnectionLost(lost())),
+        [Notify("lost")]
+    );
+    let steps = harness.publish(3, dead());
+    assert_eq!(published(&steps), [3]);
 }
 
 #[test]
-fn what_a_lost_connection_leaves_is_sent_again_in_order() {
-    let mut bench = Bench::new(config());
+fn republishes_in_order_after_a_connection_loss() {
+    let mut harness = Harness::new(config());
     for number in 1..=3 {
-        bench.publish(number, Destination::Work);
+        harness.publish(number, Destination::Work);
     }
-    bench.ack(2);
-    let did = bench.handle(Input::ConnectionLost(lost()));
-    assert!(matches!(did[..], [Tell("lost"), Connect(pause)] if !pause.is_zero()));
-    let did = bench.go_on(did);
-    assert_eq!(published(&did), [1, 3]);
-    assert_eq!(bench.settle(2, true, Confirm::Ack).len(), 2);
+    harness.ack(2);
+    let steps = harness.handle(Input::ConnectionLost(lost()));
+    assert!(matches!(steps[..], [Notify("lost"), Connect(pause)] if !pause.is_zero()));
+    let steps = harness.respond(steps);
+    assert_eq!(published(&steps), [1, 3]);
+    assert_eq!(harness.settle(2, true, Confirm::Ack).len(), 2);
 }
 
 #[test]
 fn large_messages_over_a_slow_link_are_sent_once() {
-    let mut bench = Bench::new(config());
-    let did = bench.send_sized(1, SECOND, 12_000_000, 100);
-    let did = bench.go_on(did);
-    assert_eq!(published(&did), [1]);
-    // 200 kB/s, and the last megabytes lie in the system's buffers when all has left us.
+    let mut harness = Harness::new(config());
+    let steps = harness.send_sized(1, DELAY_1S, 12_000_000, 100);
+    let steps = harness.respond(steps);
+    assert_eq!(published(&steps), [1]);
+    // The link carries 200 kB/s, and the last megabytes remain in socket buffers after the write.
     for second in 1..=60 {
-        bench.now += Duration::from_secs(1);
-        let leaves = (4_000_000 + second * 200_000).min(12_000_300);
-        let did = bench.handle(Input::Written(leaves));
-        assert_eq!(did, [], "{second}");
+        harness.now += Duration::from_secs(1);
+        let written = (4_000_000 + second * 200_000).min(12_000_300);
+        let steps = harness.handle(Input::Written(written));
+        assert_eq!(steps, [], "{second}");
     }
-    assert_eq!(bench.ack(1), [safe(1, "q.delay.1000")]);
+    assert_eq!(harness.ack(1), [confirmed(1, "q.delay.1000")]);
 }
 
 #[test]
 fn without_permission_to_publish_each_message_is_refused() {
-    let mut bench = Bench::new(config());
+    let mut harness = Harness::new(config());
     let text = "ACCESS_REFUSED - write access to exchange 'amq.default' in vhost '/' refused";
-    bench.publish(1, reply("a"));
-    let did = bench.handle(Input::ChannelClosed(closed(403, text)));
-    assert_eq!(did, [Refused(1, Scope::Destination)]);
-    bench.publish(2, Destination::Work);
-    bench.pass_at_most(Duration::from_secs(1));
-    let did = bench.handle(Input::ChannelClosed(closed(403, text)));
-    assert_eq!(did, [Refused(2, Scope::Destination)]);
+    harness.publish(1, reply("a"));
+    let steps = harness.handle(Input::ChannelClosed(closed(403, text)));
+    assert_eq!(steps, [Refused(1, Scope::Destination)]);
+    harness.publish(2, Destination::Work);
+    harness.advance_at_most(Duration::from_secs(1));
+    let steps = harness.handle(Input::ChannelClosed(closed(403, text)));
+    assert_eq!(steps, [Refused(2, Scope::Destination)]);
 }
 
 #[test]
-fn what_comes_back_is_sent_again_once_its_queue_is_there() {
-    let mut bench = Bench::new(config());
-    bench.publish(1, dead());
-    bench.publish(2, dead());
-    bench.handle(Input::News(PublishNews::Returned {
+fn returned_message_is_republished_after_redeclaring() {
+    let mut harness = Harness::new(config());
+    harness.publish(1, dead());
+    harness.publish(2, dead());
+    harness.handle(Input::News(PublishNews::Returned {
         queue: "q.dead".to_owned(),
         id: Some("2".to_owned()),
         reason: "NO_ROUTE".to_owned(),
     }));
-    let did = bench.settle(2, true, Confirm::Ack);
-    assert_eq!(did, [safe(1, "q.dead"), Tell("refused")]);
-    let did = bench.pass();
-    let look = declared("q.dead", Form::Look);
-    let declare = declared("q.dead", Form::Declare);
-    assert_eq!(did, [look, declare, sent(2, "q.dead")]);
-    assert_eq!(bench.ack(3), [safe(2, "q.dead")]);
+    let steps = harness.settle(2, true, Confirm::Ack);
+    assert_eq!(steps, [confirmed(1, "q.dead"), Notify("refused")]);
+    let steps = harness.advance();
+    let passive = declared("q.dead", DeclareKind::Passive);
+    let declare = declared("q.dead", DeclareKind::Declare);
+    assert_eq!(steps, [passive, declare, sent(2, "q.dead")]);
+    assert_eq!(harness.ack(3), [confirmed(2, "q.dead")]);
 }
 
 #[test]
-fn equal_messages_that_come_back_are_all_sent_again() {
-    let mut bench = Bench::new(config());
+fn return_republishes_all_messages_with_the_same_id() {
+    let mut harness = Harness::new(config());
     for number in 1..=2 {
-        let payload = Letter {
+        let payload = FakePayload {
             id: "same".to_owned(),
             body: 1,
             header: 1,
         };
         let to = dead();
-        let did = bench.handle(Input::Message(Message {
+        let steps = harness.handle(Input::Message(Message {
             number,
             to,
             payload,
         }));
-        bench.go_on(did);
+        harness.respond(steps);
     }
-    bench.handle(Input::News(PublishNews::Returned {
+    harness.handle(Input::News(PublishNews::Returned {
         queue: "q.dead".to_owned(),
         id: Some("same".to_owned()),
         reason: "NO_ROUTE".to_owned(),
     }));
-    bench.settle(2, true, Confirm::Ack);
-    assert_eq!(published(&bench.pass()), [1, 2]);
+    harness.settle(2, true, Confirm::Ack);
+    assert_eq!(published(&harness.advance()), [1, 2]);
 }
 
 #[test]
-fn a_result_that_nobody_takes_is_delivered() {
-    let mut bench = Bench::new(config());
+fn unroutable_reply_counts_as_confirmed() {
+    let mut harness = Harness::new(config());
     for (tag, address) in [(1, "amq.rabbitmq.reply-to.gone"), (2, "amq.gen-gone")] {
-        bench.publish(tag, Destination::Reply(address.to_owned()));
-        bench.handle(came_back(address, tag));
-        assert_eq!(bench.ack(tag), [safe(tag, "")]);
+        harness.publish(tag, Destination::Reply(address.to_owned()));
+        harness.handle(returned(address, tag));
+        assert_eq!(harness.ack(tag), [confirmed(tag, "")]);
     }
-    assert_eq!(published(&bench.publish(3, Destination::Work)), [3]);
+    assert_eq!(published(&harness.publish(3, Destination::Work)), [3]);
 }
 
 #[test]
-fn a_result_whose_queue_is_gone_is_delivered_and_a_full_one_is_tried_again() {
-    let mut bench = Bench::new(config());
+fn result_is_dropped_for_a_deleted_queue_and_retried_for_a_full_one() {
+    let mut harness = Harness::new(config());
     let results = |name: &str| Destination::Results(name.to_owned());
-    bench.publish(1, results("gone"));
-    bench.handle(came_back("gone", 1));
-    let look = declared("gone", Form::Look);
-    assert_eq!(bench.ack(1), [look]);
-    let did = bench.refused("gone", missing("gone"));
-    assert_eq!(did, [safe(1, "gone")]);
-    bench.publish(2, results("full"));
-    assert_eq!(bench.nack(2), [Tell("refused")]);
-    // Nobody else waits for it.
-    let other = bench.publish(3, results("other"));
+    harness.publish(1, results("gone"));
+    harness.handle(returned("gone", 1));
+    let passive = declared("gone", DeclareKind::Passive);
+    assert_eq!(harness.ack(1), [passive]);
+    let steps = harness.refused("gone", missing("gone"));
+    assert_eq!(steps, [confirmed(1, "gone")]);
+    harness.publish(2, results("full"));
+    assert_eq!(harness.nack(2), [Notify("refused")]);
+    // The full queue does not delay other results.
+    let other = harness.publish(3, results("other"));
     assert_eq!(published(&other), [3]);
-    assert_eq!(bench.ack(3), [safe(3, "other")]);
-    // On a new channel, in case that helps.
-    assert_eq!(published(&bench.pass()), [2]);
-    assert_eq!(bench.ack(1), [safe(2, "full")]);
+    assert_eq!(harness.ack(3), [confirmed(3, "other")]);
+    // The retry uses a new channel.
+    assert_eq!(published(&harness.advance()), [2]);
+    assert_eq!(harness.ack(1), [confirmed(2, "full")]);
 }
 
 #[test]
-fn results_to_a_thousand_queues_take_few_routes() {
-    let mut bench = Bench::new(config());
+fn idle_results_routes_are_reused() {
+    let mut harness = Harness::new(config());
     for number in 1..=1000 {
         let to = Destination::Results(format!("results {number}"));
-        assert_eq!(published(&bench.publish(number, to)), [number]);
+        assert_eq!(published(&harness.publish(number, to)), [number]);
         assert_eq!(
-            bench.ack(number),
-            [safe(number, &format!("results {number}"))]
+            harness.ack(number),
+            [confirmed(number, &format!("results {number}"))]
         );
     }
-    assert_eq!(bench.core.routes.list.len(), 2);
+    assert_eq!(harness.core.routes.list.len(), 2);
 }
 
-fn came_back(queue: &str, number: u64) -> Input<Letter> {
+fn returned(queue: &str, number: u64) -> Input<FakePayload> {
     Input::News(PublishNews::Returned {
         queue: queue.to_owned(),
         id: Some(number.to_string()),
@@ -186,50 +189,54 @@ fn came_back(queue: &str, number: u64) -> Input<Letter> {
 }
 
 #[test]
-fn withdrawn_is_what_was_not_sent_and_perhaps_what_was() {
-    let mut bench = Bench::new(config());
-    bench.publish(1, dead());
-    bench.nack(1);
-    let did = bench.handle(Input::Withdraw(1));
-    assert_eq!(did, [Withdrawn(1, Sent::No)]);
-    assert_eq!(bench.handle(Input::Withdraw(1)), []);
-    assert!(bench.core.is_idle());
+fn withdrawal_reports_whether_the_message_may_have_arrived() {
+    let mut harness = Harness::new(config());
+    harness.publish(1, dead());
+    harness.nack(1);
+    let steps = harness.handle(Input::Withdraw(1));
+    assert_eq!(steps, [Withdrawn(1, Sent::No)]);
+    assert_eq!(harness.handle(Input::Withdraw(1)), []);
+    assert!(harness.core.is_idle());
 
-    bench.publish(2, Destination::Work);
-    assert_eq!(bench.handle(Input::Withdraw(2)), [], "it may still leave");
-    assert_eq!(bench.ack(2), [safe(2, "q")]);
+    harness.publish(2, Destination::Work);
+    assert_eq!(harness.handle(Input::Withdraw(2)), [], "it may still leave");
+    assert_eq!(harness.ack(2), [confirmed(2, "q")]);
 
-    bench.publish(3, Destination::Work);
-    bench.handle(Input::Withdraw(3));
-    let did = bench.settle(0, true, Confirm::Nack);
-    assert_eq!(did, [Withdrawn(3, Sent::No)]);
-    bench.publish(3, SECOND);
-    bench.handle(Input::Withdraw(3));
-    let did = bench.handle(Input::ConnectionLost(lost()));
-    assert_eq!(did[0], Withdrawn(3, Sent::Perhaps));
+    harness.publish(3, Destination::Work);
+    harness.handle(Input::Withdraw(3));
+    let steps = harness.settle(0, true, Confirm::Nack);
+    assert_eq!(steps, [Withdrawn(3, Sent::No)]);
+    harness.publish(3, DELAY_1S);
+    harness.handle(Input::Withdraw(3));
+    let steps = harness.handle(Input::ConnectionLost(lost()));
+    assert_eq!(steps[0], Withdrawn(3, Sent::Perhaps));
 
-    bench.publish(3, SECOND);
-    bench.handle(Input::News(PublishNews::Blocked(
+    harness.publish(3, DELAY_1S);
+    harness.handle(Input::News(PublishNews::Blocked(
         "low on memory".to_owned(),
     )));
-    assert!(bench.core.is_blocked());
-    let did = bench.handle(Input::Withdraw(3));
-    assert_eq!(did, [Withdrawn(3, Sent::Perhaps)]);
-    bench.handle(Input::ConnectionLost(lost()));
-    assert!(!bench.core.is_blocked());
-    assert!(bench.core.is_idle(), "it is not sent again");
+    assert!(harness.core.is_blocked());
+    let steps = harness.handle(Input::Withdraw(3));
+    assert_eq!(steps, [Withdrawn(3, Sent::Perhaps)]);
+    harness.handle(Input::ConnectionLost(lost()));
+    assert!(!harness.core.is_blocked());
+    assert!(harness.core.is_idle(), "it is not sent again");
 }
 
 #[test]
-fn an_answer_stands_for_the_confirm() {
-    let mut bench = Bench::new(sender());
-    bench.publish(1, Destination::Work);
-    bench.publish(2, Destination::Work);
-    bench.publish(3, Destination::Work);
-    assert_eq!(bench.handle(Input::Answered(2)), []);
-    assert_eq!(bench.nack(2), [safe(2, "q")]);
-    bench.handle(Input::Answered(1));
-    let did = bench.handle(Input::ConnectionLost(lost()));
-    assert_eq!(did[0], safe(1, "q"));
-    assert_eq!(published(&bench.go_on(did)), [3], "it is not sent again");
+fn result_counts_as_a_confirm() {
+    let mut harness = Harness::new(sender());
+    harness.publish(1, Destination::Work);
+    harness.publish(2, Destination::Work);
+    harness.publish(3, Destination::Work);
+    assert_eq!(harness.handle(Input::Answered(2)), []);
+    assert_eq!(harness.nack(2), [confirmed(2, "q")]);
+    harness.handle(Input::Answered(1));
+    let steps = harness.handle(Input::ConnectionLost(lost()));
+    assert_eq!(steps[0], confirmed(1, "q"));
+    assert_eq!(
+        published(&harness.respond(steps)),
+        [3],
+        "it is not sent again"
+    );
 }

@@ -1,0 +1,212 @@
+//! Declares each destination's queue before messages are published to it.
+
+use super::Core;
+use super::connection::ConnectionPhase;
+use super::io::{Action, Content, Scope, Upkeep};
+use super::route::{QueueState, Route, WORK_ROUTE};
+use super::throttle::Refusal;
+use crate::base::Fault;
+use crate::base::refusal::{Mismatch, is_about, is_missing};
+use crate::queues::{Care, Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop};
+use std::ops::Range;
+use std::time::Instant;
+
+impl<P: Content> Core<P> {
+    /// Whether the work queue is needed and can be assumed to exist.
+    pub(super) fn expects_work_queue(&self) -> bool {
+        let work = &self.routes[WORK_ROUTE];
+        self.config.work.declare == Declare::Yes
+            && self.care == Care::Quick
+            && work.state == QueueState::Unknown
+            && work.replies.is_empty()
+            && self.is_needed(WORK_ROUTE)
+    }
+
+    /// The routes that depend on this route's queue. Delay queues depend on the work queue, without
+    /// which their expired messages are dropped.
+    fn dependents(&self, index: usize) -> Range<usize> {
+        match self.config.upkeep {
+            Upkeep::Ours(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
+            _ => index..index + 1,
+        }
+    }
+
+    fn is_needed(&self, index: usize) -> bool {
+        let dependents = self.dependents(index);
+        let mut suspects = self.routes.suspects.iter();
+        let is_suspect = suspects.any(|entry| dependents.contains(&entry.route));
+        let mut routes = self.routes.list[dependents].iter();
+        is_suspect || routes.any(|route| route.declare_wanted || !route.waiting.is_empty())
+    }
+
+    /// The next route whose queue must be declared.
+    pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
+        let routes = &self.routes.list;
+        let is_sequential = self.config.upkeep != Upkeep::Others;
+        // A blocked connection gets no replies. The unblock event arrives through the open channel.
+        let is_blocked = self.is_blocked() && self.connection.channel == ConnectionPhase::Open;
+        if !self.connection.is_open()
+            || is_blocked
+            || (is_sequential && routes.iter().any(Route::is_requested))
+        {
+            return None;
+        }
+        let eligible = if is_sequential && !routes[WORK_ROUTE].is_ready() {
+            1
+        } else {
+            routes.len()
+        };
+        (0..eligible).find(|&index| {
+            let is_unknown = routes[index].state == QueueState::Unknown;
+            is_unknown && routes[index].throttle.is_open(now) && self.is_needed(index)
+        })
+    }
+
+    /// Replays a route's declaration with the replies so far, and sends its next request, if any.
+    pub(super) fn ensure(&mut self, index: usize, now: Instant) {
+        let care = self.care;
+        let config = &self.config;
+        let route = &mut self.routes[index];
+        let mut replies = route.replies.iter().cloned();
+        let mut ask = |ask| match replies.next() {
+            Some(reply) => reply.map_err(Stop::Refused),
+            None => Err(Stop::Unanswered(ask)),
+        };
+        let result = route
+            .actual
+            .ensure(&config.work, config.queue_type, care, &mut ask);
+        match result {
+            Ok(known) => self.on_declared(index, &known, now),
+            Err(Stop::Refused(fault)) => self.on_declare_failed(index, &fault, now),
+            Err(Stop::Unanswered(ask)) => {
+                self.last_request += 1;
+                route.state = QueueState::Requested(self.last_request);
+                let number = self.last_request;
+                self.outbox.push_back(Action::Ask { number, ask });
+            }
+        }
+    }
+
+    /// Handles the reply to the declare request `number`.
+    pub(super) fn on_declare_reply(&mut self, number: u64, reply: Result<(), Fault>, now: Instant) {
+        let is_requested =
+            |index: &usize| self.routes[*index].state == QueueState::Requested(number);
+        let Some(index) = (0..self.routes.list.len()).find(is_requested) else {
+            return;
+        };
+        self.routes[index].replies.push(reply);
+        self.ensure(index, now);
+    }
+
+    fn on_declared(&mut self, index: usize, known: &KnownQueue, now: Instant) {
+        let route = &mut self.routes[index];
+        route.replies.clear();
+        route.state = if known.is_declared {
+            QueueState::Ready
+        } else {
+            QueueState::Found
+        };
+        for dependent in self.dependents(index) {
+            let route = &mut self.routes[dependent];
+            if route.is_undeclared() {
+                route.throttle.on_confirm();
+            }
+            if known.is_young {
+                // A quorum queue declared under a second before a broker kill restarts empty and
+                // leaderless (RabbitMQ 3.10 writes its member directory late). Existing queues are
+                // assumed to be old enough, although another client may just have created one.
+                route.throttle.pause_until(now + NEW_QUEUE_SYNC_TIME);
+            }
+        }
+        if let Some(queue_type) = known.queue_type {
+            self.outbox.push_back(Action::Learnt(queue_type));
+        }
+        if self.connection.channel == ConnectionPhase::Open {
+            self.declare_found(index);
+        }
+    }
+
+    /// Declares a passively found queue on the publishing channel without waiting. A refusal closes
+    /// the channel.
+    pub(super) fn declare_found(&mut self, index: usize) {
+        let route = &self.routes[index];
+        let config = &self.config;
+        if route.state == QueueState::Found {
+            self.outbox.push_back(Action::Declare {
+                queue: route.queue.to_string(),
+                arguments: route.actual.arguments(&config.work, config.queue_type),
+            });
+        }
+    }
+
+    /// Resets the passively found queues after the channel that declared them was closed.
+    pub(super) fn reset_found_queues(&mut self, fault: &Fault) {
+        let is_missing = self.is_work_queue_missing(fault);
+        if !is_missing {
+            self.care = Care::Thorough;
+        }
+        for route in &mut self.routes.list {
+            if route.state == QueueState::Found {
+                route.state = QueueState::Unknown;
+            }
+        }
+        if is_missing {
+            self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
+        }
+    }
+
+    fn is_work_queue_missing(&self, fault: &Fault) -> bool {
+        let work = self.config.work.name.as_str();
+        fault.reply().is_some_and(|reply| is_missing(reply, work))
+    }
+
+    fn on_declare_failed(&mut self, index: usize, fault: &Fault, now: Instant) {
+        let config = &self.config;
+        let route = &mut self.routes[index];
+        route.replies.clear();
+        route.state = QueueState::Unknown;
+        let is_result = matches!(route.actual, Destination::Results(_));
+        let is_mismatch = is_mismatch(fault, &route.queue);
+        if self.is_work_queue_missing(fault) && config.work.declare == Declare::Yes {
+            // The request ran on the connection's first channel, which also checks the work queue.
+            self.routes[WORK_ROUTE].state = QueueState::Unknown;
+            self.routes[WORK_ROUTE].replies = vec![Err(fault.clone())];
+        } else if is_mismatch && self.routes.lengthen_delay(index, config) {
+            // The next poll declares the replacement delay queue.
+        } else if fault.is_transient() {
+            for dependent in self.dependents(index) {
+                let refusal = Refusal::Undeclared(fault.to_string());
+                self.routes[dependent].throttle.on_refusal(refusal, now);
+            }
+        } else if is_result {
+            // The results queue was deleted after collection, or expired unused.
+            for entry in self.routes.take_if(|entry| entry.route == index) {
+                self.confirm(entry);
+            }
+        } else {
+            self.refuse_route(index, fault);
+        }
+    }
+
+    /// Refuses all waiting messages that depend on this route. Later messages try it again.
+    fn refuse_route(&mut self, index: usize, fault: &Fault) {
+        let dependents = self.dependents(index);
+        let entries = self
+            .routes
+            .take_if(|entry| dependents.contains(&entry.route));
+        dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
+        if entries.is_empty() && self.config.upkeep != Upkeep::Others {
+            // No message can carry the failure, and none could ever be published.
+            self.outbox.push_back(Action::GiveUp(fault.clone()));
+        }
+        for entry in entries {
+            self.refuse(entry, fault.clone(), Scope::Destination);
+        }
+    }
+}
+
+/// Whether `fault` reports that `queue` exists with different arguments.
+fn is_mismatch(fault: &Fault, queue: &str) -> bool {
+    let reply = fault.reply();
+    reply.is_some_and(|reply| is_about(reply, queue) && Mismatch::parse(&reply.text).is_some())
+}

@@ -1,0 +1,101 @@
+//! Remembers what the broker cannot accept, so that such messages are not published at all.
+
+use super::io::Content;
+use crate::base::{Fault, Kind};
+use crate::queues::Destination;
+use std::collections::VecDeque;
+
+/// The maximum frame payload until a connection negotiates one: RabbitMQ's default `frame_max`. The
+/// broker accepts a payload of this size although the limit nominally includes 8 framing bytes.
+const DEFAULT_FRAME_MAX: usize = 131_072;
+
+/// The number of unreachable reply addresses to remember.
+const MAX_UNREACHABLE_ADDRESSES: usize = 1000;
+
+/// The broker limits discovered so far.
+#[derive(Debug, Default)]
+pub(super) struct Limits {
+    /// The latest connection's maximum frame size, which bounds a message's headers.
+    frame_max: Option<usize>,
+    /// The maximum body size and the fault that revealed it. The broker reads this limit at
+    /// startup.
+    body_max: Option<(usize, Fault)>,
+    /// Reply addresses that make the broker close the connection.
+    unreachable: VecDeque<String>,
+}
+
+impl Limits {
+    /// Returns the fault for a payload that exceeds a known limit.
+    pub(super) fn violation(&self, payload: &impl Content) -> Option<Fault> {
+        let len = payload.header_len();
+        let max = self.frame_max.unwrap_or(DEFAULT_FRAME_MAX);
+        if len > max {
+            return Some(header_too_large(len, max));
+        }
+        let (max, fault) = self.body_max.as_ref()?;
+        (payload.body_len() > *max).then(|| fault.clone())
+    }
+
+    /// Records the negotiated maximum frame size.
+    pub(super) fn set_frame_max(&mut self, frame_max: usize) {
+        self.frame_max = Some(frame_max);
+    }
+
+    /// Forgets the body size limit, because the broker may restart with a different one.
+    pub(super) fn on_connection_lost(&mut self) {
+        self.body_max = None;
+    }
+
+    /// Whether `to` is a reply address known to be unreachable.
+    pub(super) fn is_unreachable(&self, to: &Destination) -> bool {
+        matches!(to, Destination::Reply(address) if self.unreachable.contains(address))
+    }
+
+    /// Records that publishing to `address` closes the connection.
+    pub(super) fn mark_unreachable(&mut self, address: String) {
+        if self.unreachable.len() == MAX_UNREACHABLE_ADDRESSES {
+            self.unreachable.pop_front();
+        }
+        self.unreachable.push_back(address);
+    }
+
+    /// Records the body size limit if `fault` reports one, and returns whether it does.
+    pub(super) fn record_body_limit(&mut self, fault: &Fault) -> bool {
+        let max = parse_body_limit(fault);
+        self.body_max = max.map(|max| (max, fault.clone())).or(self.body_max.take());
+        max.is_some()
+    }
+}
+
+fn header_too_large(len: usize, max: usize) -> Fault {
+    let text = format!(
+        "the task's headers are too large: with its other properties they take {len} bytes, and the \
+         broker takes {max}; send large values in the body"
+    );
+    Fault::new(Kind::NotTaken, text)
+}
+
+/// Parses the limit from RabbitMQ's `message size 200000000 is larger than configured max size
+/// 134217728`.
+fn parse_body_limit(fault: &Fault) -> Option<usize> {
+    let text = &fault.reply()?.text;
+    let (_, max) = text.split_once("is larger than configured max size ")?;
+    let digits = max.bytes().take_while(u8::is_ascii_digit).count();
+    max[..digits].parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Reply;
+
+    #[test]
+    fn parses_the_body_size_limit() {
+        let text = "PRECONDITION_FAILED - message size 200000000 is larger than configured max \
+                    size 134217728";
+        let text = text.to_owned();
+        let fault = Fault::new(Kind::NotTaken, "").with_reply(Reply { code: 406, text });
+        assert_eq!(parse_body_limit(&fault), Some(134_217_728));
+        assert_eq!(parse_body_limit(&Fault::new(Kind::NotTaken, "")), None);
+    }
+}

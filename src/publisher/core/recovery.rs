@@ -1,0 +1,183 @@
+//! Recovers the in-flight messages after a channel or connection closes.
+//!
+//! If a message may have caused the close, the suspects are republished one at a time, so that only
+//! the offending message is refused.
+
+use super::entry::{Entry, EntryState};
+use super::io::{Action, Content, Notice, Scope, Sent};
+use super::route::{QueueState, Route};
+use super::suspicion::{Blame, blame};
+use super::{Core, refusals, withdrawn};
+use crate::base::{Fault, Kind};
+use crate::queues::Destination;
+use std::time::{Duration, Instant};
+
+impl<P: Content> Core<P> {
+    /// Clears the in-flight messages and returns those to republish. `sent` states whether they may
+    /// have reached their queues.
+    pub(super) fn take_in_flight(&mut self, sent: Sent) -> Vec<Entry<P>> {
+        let mut republish = Vec::new();
+        for mut entry in self.in_flight.take_all() {
+            let window = &mut self.routes[entry.route].throttle.window;
+            window.remove(entry.payload.body_len());
+            if sent == Sent::Perhaps {
+                entry.sent = sent;
+            }
+            match entry.state {
+                EntryState::Pending | EntryState::Returned => {
+                    entry.state = EntryState::Pending;
+                    republish.push(entry);
+                }
+                EntryState::Withdrawing => {
+                    self.outbox.push_back(withdrawn(entry.number, entry.sent))
+                }
+                EntryState::ResultReceived => self.confirm(entry),
+                EntryState::Withdrawn => {}
+            }
+        }
+        republish
+    }
+
+    /// Handles the broker closing the publishing channel while the connection stays open.
+    pub(super) fn on_channel_closed(&mut self, fault: &Fault, now: Instant) {
+        self.connection.on_channel_closed(now);
+        let is_isolated = self.in_flight.len() == 1;
+        let is_size_error = self.limits.record_body_limit(fault);
+        // A no-wait declaration on this channel may be the cause.
+        let is_unproven = |route: &Route<P>| route.state == QueueState::Found;
+        let is_declaration = !is_size_error && self.routes.list.iter().any(is_unproven);
+        // The broker discards the offending message and everything after a failed declaration. It
+        // may have accepted earlier messages.
+        let is_discarded = is_declaration || (is_isolated && blame(fault) != Blame::Unrelated);
+        let entries = self.take_in_flight(if is_discarded {
+            Sent::No
+        } else {
+            Sent::Perhaps
+        });
+        let is_too_large = |entry: &Entry<P>| self.limits.violation(&entry.payload).is_some();
+        if is_declaration {
+            self.routes.requeue(entries);
+            self.reset_found_queues(fault);
+        } else if is_size_error && entries.iter().any(is_too_large) {
+            self.routes.requeue(entries);
+            self.refuse_too_large();
+            self.clear_suspects();
+        } else {
+            self.find_cause(entries, is_isolated, fault, now);
+        }
+    }
+
+    /// Refuses the waiting messages that exceed a known size limit.
+    pub(super) fn refuse_too_large(&mut self) {
+        let limits = &self.limits;
+        let is_too_large = |entry: &Entry<P>| limits.violation(&entry.payload).is_some();
+        for entry in self.routes.take_if(is_too_large) {
+            if let Some(fault) = self.limits.violation(&entry.payload) {
+                self.refuse(entry, fault, Scope::Message);
+            }
+        }
+    }
+
+    /// Handles the loss of the connection.
+    pub(super) fn on_connection_lost(&mut self, fault: Fault, now: Instant) {
+        if !self.connection.is_open() {
+            // The core has already abandoned this connection.
+            return;
+        }
+        if blame(&fault) == Blame::Unrelated && !self.in_flight.is_empty() {
+            self.connection.unexplained_losses += 1;
+        }
+        self.abandon_connection(fault, now);
+    }
+
+    /// Requeues the in-flight messages for the next connection.
+    pub(super) fn abandon_connection(&mut self, fault: Fault, now: Instant) {
+        let failing_for = self.connection.on_lost(now);
+        self.limits.on_connection_lost();
+        self.disconnected_since = Some(now);
+        // Connections close for many reasons, so only a deliberately isolated message is blamed.
+        let is_isolated = self.in_flight.len() == 1
+            && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
+        let entries = self.take_in_flight(Sent::Perhaps);
+        let again = entries.len();
+        self.routes
+            .list
+            .iter_mut()
+            .for_each(Route::on_connection_lost);
+        self.find_cause(entries, is_isolated, &fault, now);
+        self.notify(Notice::Lost {
+            fault: fault.clone(),
+            again,
+        });
+        let limit = self.config.retry_for;
+        if limit.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1))) {
+            self.outbox.push_back(Action::GiveUp(fault));
+        } else if (again > 0 || self.is_refused())
+            && self.confirm_deadline().is_some_and(|at| at <= now)
+        {
+            self.give_up(now);
+        }
+    }
+
+    /// Requeues, suspects or refuses `entries`, depending on whether one may have caused `fault`.
+    /// `is_isolated` means that only one message was in flight.
+    fn find_cause(
+        &mut self,
+        mut entries: Vec<Entry<P>>,
+        is_isolated: bool,
+        fault: &Fault,
+        now: Instant,
+    ) {
+        let blame = blame(fault);
+        let is_suspicious = self.connection.is_suspicious()
+            || entries.iter().any(|entry| entry.suspicion.is_some());
+        if blame == Blame::Unrelated && !is_suspicious {
+            return self.routes.requeue(entries);
+        }
+        if !is_isolated || entries.len() != 1 {
+            return self.routes.suspect(entries);
+        }
+        let Some(mut entry) = entries.pop() else {
+            return;
+        };
+        // RabbitMQ fails with 541 on a reply address that it cannot decode or whose node is gone.
+        let is_reply = matches!(entry.to, Destination::Reply(_));
+        let blame = match blame {
+            Blame::Possible if is_reply => Blame::Certain,
+            blame => blame,
+        };
+        let suspicion = entry.suspicion.get_or_insert_default();
+        let is_cause = suspicion.record_failure(blame, now);
+        if is_cause {
+            self.refuse_cause(entry, fault);
+            self.clear_suspects();
+        } else {
+            entry.sent = Sent::Perhaps;
+            self.routes.requeue(vec![entry]);
+        }
+    }
+
+    /// Resumes normal publishing once the offending message is found.
+    fn clear_suspects(&mut self) {
+        self.connection.unexplained_losses = 0;
+        self.routes.clear_suspects();
+    }
+
+    /// Reports the outcome of the offending message.
+    fn refuse_cause(&mut self, entry: Entry<P>, fault: &Fault) {
+        if let (Destination::Reply(address), true) = (&entry.to, fault.is_transient()) {
+            // Every further result to this address would close the connection again.
+            self.limits.mark_unreachable(address.clone());
+            return self.confirm(entry);
+        }
+        match fault.kind {
+            // A missing permission affects every message to the destination.
+            Kind::Refused => self.refuse(entry, fault.clone(), Scope::Destination),
+            _ => self.refuse(
+                entry,
+                refusals::permanently_refused(fault.clone()),
+                Scope::Message,
+            ),
+        }
+    }
+}

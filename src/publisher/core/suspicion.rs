@@ -1,0 +1,111 @@
+//! Decides whether a message is to blame for a closed channel or connection.
+
+use crate::base::{Fault, Kind};
+use std::time::{Duration, Instant};
+
+/// The number of ambiguous failures in isolation after which a message is refused.
+const MAX_AMBIGUOUS_FAILURES: u32 = 5;
+
+/// The bounds of the exponential backoff between a suspect's attempts.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// The evidence that a message closes channels or connections.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Suspicion {
+    /// How often a channel or connection closed with only this message in flight.
+    failures: u32,
+    /// How many of the failures had a reply code that may concern the message.
+    ambiguous_failures: u32,
+    /// The earliest time of the next attempt.
+    pub(super) not_before: Option<Instant>,
+}
+
+impl Suspicion {
+    pub(super) fn is_due(self, now: Instant) -> bool {
+        self.not_before.is_none_or(|at| at <= now)
+    }
+
+    /// Whether a channel or connection has ever closed with only this message in flight.
+    pub(super) fn has_failed_in_isolation(&self) -> bool {
+        self.failures > 0
+    }
+
+    /// Records a failure in isolation and schedules the next attempt. Returns whether the message
+    /// should be refused permanently instead.
+    pub(super) fn record_failure(&mut self, blame: Blame, now: Instant) -> bool {
+        self.failures += 1;
+        self.ambiguous_failures += u32::from(blame == Blame::Possible);
+        let delay = MIN_BACKOFF.saturating_mul(2_u32.saturating_pow(self.failures - 1));
+        self.not_before = Some(now + delay.min(MAX_BACKOFF));
+        blame == Blame::Certain
+            || (blame == Blame::Possible && self.ambiguous_failures >= MAX_AMBIGUOUS_FAILURES)
+    }
+}
+
+/// Whether an in-flight message caused a channel or connection to close.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Blame {
+    /// The reason does not point to a message.
+    Unrelated,
+    /// A message may be the cause.
+    Possible,
+    /// A message is the cause.
+    Certain,
+}
+
+/// Assigns blame by reply code. RabbitMQ sends 320 when a node stops or an administrator closes the
+/// connection, 404 for a missing queue, 505 for frames out of order, and 541 when one of its
+/// processes crashes for any reason.
+pub(super) fn blame(fault: &Fault) -> Blame {
+    if fault.kind == Kind::AcknowledgementTimeout {
+        // The timeout concerns a consumed result that is still waiting to be processed.
+        return Blame::Unrelated;
+    }
+    if fault.is_limit() {
+        // A limit concerns a connection, channel or queue, never a message.
+        return Blame::Unrelated;
+    }
+    match fault.reply().map(|reply| reply.code) {
+        // 505 occurs when amiquip sends a reply in the middle of a message.
+        None | Some(320 | 404 | 505) => Blame::Unrelated,
+        Some(541) => Blame::Possible,
+        Some(_) => Blame::Certain,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::Reply;
+
+    #[test]
+    fn blame_follows_the_reply_code() {
+        let with_code = |code| {
+            let text = String::new();
+            Fault::new(Kind::Lost, "").with_reply(Reply { code, text })
+        };
+        for code in [320, 404] {
+            assert_eq!(blame(&with_code(code)), Blame::Unrelated);
+        }
+        assert_eq!(blame(&Fault::new(Kind::Lost, "")), Blame::Unrelated);
+        assert_eq!(blame(&with_code(541)), Blame::Possible);
+        assert_eq!(blame(&with_code(505)), Blame::Unrelated);
+        for code in [311, 403, 406, 501, 502] {
+            assert_eq!(blame(&with_code(code)), Blame::Certain);
+        }
+    }
+
+    #[test]
+    fn refuses_after_certain_or_repeated_blame() {
+        let now = Instant::now();
+        assert!(Suspicion::default().record_failure(Blame::Certain, now));
+        let failures = |blame| {
+            let mut suspicion = Suspicion::default();
+            let mut failures = 1..=100;
+            failures.find(|_| suspicion.record_failure(blame, now))
+        };
+        assert_eq!(failures(Blame::Possible), Some(MAX_AMBIGUOUS_FAILURES));
+        assert_eq!(failures(Blame::Unrelated), None);
+    }
+}
