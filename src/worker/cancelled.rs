@@ -2,9 +2,9 @@
 //! any, and reads which over one of its own. Where a node of a cluster is frozen an answer may take minutes; nothing
 //! but the worker's first task waits for it.
 
+use super::config::Config;
 use super::core::{Ack, Input};
 use super::inbox::{Incoming, Outbox};
-use super::setup::Setup;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{Channel, Connection};
 use crate::base::{Backoff, Fault, Kind, spawn};
@@ -35,12 +35,13 @@ pub struct Listening {
 impl Listening {
     /// Begins with each connection anew, if the worker runs commands, acknowledges their tasks, and may ask.
     pub fn begin(
-        setup: &Setup,
+        setup: &Config,
+        outbox: &Outbox,
         connection: &mut Connection,
         last: Option<Self>,
     ) -> Result<Option<Self>, Fault> {
         let may_ask = setup.queue.declare == Declare::Yes && setup.core.ack == Ack::After;
-        if !may_ask || !setup.args.command.is_given() {
+        if !may_ask || setup.core.is_simulated {
             return Ok(None);
         }
         // A cluster without a majority ends the connection over the question, after half a minute.
@@ -51,10 +52,13 @@ impl Listening {
         let number = channel.epoch();
         let listener = Listener {
             number,
-            connector: setup.retrying_for(RetryFor::AtMost(Duration::ZERO)),
+            connector: Connector {
+                retry_for: RetryFor::AtMost(Duration::ZERO),
+                ..setup.connector.clone()
+            },
             queue: setup.queue.name.clone(),
             gone,
-            outbox: setup.outbox.clone(),
+            outbox: outbox.clone(),
             is_answered: Arc::clone(&is_answered),
         };
         let begun = spawn("cancelled", move || listener.listen(channel, pause));

@@ -1,387 +1,193 @@
-//! The connection over which tasks come: made and made again while running tasks go on, its channels and consumers, and what
-//! is asked over it.
+//! The consuming connection: declares the work queue, starts consumers and settles deliveries.
 
-use super::cancelled::Listening;
-use super::core::{Ack, ConsumeOn, Counts, End, Input, Job, OnFailure, Reason, messages};
-use super::inbox::Incoming;
-use super::publishing::missing;
-use super::session::{Interrupt, Session};
-use super::setup::Setup;
-use crate::amqp::connector::{Connecting, RetryFor};
-use crate::amqp::{AckMode, AckToken, Channel, ConsumeOptions, ConsumerEvent, Consuming};
-use crate::amqp::{BrokerVersion, Connection, Declared, Delivery};
-use crate::base::{Backoff, Fault, Kind, refusal};
-use crate::queues::{Declare, Destination, QueueType, consumer_timeout, inspect};
-use crossbeam_channel::{after, never, select};
-use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use super::core::{Ack, Counts, Input};
+use crate::amqp::{
+    AckMode, AckToken, BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent,
+    Consuming, Declared, Delivery, Prefetch,
+};
+use crate::base::{Fault, Kind, refusal};
+use crate::queues::{Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect};
+use crossbeam_channel::Receiver;
+use std::time::Duration;
 
-/// A connection that lasted at least this long was a good one.
-const SERVED_WELL: Duration = Duration::from_secs(5);
+/// From this version on, a task requeued to a quorum queue keeps its position and does not count
+/// towards the delivery limit.
+const FIRST_WITH_FREE_REQUEUE: BrokerVersion = (4, 3);
 
-/// Connections are made anew for this time at least, however short `--retry-for` is.
-const AT_LEAST: Duration = Duration::from_secs(1);
-
-/// Since this series a quorum queue gives a task that is returned its place again, and does not count it
-/// towards its delivery limit.
-const FIRST_WITH_FREE_RETURNS: BrokerVersion = (4, 3);
-
-/// How many deliveries that are here already are taken in before anything else is looked at.
-const AT_ONCE: usize = 1000;
-
-/// How often the count on the terminal is renewed. One question costs the broker about 0.1 ms.
-const COUNT: Duration = Duration::from_secs(1);
-
-/// How long the first task waits until all is known that was cancelled before.
-const FIRST_TASK: Duration = Duration::from_secs(10);
-
-/// What has been found out about the broker.
-#[derive(Default)]
-pub struct BrokerInfo {
-    /// Where the connection leads, or the last one led.
-    pub address: String,
-    /// The real type of the work queue.
-    pub queue_type: Option<QueueType>,
-    listening: Option<Listening>,
-    /// Its number, until all is known that users have cancelled. One of an earlier connection may still speak.
-    pub awaited_listener: Option<u64>,
-}
-
-/// A consumer, and what it runs on.
-pub struct Subscription<'a> {
+/// An open connection to the work queue.
+pub struct QueueConnection<'a> {
     connection: &'a mut Connection,
-    /// Channels on which earlier deliveries are still to be settled.
-    earlier: &'a mut Vec<Channel>,
-    pub consuming: Consuming<'a>,
+    queue: &'a WorkQueue,
+    /// The queue's actual type, as far as it is known.
+    queue_type: Option<QueueType>,
+    /// Channels without a consumer that still have unsettled deliveries.
+    retired: Vec<Channel>,
 }
 
-impl Subscription<'_> {
-    /// Settles on all channels that deliveries may have come over. Each leaves alone what is not its own.
-    pub fn each_channel(&self, to: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
-        let channels = self.earlier.iter().chain([self.consuming.channel()]);
-        channels.map(to).fold(Ok(()), Result::and)
-    }
-}
-
-impl Session<'_> {
-    /// Works over one connection after the other, to the end.
-    pub fn work(&mut self) -> End {
-        self.broker_info.queue_type = self.setup.queue.queue_type;
-        let (mut backoff, mut pause, mut lost) = (Backoff::default(), Duration::ZERO, None);
-        loop {
-            let mut connection = match self.connect(pause, lost.as_ref()) {
-                Ok(connection) => connection,
-                Err(end) => return end,
-            };
-            let since = Instant::now();
-            let fault = match self.serve(&mut connection) {
-                Ok(end) => return self.close(connection, end),
-                Err(fault) => connection.diagnose(fault),
-            };
-            // A broker that takes connections and drops them must not be hammered.
-            pause = backoff.step();
-            if since.elapsed() > SERVED_WELL {
-                (backoff, pause) = (Backoff::default(), Duration::ZERO);
-            }
-            (lost, self.reporter.ready) = (Some(fault.clone()), None);
-            self.happened(Input::ConnectionLost(fault));
-        }
-    }
-
-    /// Waits for a connection; or for the end, if that comes first. `lost` is why the last one ended.
-    fn connect(&mut self, pause: Duration, lost: Option<&Fault>) -> Result<Connection, End> {
-        let (mut steps, mut attempt) = (never(), never());
-        let connector = &self.setup.connector;
-        loop {
-            while let Err(interrupt) = self.follow(None) {
-                match (interrupt, lost.filter(|_| self.has_tried_enough())) {
-                    (Interrupt::Connect, Some(fault)) => {
-                        self.happened(Input::Failed(fault.clone()));
-                    }
-                    (Interrupt::Connect, None) => attempt = after(Duration::ZERO),
-                    (Interrupt::End(end), _) => return Err(end),
-                    // Left over from the connection that is lost.
-                    (Interrupt::Consume(_) | Interrupt::Lost(_), _) => {}
-                }
-            }
-            self.show();
-            select! {
-                recv(attempt) -> _ => {
-                    let avoid = lost.map(|_| self.broker_info.address.clone());
-                    steps = connector.clone().connect_on_thread(avoid, pause).unwrap_or_else(|fault| {
-                        self.reporter.warn(&format!("{fault}; retrying"));
-                        attempt = after(Backoff::MAX);
-                        never()
-                    });
-                }
-                recv(steps) -> step => match step {
-                    Ok(Connecting::Retrying(fault)) => self.reporter.warn(&match connector.retry_for {
-                        _ if !fault.is_transient() => format!("{fault}; retrying, as it worked before"),
-                        RetryFor::Forever => format!("{fault}; retrying until the broker answers"),
-                        limit @ RetryFor::AtMost(_) => format!("{fault}; retrying (--retry-for {limit})"),
-                    }),
-                    // Otherwise running tasks are all that is waited for.
-                    Ok(Connecting::Done(connection)) if !self.core.is_stopping() => return Ok(connection),
-                    Ok(Connecting::Done(_)) | Err(_) => steps = never(),
-                    Ok(Connecting::Failed(fault)) => self.happened(Input::Failed(fault)),
-                },
-                recv(self.setup.inbox) -> incoming => if let Ok(incoming) = incoming {
-                    self.handle(incoming);
-                },
-                default(self.time_left()) => self.happened(Input::Time),
-            }
-        }
-    }
-
-    /// Whether no connection has led to a consumer for as long as that may take: the queue's node may be down.
-    fn has_tried_enough(&self) -> bool {
-        match (self.setup.connector.retry_for, &self.reporter.lost) {
-            (RetryFor::AtMost(limit), Some((since, _))) => since.elapsed() > limit.max(AT_LEAST),
-            _ => false,
-        }
-    }
-
-    /// Works over `connection` to the end, or as long as it holds.
-    fn serve(&mut self, connection: &mut Connection) -> Result<End, Fault> {
-        let last = std::mem::replace(
-            &mut self.broker_info.address,
-            connection.address().to_owned(),
-        );
-        if last.is_empty() {
-            self.look_for_queues(connection)?;
-        }
-        self.happened(Input::Connected);
-        let (mut earlier, mut is_first) = (Vec::new(), true);
-        let mut interrupt = self.follow(None).err();
-        loop {
-            match interrupt {
-                Some(Interrupt::End(end)) => return Ok(end),
-                Some(Interrupt::Lost(fault)) => return Err(fault),
-                Some(Interrupt::Connect | Interrupt::Consume(_)) | None => {}
-            }
-            let (channel, found) = self.setup.queue.open(connection)?;
-            self.broker_info.queue_type = found.queue_type.or(self.broker_info.queue_type);
-            self.happened(Input::Opened {
-                has_unknown_arguments: found.has_unknown_arguments,
-                returns_are_free: self.is_quorum()
-                    && connection.version() >= FIRST_WITH_FREE_RETURNS,
-            });
-            if std::mem::take(&mut is_first) {
-                let before = self.broker_info.listening.take();
-                self.broker_info.listening = Listening::begin(self.setup, connection, before)?;
-                self.broker_info.awaited_listener =
-                    self.broker_info.listening.as_ref().map(|new| new.number);
-            }
-            interrupt = Some(Interrupt::Consume(ConsumeOn::Same));
-            while let Some(Interrupt::Consume(ConsumeOn::Same)) = interrupt {
-                interrupt = self.consume(connection, &channel, &mut earlier).err();
-            }
-            earlier.push(channel);
-            earlier.retain(Channel::has_unsettled);
-        }
-    }
-
-    /// Starts a consumer, and works until another one is wanted, or the end.
-    fn consume(
-        &mut self,
-        connection: &mut Connection,
-        channel: &Channel,
-        earlier: &mut Vec<Channel>,
-    ) -> Result<Infallible, Interrupt> {
-        let mut options = ConsumeOptions::new(self.core.prefetch());
-        let queue_type = self.broker_info.queue_type.unwrap_or(QueueType::Quorum);
-        match self.setup.core.ack {
-            Ack::Auto => options.settlement = AckMode::ByTheBroker,
-            _ => options.timeout = consumer_timeout(queue_type, connection.version()),
-        }
-        let consuming = match channel.consume(connection, self.setup.queue.name.as_str(), options) {
-            Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
-                // Only a queue that was not declared can turn out to be classic here.
-                self.broker_info.queue_type = Some(QueueType::Classic);
-                return Err(Interrupt::Consume(ConsumeOn::New));
-            }
-            result => result.map_err(|fault| self.deleted(fault, " just after it was declared"))?,
-        };
-        self.happened(Input::Consuming);
-        let mut on = Subscription {
+impl<'a> QueueConnection<'a> {
+    pub fn new(
+        connection: &'a mut Connection,
+        queue: &'a WorkQueue,
+        queue_type: Option<QueueType>,
+    ) -> Self {
+        Self {
             connection,
-            earlier,
-            consuming,
-        };
-        loop {
-            self.round(&mut on)?;
+            queue,
+            queue_type,
+            retired: Vec::new(),
         }
     }
 
-    /// Takes in an event, and the deliveries that are here behind it.
-    pub fn take_in(
-        &mut self,
-        on: &mut Subscription,
-        first: ConsumerEvent<Incoming>,
-    ) -> Result<(), Fault> {
-        let behind = std::iter::from_fn(|| on.consuming.try_delivery());
-        for event in std::iter::once(first).chain(behind.take(AT_ONCE)) {
-            match event {
-                ConsumerEvent::Delivery(delivery) => {
-                    self.await_cancelled();
-                    self.delivered(delivery);
-                }
-                ConsumerEvent::Inbox(incoming) => self.handle(incoming),
-                ConsumerEvent::Timeout => self.happened(Input::Time),
-                ConsumerEvent::Ended(fault) => return Err(fault),
-                ConsumerEvent::Cancelled => {
-                    let name = &self.setup.queue.name;
-                    let why = match (
-                        inspect(on.connection, name.as_str())?,
-                        self.setup.queue.declare,
-                    ) {
-                        (None, Declare::Yes) => "was deleted; it is declared again",
-                        (None, Declare::No) => "was deleted; it is looked for again",
-                        (Some(_), _) => "moved to another node; consuming again",
-                    };
-                    let text = format!("the broker cancelled the consumer: queue `{name}` {why}");
-                    self.happened(Input::ConsumerCancelled(text));
-                }
+    /// The underlying connection, for components that open their own channel.
+    pub fn amqp(&mut self) -> &mut Connection {
+        self.connection
+    }
+
+    pub fn queue_type(&self) -> Option<QueueType> {
+        self.queue_type
+    }
+
+    /// Opens a channel and declares the queue.
+    pub fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
+        let (channel, known) = self.queue.open(self.connection)?;
+        self.queue_type = known.queue_type.or(self.queue_type);
+        Ok((channel, known))
+    }
+
+    /// Describes the declared queue to the core.
+    pub fn opened(&self, known: KnownQueue) -> Input {
+        Input::Opened {
+            has_unknown_arguments: known.has_unknown_arguments,
+            requeue_is_free: self.is_quorum()
+                && self.connection.version() >= FIRST_WITH_FREE_REQUEUE,
+        }
+    }
+
+    /// Keeps a channel open until its deliveries are settled.
+    pub fn retire(&mut self, channel: Channel) {
+        self.retired.push(channel);
+        self.retired.retain(Channel::has_unsettled);
+    }
+
+    /// Starts a consumer. Returns `None` if the attempt closed the channel and must be repeated.
+    pub fn subscribe<'s>(
+        &'s mut self,
+        channel: &'s Channel,
+        prefetch: Prefetch,
+        ack: Ack,
+    ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
+        let mut options = ConsumeOptions::new(prefetch);
+        if ack == Ack::Auto {
+            options.settlement = AckMode::ByTheBroker;
+        } else {
+            let assumed_type = self.queue_type.unwrap_or(QueueType::Quorum);
+            options.timeout = consumer_timeout(assumed_type, self.connection.version());
+        }
+        match channel.consume(self.connection, self.queue.name.as_str(), options) {
+            Ok(consumer) => Ok(Some(Subscription {
+                owner: self,
+                consumer,
+            })),
+            // With `--no-declare`, this is the first sign that the queue is classic.
+            Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
+                self.queue_type = Some(QueueType::Classic);
+                Ok(None)
             }
-        }
-        Ok(())
-    }
-
-    /// The first task waits until it is known whether it is cancelled.
-    fn await_cancelled(&mut self) {
-        let is_known =
-            |all: &Self| all.broker_info.awaited_listener.is_none() || all.core.is_stopping();
-        if !is_known(self) && !self.wait_until(FIRST_TASK, is_known) {
-            self.broker_info.awaited_listener = None;
-            let text = "the broker does not say which tasks are cancelled; some may run";
-            self.reporter.warn(text);
+            Err(fault) => Err(self.explain_missing(fault, " just after it was declared")),
         }
     }
 
-    fn delivered(&mut self, delivery: Delivery) {
-        let (token, redelivered) = (delivery.token, delivery.redelivered);
-        let job = Job::new(delivery.into(), redelivered);
-        // A quorum queue marks what workers have given back as well, and counts the rest.
-        let is_counted =
-            self.is_quorum() && messages::count(&job.task, messages::DELIVERY_COUNT) > 0;
-        if is_counted || (redelivered && !self.is_quorum()) {
-            self.monitoring.count("redeliveries");
-        }
-        self.happened(Input::Delivery(job, token));
+    fn is_quorum(&self) -> bool {
+        self.queue_type == Some(QueueType::Quorum)
     }
 
-    /// What the tasks came to is written out before: a task that nobody heard of is still in the queue.
-    pub fn acknowledge(
-        &mut self,
-        tokens: &[AckToken],
-        on: Option<&mut Subscription>,
-    ) -> Result<(), Fault> {
-        let not_sent = Input::NotAcknowledged(tokens.len());
-        let Some(on) = on.filter(|_| !self.loses_output() || self.core.is_told_to_stop()) else {
-            self.happened(not_sent);
-            return Ok(());
-        };
-        let sent = on.each_channel(|channel| channel.ack_all(tokens.iter().copied()));
-        sent.inspect_err(|_| self.happened(not_sent))?;
-        on.earlier.retain(Channel::has_unsettled);
-        Ok(())
-    }
-
-    pub fn cancel_consumer(&mut self, on: &mut Subscription) -> Result<(), Fault> {
-        // It may be for a stop, which those who watch are to see at once.
-        self.show();
-        for delivery in on.consuming.cancel()? {
-            self.delivered(delivery);
-        }
-        self.happened(Input::ConsumerStopped);
-        Ok(())
-    }
-
-    /// Asks what the work queue and these delay queues hold.
-    pub fn count(&mut self, queues: &[String], on: &mut Subscription) -> Result<(), Fault> {
-        let mut delayed = 0_u32;
-        for queue in queues {
-            delayed =
-                delayed.saturating_add(inspect(on.connection, queue)?.map_or(0, |has| has.ready));
-        }
-        let found = self.inspect(on)?;
-        // What was delivered before the answer counts.
-        while let Some(event) = on.consuming.try_delivery() {
-            self.take_in(on, event)?;
-        }
-        self.happened(Input::Counts(Counts {
-            ready: found.ready,
-            delayed,
-            consumers: found.consumers,
-            cancelled_count: self.is_quorum(),
-        }));
-        Ok(())
-    }
-
-    /// Renews the count that is shown. Once commands are being ended a request would end the connection.
-    pub fn count_for_the_terminal(&mut self, on: &Subscription) -> Result<(), Fault> {
-        let is_shown = self.reporter.bars.is_visible() && !self.core.is_stopping();
-        let last = self.reporter.ready;
-        if is_shown && last.is_none_or(|(_, at)| at.elapsed() >= COUNT) {
-            self.reporter.ready = Some((self.inspect(on)?.ready, Instant::now()));
-        }
-        Ok(())
-    }
-
-    /// What the broker says of the work queue: on the channel of the deliveries, so that it comes behind them.
-    fn inspect(&self, on: &Subscription) -> Result<Declared, Fault> {
-        let (channel, queue) = (on.consuming.channel(), self.setup.queue.name.as_str());
-        channel.inspect(queue).map_err(|why| self.deleted(why, ""))
-    }
-
-    /// A work queue that is missing counts as a lost connection: the next one makes it, after a pause.
-    fn deleted(&self, fault: Fault, when: &str) -> Fault {
-        let name = &self.setup.queue.name;
+    /// Treats a deleted work queue as a lost connection, so that reconnecting declares it again.
+    fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
+        let name = &self.queue.name;
         let is_missing = |reply| refusal::is_missing(reply, name.as_str());
-        if self.setup.queue.declare == Declare::Yes && fault.reply().is_some_and(is_missing) {
+        if self.queue.declare == Declare::Yes && fault.reply().is_some_and(is_missing) {
             return Fault::new(Kind::Lost, format!("queue `{name}` was deleted{when}"));
         }
         fault
     }
+}
 
-    fn is_quorum(&self) -> bool {
-        self.broker_info.queue_type == Some(QueueType::Quorum)
+/// A consumer of the work queue. After it is cancelled, it can still settle and count.
+pub struct Subscription<'s, 'a> {
+    owner: &'s mut QueueConnection<'a>,
+    consumer: Consuming<'s>,
+}
+
+impl Subscription<'_, '_> {
+    /// Waits up to `timeout` for the consumer or for `inbox`.
+    pub fn wait<T>(&mut self, inbox: &Receiver<T>, timeout: Duration) -> ConsumerEvent<T> {
+        self.consumer.wait(inbox, timeout)
     }
 
-    /// With `--no-declare`: warns if a queue is missing that failed tasks may have to go to. Whether tasks will fail is not
-    /// known, so that is no reason not to begin.
-    fn look_for_queues(&self, connection: &mut Connection) -> Result<(), Fault> {
-        let Setup { queue, core, .. } = self.setup;
-        if queue.declare == Declare::Yes || self.slots.is_none() {
-            return Ok(());
-        }
-        let policy = &core.policy;
-        let may_die = matches!(policy.on_failure, OnFailure::Retry | OnFailure::DeadLetter)
-            || core.max_redeliveries > 0
-            || !policy.fatal_exit.is_empty();
-        let dead = may_die.then(|| Destination::Dead(core.dead_letters.clone()));
-        let delays = policy.retry_delays().into_iter().map(Destination::Delay);
-        for name in delays.chain(dead).map(|to| to.queue(&queue.name)) {
-            if inspect(connection, &name)?.is_none() {
-                self.reporter.warn(&missing(&name).to_string());
-                break;
-            }
-        }
+    /// Returns an event of the consumer that has already arrived.
+    pub fn try_receive<T>(&mut self) -> Option<ConsumerEvent<T>> {
+        self.consumer.try_delivery()
+    }
+
+    /// Cancels the consumer, and returns the deliveries that arrived before the broker's reply.
+    pub fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
+        self.consumer.cancel()
+    }
+
+    pub fn acknowledge(&mut self, tokens: &[AckToken]) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.ack_all(tokens.iter().copied()))?;
+        self.owner.retired.retain(Channel::has_unsettled);
         Ok(())
     }
 
-    /// The goodbye makes sure that the broker has read the acknowledgements.
-    fn close(&self, mut connection: Connection, end: End) -> End {
-        let matters = end.reason != Reason::Interrupted && self.setup.core.ack == Ack::After;
-        if let (Err(fault), true) = (connection.close(), matters) {
-            let text = "the last acknowledgements may not have arrived, and those tasks would be done again";
-            self.reporter.warn(&format!("{fault}; {text}"));
+    pub fn requeue(&self, token: AckToken) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.requeue(token))
+    }
+
+    /// Calls `settle` for every channel, even after an error. Channels ignore foreign tokens.
+    fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
+        let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
+        channels.map(settle).fold(Ok(()), Result::and)
+    }
+
+    /// Counts the tasks in these delay queues, and then in the work queue.
+    pub fn count(&mut self, delay_queues: &[String]) -> Result<Counts, Fault> {
+        let mut delayed = 0_u32;
+        for queue in delay_queues {
+            let found = inspect(self.owner.connection, queue)?;
+            delayed = delayed.saturating_add(found.map_or(0, |found| found.ready));
         }
-        end
+        // On the consumer's channel, the reply arrives after all earlier deliveries.
+        let found = self
+            .consumer
+            .channel()
+            .inspect(self.owner.queue.name.as_str());
+        let Declared {
+            ready, consumers, ..
+        } = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        Ok(Counts {
+            ready,
+            delayed,
+            consumers,
+            includes_cancelled: self.owner.is_quorum(),
+        })
+    }
+
+    /// Finds out why the broker cancelled the consumer.
+    pub fn explain_cancellation(&mut self) -> Result<String, Fault> {
+        let WorkQueue { name, declare, .. } = self.owner.queue;
+        let reason = match (inspect(self.owner.connection, name.as_str())?, declare) {
+            (None, Declare::Yes) => "was deleted; it is declared again",
+            (None, Declare::No) => "was deleted; it is looked for again",
+            (Some(_), _) => "moved to another node; consuming again",
+        };
+        Ok(format!(
+            "the broker cancelled the consumer: queue `{name}` {reason}"
+        ))
     }
 }
 
-/// Whether the queue's type does not know the consumer's time-out.
+/// Whether the queue's type does not support the consumer argument `x-consumer-timeout`.
 pub(super) fn is_timeout_refused(fault: &Fault) -> bool {
     let reply = fault.reply();
     reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))

@@ -3,21 +3,28 @@
 use super::core::{CannotRun, Input, Moment};
 use super::slots::RunOutput;
 use crate::base::Fault;
+use crate::control::WorkerStatus;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
-/// What reaches the loop besides deliveries.
+/// A message to the event loop.
 pub enum Incoming {
     Input(Input),
     Warning(String),
-    /// What came of the first task in a slot; and when, if the slot may have gone on: with `--lines`.
+    /// A warning that is shown even with `--quiet`.
+    UrgentWarning(String),
+    /// The attempt in this slot finished or could not start. Without a time, it did so just now.
     Ended(usize, Option<Moment>, Result<RunOutput, CannotRun>),
-    /// A command that reads lines has found the end of them.
+    /// A slot has closed its persistent command at shutdown.
     Finished(Result<(), Fault>),
-    /// All is told that users had cancelled before, says the listener of this number.
+    /// USR1 or USR2: change the number of slots by this amount.
+    AddSlots(i16),
+    /// The event loop replies with the worker's status.
+    StatusRequest(Sender<WorkerStatus>),
+    /// The listener with this number has replayed all earlier cancellations.
     CaughtUp(u64),
 }
 
-/// The way to the inbox.
+/// The sending end of the event loop's inbox.
 #[derive(Clone)]
 pub struct Outbox(Sender<Incoming>);
 
@@ -28,12 +35,16 @@ impl Outbox {
     }
 
     pub fn send(&self, incoming: Incoming) {
-        // Nobody is there only where the worker has ended.
+        // Sending fails only after the event loop has exited.
         let _ = self.0.send(incoming);
     }
 
     pub fn input(&self, input: Input) {
         self.send(Incoming::Input(input));
+    }
+
+    pub fn warn_always(&self, text: String) {
+        self.send(Incoming::UrgentWarning(text));
     }
 
     pub fn warn(&self, text: String) {

@@ -1,29 +1,36 @@
-//! What `worker` does.
+//! The `worker` command.
 //!
-//! [`core`] decides. Around it:
+//! `args` parses the command line. `admin` implements the subcommands. For a worker that runs tasks,
+//! `startup` builds the `config` and the `event_loop`, which owns these components:
 //!
-//! - `session` is the main loop, `connection` its connection and consumer;
-//! - `slots` runs the commands;
-//! - `publishing` hands retries, dead letters and results to the publisher;
-//! - `reporter` prints what happens, `monitoring` tells Prometheus, probes and systemd;
-//! - `cancelled` hears of tasks that users have cancelled;
-//! - `host` looks whether there is room for more tasks, `paused_mark` tells others that there is none.
+//! - [`core`] makes all decisions about tasks, without I/O.
+//! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
+//! - `executor` does the tasks, in `slots` or in the `simulator`.
+//! - `publishing` sends retries, dead letters and results.
+//! - `host`, `peers` and `rate_limit` help decide whether a task may start.
+//! - `reporter` and `monitoring` render events and `counters`.
 //!
-//! `admin` is what a worker does without working. `args` is its command line, and what follows from it.
+//! Components reach the event loop only through its `inbox`.
 
 mod admin;
 mod args;
 mod cancelled;
+mod config;
 mod connection;
 pub mod core;
+mod counters;
+mod event_loop;
+mod executor;
 mod host;
 mod inbox;
 mod monitoring;
 mod paused_mark;
+mod peers;
 mod publishing;
+mod rate_limit;
+mod reconnect;
 mod reporter;
-mod session;
-mod setup;
+mod simulator;
 mod slots;
 mod startup;
 

@@ -5,7 +5,7 @@
 //! the workers that are paused. The queue expires when there are none. A connection and a thread of its
 //! own are for this, so that nothing that goes wrong here concerns the tasks.
 
-use super::setup::Setup;
+use super::config::Config;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{Connection, ConsumeOptions, ConsumerEvent, Prefetch, QueueArguments};
 use crate::base::{Fault, Kind, spawn};
@@ -24,11 +24,14 @@ const AGAIN: Duration = Duration::from_secs(5);
 pub(super) type PausedMark = Sender<Infallible>;
 
 /// `None`: the user wants no queue declared, or there is no thread for it.
-pub(super) fn set(setup: &Setup) -> Option<PausedMark> {
+pub(super) fn set(setup: &Config) -> Option<PausedMark> {
     if setup.queue.declare == Declare::No {
         return None;
     }
-    let connector = setup.retrying_for(RetryFor::AtMost(Duration::ZERO));
+    let connector = Connector {
+        retry_for: RetryFor::AtMost(Duration::ZERO),
+        ..setup.connector.clone()
+    };
     let queue = queue(&setup.queue.name);
     let (mark, gone) = bounded(0);
     let started = spawn("paused", move || keep(&connector, &queue, &gone));

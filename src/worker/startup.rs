@@ -1,22 +1,90 @@
-//! Builds the worker's components and runs its event loop.
+//! Turns the command line into a configuration, installs signal handlers and runs the event loop.
 
 use super::args::WorkerArgs;
-use super::core::{self, Ack, Input, Moment};
+use super::config::Config;
+use super::core::{Ack, Input};
+use super::event_loop::EventLoop;
+use super::executor::Executor;
+use super::inbox::{Incoming, Outbox};
+use super::simulator::Simulator;
 use super::slots::{Slots, TaskCommand};
-use super::{connection, host, monitoring, publishing, reporter, session};
-use crate::base::ExitCode;
+use crate::amqp::connector::RetryFor;
+use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal, spawn};
 use crate::output::Report;
+use signal_hook::consts::{SIGUSR1, SIGUSR2};
+use signal_hook::iterator::Signals;
 
+/// Runs tasks until the worker stops.
 pub fn run(
     args: &WorkerArgs,
     command: Option<TaskCommand>,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    let mut setup = super::setup::Setup::new(args, report)?;
-    setup.core.reads_lines = command.as_ref().is_some_and(TaskCommand::is_persistent);
-    setup.core.ending.kill_after = command.as_ref().map(TaskCommand::kill_after);
-    let setup = &setup;
-    match args.work.ack {
+    let (outbox, inbox) = Outbox::new();
+    let signals = outbox.clone();
+    let interrupt = on_signal(EndsAt::WORKER, move || signals.input(Input::Signal))?;
+    forward_slot_signals(outbox.clone())?;
+
+    let name = format!("worker {}", report.who());
+    let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
+    let connector = args.common.connector(name, retry_for, interrupt, None)?;
+    let queue = args.common.work_queue();
+    let config = args
+        .work
+        .config(queue, connector, command.as_ref(), report.host())?;
+    warn_about_ack_mode(config.core.ack, report);
+
+    let executor = start_executor(&config, command, report, outbox.clone())?;
+    Ok(EventLoop::new(&config, executor, report, outbox, &inbox)?.run()?)
+}
+
+fn start_executor(
+    config: &Config,
+    command: Option<TaskCommand>,
+    report: &Report,
+    outbox: Outbox,
+) -> Result<Executor, Fault> {
+    let Some(command) = command else {
+        return Ok(Executor::Simulated(Simulator::new(config.dot)));
+    };
+    let is_persistent = command.is_persistent();
+    let other_files = config
+        .metrics
+        .as_ref()
+        .map_or(0, |_| crate::http::OPEN_FILES);
+    let count = config.core.slots;
+    let slots = Slots::open(
+        count,
+        command,
+        config.core.replies.clone(),
+        other_files,
+        report,
+        outbox,
+    )?;
+    Ok(Executor::Commands {
+        slots,
+        count,
+        is_persistent,
+    })
+}
+
+/// Makes USR1 add a slot and USR2 remove one, as in xargs.
+fn forward_slot_signals(outbox: Outbox) -> Result<(), Fault> {
+    let mut signals = Signals::new([SIGUSR1, SIGUSR2]).map_err(|error| {
+        Fault::new(
+            Kind::Other,
+            format!("cannot install the signal handlers: {error}"),
+        )
+    })?;
+    spawn("slot signals", move || {
+        for signal in signals.forever() {
+            outbox.send(Incoming::AddSlots(if signal == SIGUSR1 { 1 } else { -1 }));
+        }
+    })
+}
+
+fn warn_about_ack_mode(ack: Ack, report: &Report) {
+    match ack {
         Ack::After => {}
         Ack::Auto => report.warn(
             "--ack auto: the broker forgets a task as it sends it; when this worker is killed, \
@@ -27,39 +95,4 @@ pub fn run(
              and the broker's memory grows until then",
         ),
     }
-    let (core, monitoring) = (&setup.core, monitoring::Monitoring::begin(setup, report)?);
-    let slots = command.map(|command| {
-        let for_clients = args
-            .work
-            .metrics
-            .as_ref()
-            .map_or(0, |_| crate::http::OPEN_FILES);
-        Slots::open(
-            core.slots,
-            command,
-            core.replies.clone(),
-            for_clients,
-            report,
-            setup.outbox.clone(),
-        )
-    });
-    let mut session = session::Session {
-        setup,
-        core: core::Worker::new(core.clone(), Moment::now()),
-        slots: slots.transpose()?,
-        pretended: std::collections::BTreeSet::new(),
-        reporter: reporter::Reporter::new(setup, report),
-        publishing: publishing::Publishing::new(
-            setup.queue.clone(),
-            &setup.connector,
-            setup.outbox.clone(),
-        ),
-        broker_info: connection::BrokerInfo::default(),
-        monitoring,
-        paused: None,
-    };
-    if let Some(why) = host::watch(args.work.host.clone(), setup.outbox.clone())? {
-        session.happened(Input::Pause(why));
-    }
-    Ok(session.run()?)
 }

@@ -14,7 +14,7 @@ use work_queue::amqp::Properties;
 use work_queue::publisher::core::Destination;
 use work_queue::queues::{Care, QueueType};
 use work_queue::task::Task;
-use work_queue::worker::core::{OnFailure, Prefetching};
+use work_queue::worker::core::{OnFailure, PrefetchMode};
 
 /// All that a seed decides beforehand.
 #[derive(Clone, Debug)]
@@ -286,7 +286,7 @@ fn worker(random: &mut Random, queue_type: Option<QueueType>, retries: u32) -> W
     WorkerPlan {
         slots: 1,
         prefetch: 1,
-        prefetching: Prefetching::Fixed,
+        prefetch_mode: PrefetchMode::Fixed,
         queue_type,
         on_failure,
         retries,

@@ -3,10 +3,11 @@
 mod admin;
 mod admin_flags;
 mod command;
+mod failures;
 mod work;
 
 use crate::amqp::connector::RetryFor;
-use crate::base::{Fault, Kind, WhenCancelled};
+use crate::base::{Fault, WhenCancelled};
 use crate::cli::{CommandLine, Common};
 use crate::management::{Address, Management};
 use crate::worker::admin::{Action, Config, Refresh};
@@ -118,16 +119,11 @@ impl WorkerArgs {
             _ => None,
         };
         let queue = self.common.work_queue();
-        let named = self.work.dead_letter_queue.clone();
-        let dead_letters = named.unwrap_or_else(|| queue.name.dead_letters());
-        if dead_letters == queue.name {
-            let text = "--dead-letter-queue names the work queue itself; name another queue";
-            return Err(Fault::new(Kind::SetUp, text));
-        }
+        let dead_letters = self.work.dead_letters(&queue.name)?;
         Ok(Config {
             queue,
             dead_letters,
-            retry_delays: self.work.policy.retry_delays(),
+            retry_delays: self.work.retry_delays(),
             connector,
             management,
         })

@@ -1,79 +1,218 @@
-//! The options that control how tasks are consumed and settled.
+//! The options that control how tasks are consumed and when the worker exits.
 
+use super::failures::FailureArgs;
 use crate::amqp::Prefetch;
-use crate::base::duration;
+use crate::amqp::connector::Connector;
+use crate::base::{Fault, Kind, duration};
+use crate::cli::positive;
 use crate::http::ListenAddress;
-use crate::queues::QueueName;
-use crate::worker::core::{Ack, EndSettings, FailurePolicy, Prefetching};
-use crate::worker::host::{HostLimits, concurrency};
-use clap::Args;
-use std::num::NonZeroU16;
+use crate::queues::{QueueName, ReplyPolicy, WorkQueue};
+use crate::worker::config::Config;
+use crate::worker::core::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
+use crate::worker::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
+use crate::worker::slots::TaskCommand;
+use clap::builder::PossibleValue;
+use clap::{Args, ValueEnum};
+use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 use std::time::Duration;
 
 #[derive(Args, Debug)]
 pub struct WorkArgs {
-    /// Run up to N tasks at once; also `100%` of the CPUs, `-1`: one less, `+1`: one more than CPUs
+    /// Run up to N tasks at once; `100%` is one per CPU, `-1` one fewer, `+1` one more
     #[arg(short = 'j', long, value_name = "N", value_parser = concurrency, default_value = "1", allow_hyphen_values = true)]
-    pub concurrency: NonZeroU16,
+    concurrency: NonZeroU16,
 
-    /// Take up to N unacknowledged tasks from the broker, or `auto`; 0: no limit [default: `auto` with
-    /// COMMAND, else as --concurrency]
+    /// Limit task starts across all workers of the queue, as in `5/s`, `100/m` or `1000/h`
     ///
-    /// `auto` measures how long tasks run and how far the broker is. While tasks are short, it takes ahead
-    /// what runs in about 40 ms (160 ms if results are sent) and a round trip, so that nothing waits for the
-    /// broker. Once a task runs for more than a second, what was taken ahead goes back to the end of the queue
-    /// for other workers; a worker that is alone keeps it. `-p 1` (with `-j 4`: `-p 4`) takes none ahead. With
-    /// 0, the broker deals tasks out in turn, to busy workers too.
+    /// Starts are evenly spaced, and retries count. Give every worker the same RATE.
+    #[arg(long, value_name = "RATE", value_parser = start_interval)]
+    rate: Option<Duration>,
+
+    /// Hold up to N unacknowledged tasks, or `auto`; 0 is unlimited [default: `auto` with COMMAND,
+    /// otherwise --concurrency]
+    ///
+    /// `auto` prefetches only short tasks: about 40 ms of work (160 ms if results are sent) plus a
+    /// round trip. If a task then runs for more than a second, the prefetched tasks go to the end of
+    /// the queue for other workers, if there are any. N equal to --concurrency prefetches nothing.
+    /// With 0, the broker distributes tasks round robin, even to busy workers.
     #[arg(short, long, value_name = "N", value_parser = prefetch)]
     prefetch: Option<PrefetchOption>,
 
     /// When to acknowledge a task
     #[arg(long, value_name = "WHEN", default_value = "after")]
-    pub ack: Ack,
+    ack: Ack,
 
-    /// Without COMMAND: pretend to work for DUR per dot
-    #[arg(value_parser = duration, long, value_name = "DUR", default_value = "1s")]
-    pub dot: Duration,
+    /// Without COMMAND: simulate DUR of work per dot [default: 1s]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    dot: Option<Duration>,
 
-    /// Also send results to queue NAME when a task asks for it; may be repeated
+    /// Allow tasks to request their result in queue NAME; may be repeated
     #[arg(long = "reply-to", value_name = "NAME")]
-    pub reply_to: Vec<QueueName>,
+    reply_to: Vec<QueueName>,
 
-    #[command(flatten)]
-    pub ending: EndSettings,
+    /// Exit when the queue is empty and this worker has no running task and no pending retry
+    #[arg(long)]
+    exit_when_empty: bool,
+
+    /// Exit after DUR without a task
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    idle_timeout: Option<Duration>,
+
+    /// Exit after N tasks
+    #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
+    max_tasks: Option<NonZeroU64>,
+
+    /// After the first signal, wait at most DUR for running tasks [default: no limit]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    grace: Option<Duration>,
 
     #[command(flatten, next_help_heading = "Failures")]
-    pub policy: FailurePolicy,
-
-    /// Exit with 1 if a task has become a dead letter or was dropped
-    #[arg(long)]
-    pub fail: bool,
-
-    /// Dead-letter a task after N returns (its workers died, or were told twice to stop); 0: never
-    #[arg(long, value_name = "N", default_value = "20")]
-    pub max_redeliveries: u32,
+    failures: FailureArgs,
 
     /// Put dead letters in queue NAME [default: QUEUE.dead]
     #[arg(long, value_name = "NAME")]
-    pub dead_letter_queue: Option<QueueName>,
+    dead_letter_queue: Option<QueueName>,
 
-    /// Serve metrics for Prometheus, and probes, at ADDR: `IP:PORT`, or the path of a Unix socket
+    /// Serve Prometheus metrics and health probes at ADDR: `IP:PORT`, or the path of a Unix socket
     ///
-    /// The paths are /metrics, /livez and /readyz. ADDR is as in `127.0.0.1:9090`, `[::1]:0` (the
-    /// system chooses the port) or `/run/worker.sock`. Whoever can connect to it may read.
+    /// The paths are /metrics, /livez and /readyz. Examples of ADDR are `127.0.0.1:9090`, `[::1]:0`
+    /// (the system chooses the port) and `/run/worker.sock`. There is no authentication.
     #[arg(
         long,
         value_name = "ADDR",
         conflicts_with = "administers",
         help_heading = "Monitoring"
     )]
-    pub metrics: Option<ListenAddress>,
+    metrics: Option<ListenAddress>,
 
-    #[command(flatten, next_help_heading = "Host")]
-    pub host: HostLimits,
+    /// Start no task while the load average is above N, or `N%` of the CPUs
+    ///
+    /// This is the one-minute load average. Prefetched tasks go to other workers.
+    #[arg(long, value_name = "N", value_parser = max_load, help_heading = "Host")]
+    max_load: Option<f64>,
+
+    /// Start no task while less than SIZE of memory is available, such as `500M`, `2G` or `10%`
+    ///
+    /// The memory limit of a container or systemd unit counts too. Prefetched tasks go to other
+    /// workers.
+    #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
+    min_memory: Option<MinMemory>,
 }
 
-/// `--prefetch`.
+impl WorkArgs {
+    /// A usage error that clap cannot detect.
+    pub fn mistake(&self) -> Option<String> {
+        let option = match self.failures.circuit_breaker {
+            _ if self.ack == Ack::After => return None,
+            _ if self.prefetch == Some(PrefetchOption::Auto) => "--prefetch auto",
+            Some(BreakerMode::Outage(_)) => "--circuit-breaker",
+            _ => return None,
+        };
+        Some(format!("{option} works only with --ack after"))
+    }
+
+    pub fn retry_delays(&self) -> Vec<Duration> {
+        self.failures.policy().retry_delays()
+    }
+
+    /// The configuration of a worker on the machine named `host`.
+    pub fn config(
+        &self,
+        queue: WorkQueue,
+        connector: Connector,
+        command: Option<&TaskCommand>,
+        host: &str,
+    ) -> Result<Config, Fault> {
+        let core = Settings {
+            queue: queue.name.clone(),
+            dead_letters: self.dead_letters(&queue.name)?,
+            replies: ReplyPolicy::new(&queue.name, self.reply_to.clone()),
+            host: host.to_owned(),
+            slots: self.concurrency.get().into(),
+            is_simulated: command.is_none(),
+            prefetch: self.initial_prefetch(),
+            prefetch_mode: match self.prefetch {
+                Some(PrefetchOption::Auto) => PrefetchMode::Auto,
+                None if self.ack == Ack::After && command.is_some() => {
+                    PrefetchMode::AutoUnlessOrdered
+                }
+                _ => PrefetchMode::Fixed,
+            },
+            ack: self.ack,
+            policy: self.failures.policy(),
+            breaker: match self.ack {
+                Ack::After => self.failures.circuit_breaker.unwrap_or(BreakerMode::Peers),
+                Ack::Auto | Ack::Never => BreakerMode::Off,
+            },
+            start_interval: self.rate,
+            // Simulated work kills no worker.
+            max_redeliveries: command.map_or(0, |_| self.failures.max_redeliveries),
+            exit: ExitSettings {
+                exit_when_empty: self.exit_when_empty,
+                idle_timeout: self.idle_timeout,
+                max_tasks: self.max_tasks,
+                grace: self.grace,
+                kill_after: command.map(TaskCommand::kill_after),
+            },
+            // A silent broker is given up after two heartbeats, and the timer may be one late.
+            loss_detection_time: connector.options.heartbeat * 3,
+        };
+        Ok(Config {
+            queue,
+            connector,
+            core,
+            dot: self.dot.unwrap_or(Duration::from_secs(1)),
+            may_lack_command: command.is_none() && self.dot.is_none(),
+            fail: self.failures.fail,
+            metrics: self.metrics.clone(),
+            host: HostLimits {
+                max_load: self.max_load,
+                min_memory: self.min_memory,
+            },
+        })
+    }
+
+    /// The dead-letter queue of the work queue `work`.
+    pub fn dead_letters(&self, work: &QueueName) -> Result<QueueName, Fault> {
+        match &self.dead_letter_queue {
+            Some(name) if name == work => Err(Fault::new(
+                Kind::SetUp,
+                "--dead-letter-queue names the work queue itself: a task that fails would come \
+                 back for ever; name another queue",
+            )),
+            Some(name) => Ok(name.clone()),
+            None => Ok(work.dead_letters()),
+        }
+    }
+
+    fn initial_prefetch(&self) -> Prefetch {
+        match self.prefetch {
+            Some(PrefetchOption::Count(count)) => count.into(),
+            // Without acknowledgements, any limit would stop deliveries once it is reached.
+            None if self.ack == Ack::Never => Prefetch::Unlimited,
+            _ => Prefetch::AtMost(self.concurrency),
+        }
+    }
+}
+
+impl ValueEnum for Ack {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[Self::After, Self::Auto, Self::Never]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(match self {
+            Self::After => PossibleValue::new("after").help("After the work"),
+            Self::Auto => {
+                PossibleValue::new("auto").help("On delivery: a killed worker loses tasks")
+            }
+            Self::Never => PossibleValue::new("never")
+                .help("Never: the broker's memory grows, and it requeues all tasks at exit"),
+        })
+    }
+}
+
+/// The value of `--prefetch`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PrefetchOption {
     Auto,
@@ -88,24 +227,50 @@ fn prefetch(text: &str) -> Result<PrefetchOption, String> {
     count.map_err(|_| "it must be a number up to 65535, or `auto`".to_owned())
 }
 
-impl WorkArgs {
-    /// A usage error that clap cannot detect.
-    pub fn mistake(&self) -> Option<String> {
-        let is_auto = self.prefetch == Some(PrefetchOption::Auto);
-        (is_auto && self.ack != Ack::After)
-            .then(|| "--prefetch auto works only with --ack after".to_owned())
+/// Parses a rate such as `5/s` or `3/10m` into the time between two starts.
+fn start_interval(text: &str) -> Result<Duration, String> {
+    const FORMAT: &str = "write it as `5/s`, `100/m`, `1000/h` or `3/10s`";
+    let (count, period) = text.split_once('/').ok_or(FORMAT)?;
+    let count: NonZeroU32 = count.trim().parse().map_err(|_| FORMAT)?;
+    let period = match period.trim() {
+        // `M` would mean a month.
+        unit if unit.ends_with('M') || !unit.ends_with(char::is_alphabetic) => {
+            return Err(FORMAT.to_owned());
+        }
+        unit if unit.starts_with(char::is_alphabetic) => duration(&format!("1{unit}")),
+        period => duration(period),
+    };
+    let interval = period.map_err(|_| FORMAT)? / count.get();
+    let range = Duration::from_micros(100)..=Duration::from_secs(24 * 60 * 60);
+    if !range.contains(&interval) {
+        return Err("it must be between 1/d and 10000/s".to_owned());
     }
+    Ok(interval)
+}
 
-    /// How many unacknowledged tasks the broker hands out at first, and whether that stays.
-    pub fn prefetch(&self, has_command: bool) -> (Prefetch, Prefetching) {
-        let slots = Prefetch::AtMost(self.concurrency);
-        match (self.prefetch, self.ack) {
-            (Some(PrefetchOption::Auto), _) => (slots, Prefetching::Auto),
-            (Some(PrefetchOption::Count(count)), _) => (Prefetch::from(count), Prefetching::Fixed),
-            (None, Ack::After) if has_command => (slots, Prefetching::AutoUnlessOrdered),
-            // A limit would end the lesson after the first task.
-            (None, Ack::Never) => (Prefetch::Unlimited, Prefetching::Fixed),
-            (None, _) => (slots, Prefetching::Fixed),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_parsed_into_intervals() {
+        for (rate, milliseconds) in [
+            ("5/s", 200),
+            ("100/m", 600),
+            ("100 / min", 600),
+            ("1000/h", 3600),
+            ("4/10s", 2500),
+        ] {
+            assert_eq!(
+                start_interval(rate),
+                Ok(Duration::from_millis(milliseconds)),
+                "{rate}"
+            );
+        }
+        for rate in [
+            "", "5", "5/", "0/s", "-1/s", "1.5/s", "5/0s", "5/x", "100/M", "5/2", "10001/s", "1/2d",
+        ] {
+            assert!(start_interval(rate).is_err(), "{rate}");
         }
     }
 }

@@ -1,167 +1,222 @@
-//! The consumer, and how many tasks may come.
+//! Starts, sizes and replaces the worker's consumer.
 //!
-//! The broker delivers at most as many unsettled tasks as the consumer was started with (`basic.qos` binds new
-//! consumers only), and what an earlier consumer of the channel received does not count for the next one. So
-//! when another number is wanted, another consumer takes its place:
+//! `basic.qos` applies only to new consumers, and deliveries to an earlier consumer do not count
+//! towards the prefetch of the next. So the worker replaces its consumer when:
 //!
-//! - no place is left although a slot is free, as a task is held back, or its settlement takes long;
-//! - more are to be taken ahead (`--prefetch auto`), or fewer: then the next one starts when what is here has
-//!   begun, unless a task runs for long. In that case what waits behind it goes to other workers.
+//! - a slot is free but the prefetch is used up by postponed or slowly settling tasks;
+//! - the concurrency or the state of the circuit breaker changes;
+//! - `--prefetch auto` wants another count. For a lower count, the new consumer starts once the
+//!   prefetched tasks have started or were released.
 
-use super::ahead::Ahead;
+use super::long_tasks::LongTasks;
+use super::prefetch::Estimator;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
-use super::{Ack, Action, ConsumeOn, Event, Prefetching, Worker};
+use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::Fault;
+use std::num::NonZeroU16;
 
-/// How many tasks may be postponed, or slow to settle, beyond the prefetch.
-const BEYOND_MAX: usize = 256;
+/// How many postponed or slowly settling tasks may be held in addition to the prefetch.
+const MAX_STALLED: usize = 256;
 
-/// More acknowledgements or results at once would save little.
-const BATCH_MAX: usize = 1000;
+/// Larger batches of acknowledgements or results would save little.
+const MAX_BATCH: usize = 1000;
 
-/// Where the consumer stands.
+/// The life cycle of the consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// There is no connection.
     #[default]
     Disconnected,
-    /// It is being started.
     Starting(ConsumeOn),
-    /// Tasks come.
     Consuming,
-    /// It is being cancelled.
     Cancelling,
-    /// There is a connection and no consumer.
+    /// Connected, without a consumer.
     Stopped,
 }
 
-/// The consumer, and those before it on this connection.
+/// The deliveries to one consumer.
+#[derive(Debug, Default)]
+struct Deliveries {
+    newest: Option<AckToken>,
+    unsettled: usize,
+}
+
+/// The current consumer and its predecessors on this connection.
 #[derive(Debug, Default)]
 pub(super) struct Consumer {
-    pub phase: Phase,
-    /// How many unsettled tasks it may have, and how many of these were meant to be taken ahead.
+    phase: Phase,
+    /// The prefetch count of the current consumer.
     limit: usize,
-    granted: usize,
-    /// For each consumer, the present one last: its newest delivery, and how many of its deliveries are unsettled.
-    unsettled: Vec<(Option<AckToken>, usize)>,
-    /// A task that goes back keeps its place, and does not count as returned.
-    pub returns_are_free: bool,
+    /// The estimator's target when the current consumer was sized.
+    sized_for: usize,
+    /// The settings that determined `limit` have changed.
+    needs_resize: bool,
+    /// One entry per consumer, the current one last.
+    deliveries: Vec<Deliveries>,
+    requeue_is_free: bool,
 }
 
 impl Consumer {
-    /// How many more tasks may come.
-    fn room(&self) -> usize {
-        let taken = self.unsettled.last().map_or(0, |(_, count)| *count);
-        self.limit.saturating_sub(taken)
+    pub fn phase(&self) -> Phase {
+        self.phase
     }
 
-    /// Whether another consumer would receive tasks and this one does not: `places` are wanted, for which `beyond` of
-    /// the unsettled tasks do not count.
-    fn is_starved(&self, beyond: usize, places: usize) -> bool {
-        let unsettled: usize = self.unsettled.iter().map(|(_, count)| count).sum();
-        self.room() == 0 && unsettled < places.max(self.limit) + beyond && beyond < BEYOND_MAX
+    /// Whether a requeued task keeps its position and does not count as redelivered.
+    pub fn requeue_is_free(&self) -> bool {
+        self.requeue_is_free
     }
 
-    /// How many of the consumers that the broker counts are this worker's. Quorum queues count cancelled ones,
-    /// too, until their deliveries are settled.
-    pub fn own(&self, cancelled_count: bool) -> usize {
-        let present = usize::from(self.phase != Phase::Stopped);
-        let cancelled = self.unsettled.iter().rev().skip(present);
-        let counted = cancelled.filter(|(_, count)| cancelled_count && *count > 0);
-        present + counted.count()
+    pub fn request_resize(&mut self) {
+        self.needs_resize = true;
+    }
+
+    /// How many more tasks the broker may deliver.
+    fn credit(&self) -> usize {
+        let unsettled = self
+            .deliveries
+            .last()
+            .map_or(0, |current| current.unsettled);
+        self.limit.saturating_sub(unsettled)
+    }
+
+    /// Whether the consumer has no credit although the worker holds fewer than `wanted` tasks, not
+    /// counting the `stalled` ones.
+    fn is_starved(&self, stalled: usize, wanted: usize) -> bool {
+        let unsettled: usize = self.deliveries.iter().map(|each| each.unsettled).sum();
+        self.credit() == 0 && unsettled < wanted.max(self.limit) + stalled && stalled < MAX_STALLED
+    }
+
+    /// How many of this worker's consumers the broker counts. Quorum queues include cancelled
+    /// consumers until their deliveries are settled.
+    pub fn counted_by_broker(&self, includes_cancelled: bool) -> usize {
+        let active = usize::from(!matches!(self.phase, Phase::Stopped | Phase::Disconnected));
+        let cancelled = self.deliveries.iter().rev().skip(active);
+        active
+            + cancelled
+                .filter(|each| includes_cancelled && each.unsettled > 0)
+                .count()
     }
 
     fn start(&mut self, on: ConsumeOn) {
         self.phase = Phase::Starting(on);
-        self.unsettled.retain(|(_, count)| *count > 0);
-        self.unsettled.push((None, 0));
+        self.deliveries.retain(|each| each.unsettled > 0);
+        self.deliveries.push(Deliveries::default());
     }
 
-    pub fn delivered(&mut self, token: AckToken) {
-        if let Some((newest, count)) = self.unsettled.last_mut() {
-            (*newest, *count) = (Some(token), *count + 1);
+    /// Records the reply to a cancel, unless another consumer has already taken over.
+    pub fn stopped(&mut self) {
+        if self.phase == Phase::Cancelling {
+            self.phase = Phase::Stopped;
         }
     }
 
-    /// A task was acknowledged, or given back.
+    pub fn delivered(&mut self, token: AckToken) {
+        if let Some(current) = self.deliveries.last_mut() {
+            current.newest = Some(token);
+            current.unsettled += 1;
+        }
+    }
+
+    /// Records that a delivery was acknowledged or requeued.
     pub fn settled(&mut self, token: AckToken) {
-        let mut consumers = self.unsettled.iter_mut();
-        if let Some((_, count)) = consumers.find(|(newest, _)| Some(token) <= *newest) {
-            *count = count.saturating_sub(1);
+        let mut consumers = self.deliveries.iter_mut();
+        if let Some(owner) = consumers.find(|each| Some(token) <= each.newest) {
+            owner.unsettled = owner.unsettled.saturating_sub(1);
         }
     }
 }
 
 impl Worker {
-    /// How many unsettled tasks the consumer may have that is being started.
+    /// The prefetch count for the consumer that is being started.
     pub fn prefetch(&self) -> Prefetch {
         u16::try_from(self.consumer.limit).unwrap_or(0).into()
     }
 
-    /// How many unsettled tasks this worker may have with all its consumers.
-    fn places(&self) -> usize {
+    /// How many unsettled tasks the worker may hold across all its consumers.
+    fn capacity(&self) -> usize {
         match self.settings.prefetch {
-            _ if self.ahead.is_on => self.settings.slots + self.consumer.granted,
+            _ if self.breaker.is_open() => 1,
+            _ if self.estimator.is_enabled() => self.settings.slots + self.consumer.sized_for,
             Prefetch::AtMost(count) => count.get().into(),
             Prefetch::Unlimited => usize::MAX,
         }
     }
 
-    /// How many acknowledgements, or results, wait for no others: half of the tasks that may be here and do not run. The
-    /// broker sends more only after an acknowledgement, and should not be waited for.
-    pub(super) fn batch(&self) -> usize {
-        (self.places().saturating_sub(self.settings.slots) / 2).clamp(1, BATCH_MAX)
+    /// The size of a full batch of acknowledgements or results: half of the spare capacity, so that
+    /// new deliveries arrive before the prefetched tasks run out.
+    pub(super) fn batch_size(&self) -> usize {
+        (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
 
-    /// The queue stands ready. It may have a single active consumer: another worker's would become the active one
-    /// whenever this worker's is replaced, while a task runs here.
-    pub(super) fn opened(&mut self, may_keep_order: bool, returns_are_free: bool) {
-        self.consumer.returns_are_free = returns_are_free;
-        if may_keep_order && self.settings.prefetching == Prefetching::AutoUnlessOrdered {
-            self.ahead = Ahead::default();
+    pub(super) fn on_opened(&mut self, has_unknown_arguments: bool, requeue_is_free: bool) {
+        self.consumer.requeue_is_free = requeue_is_free;
+        // With `x-single-active-consumer`, replacing the consumer would activate another worker
+        // while a task still runs here.
+        if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
+            self.estimator = Estimator::new(PrefetchMode::Fixed);
+            self.long_tasks = LongTasks::default();
         }
         self.size_consumer();
     }
 
+    /// Changes the number of slots. A fixed prefetch keeps its margin above that number.
+    pub(super) fn on_concurrency(&mut self, slots: NonZeroU16) {
+        let previous = u16::try_from(self.settings.slots).unwrap_or(u16::MAX);
+        if slots.get() == previous {
+            return;
+        }
+        if let Prefetch::AtMost(count) = &mut self.settings.prefetch {
+            *count = slots.saturating_add(count.get().saturating_sub(previous));
+        }
+        self.settings.slots = slots.get().into();
+        self.consumer.request_resize();
+        self.report(Event::Concurrency {
+            slots: self.settings.slots,
+        });
+    }
+
     pub(super) fn consume(&mut self, on: ConsumeOn) {
-        self.idle.start_over();
-        if on == ConsumeOn::New || self.may_come() > 0 {
+        self.idle.restart_check();
+        if on == ConsumeOn::New || self.remaining_deliveries() > 0 {
             self.size_consumer();
             self.consumer.start(on);
             self.act(Action::Consume(on));
         }
     }
 
-    /// Finds how many unsettled tasks a consumer may have that starts now. What earlier ones were delivered
-    /// does not count for it: some tasks more that are short do no harm, but of long ones no more may
-    /// come than there are slots free.
+    /// Chooses the prefetch count of a new consumer. The broker ignores what earlier consumers
+    /// hold. A few surplus short tasks do no harm, but long ones are limited to the free slots.
     fn size_consumer(&mut self) {
-        self.ahead.asked = Some(self.now);
-        self.consumer.granted = self.ahead.wanted;
-        let is_strict = self.ahead.is_on && !self.ahead.runs_are_short();
-        let taken = if is_strict { self.running() } else { 0 };
-        self.consumer.limit = match (self.places() - taken).min(self.may_come()) {
+        self.estimator.on_consumer_requested(self.now);
+        self.consumer.sized_for = self.estimator.target();
+        self.consumer.needs_resize = false;
+        let has_long_tasks = self.estimator.is_enabled()
+            && (self.long_tasks.blocks_prefetch() || !self.estimator.tasks_are_short());
+        let occupied = if has_long_tasks { self.running() } else { 0 };
+        let wanted = self.capacity().saturating_sub(occupied);
+        self.consumer.limit = match wanted.min(self.remaining_deliveries()) {
             usize::MAX => usize::MAX,
             limit => limit.clamp(1, u16::MAX.into()),
         };
     }
 
-    /// The consumer has been started.
-    pub(super) fn consuming(&mut self) {
+    pub(super) fn on_consuming(&mut self) {
         let Phase::Starting(on) = self.consumer.phase else {
             return;
         };
         self.consumer.phase = Phase::Consuming;
-        self.ahead.consumes(self.now);
+        self.estimator.on_consumer_started(self.now);
         if on == ConsumeOn::New {
-            (self.idle.since, self.known.connected) = (Some(self.now), Some(self.now));
-            self.tally.unacknowledged = 0;
-            self.report(Event::Consuming);
+            self.idle.reset_timer(self.now);
+            self.recently_finished.connected(self.now);
+            self.history.unacknowledged = 0;
+            self.report(Event::Consuming {
+                is_first: !self.history.has_consumed,
+            });
+            self.history.has_consumed = true;
         }
     }
 
-    /// No more tasks are to come for now.
     pub(super) fn cancel_consumer(&mut self) {
         if self.consumer.phase == Phase::Consuming {
             self.consumer.phase = Phase::Cancelling;
@@ -169,97 +224,121 @@ impl Worker {
         }
     }
 
-    /// Compares the deliveries that are wanted with those that are granted. Cancels the consumer if they differ, and
-    /// starts the next one in its time.
+    /// Cancels a consumer with the wrong prefetch count, and starts the next when it is needed.
     pub(super) fn adjust_consumer(&mut self) {
-        let (consumer, ahead) = (&self.consumer, &self.ahead);
-        let (has_ready, is_full) = (self.tasks.has(STARTABLE), self.is_full());
-        let is_hungry = !is_full && !has_ready;
-        let slow = self.tasks.count(&[Stage::Slow, Stage::Withdrawing]);
-        let slots = if ahead.is_on { self.settings.slots } else { 0 };
-        let is_starved = self.settings.ack == Ack::After
-            && consumer.is_starved(slow + self.tasks.count(POSTPONED), slots);
-        let holds_back = ahead.has_long_run && (has_ready || (is_full && consumer.room() > 0));
-        let is_unfit = ahead.wanted != consumer.granted || holds_back || (is_hungry && is_starved);
-        let is_fixed = !ahead.is_on && !self.idle.is_looking();
-        let is_needed = is_hungry || is_fixed || ahead.wanted > consumer.granted;
-        match consumer.phase {
-            Phase::Consuming if is_unfit => self.cancel_consumer(),
-            Phase::Stopped if is_needed => self.consume(ConsumeOn::Same),
+        match self.consumer.phase {
+            Phase::Consuming if self.has_wrong_prefetch() => self.cancel_consumer(),
+            Phase::Stopped if self.needs_consumer() => self.consume(ConsumeOn::Same),
             _ => {}
         }
     }
 
-    /// How many more tasks may come, with `--max-tasks`: those that could begin, and those that are under
-    /// way here and will be delivered again.
-    fn may_come(&mut self) -> usize {
-        if self.settings.ending.max_tasks.is_none() {
-            return usize::MAX;
-        }
-        let taken = self.tally.begun + self.tasks.count(WAITING);
-        let left = self.max_tasks().saturating_sub(taken);
-        let again = self.tasks.under_way().filter(|held| held.token.is_none());
-        left.saturating_add(again.count())
+    fn has_wrong_prefetch(&self) -> bool {
+        let consumer = &self.consumer;
+        let stalled = self
+            .tasks
+            .count(&[Stage::PublishingSlowly, Stage::Withdrawing])
+            + self.tasks.count(POSTPONED);
+        let fills_all_slots = self.estimator.is_enabled() && !self.breaker.is_open();
+        let wanted = if fills_all_slots {
+            self.settings.slots
+        } else {
+            0
+        };
+        let is_too_low = self.settings.ack == Ack::After
+            && self.needs_task()
+            && consumer.is_starved(stalled, wanted);
+        let is_too_high = self.long_tasks.blocks_prefetch()
+            && (self.tasks.has(STARTABLE) || (self.is_full() && consumer.credit() > 0));
+        is_too_low
+            || is_too_high
+            || consumer.needs_resize
+            || self.estimator.target() != consumer.sized_for
     }
 
-    /// Acknowledgements are about to be sent, for which the broker will deliver other tasks.
-    pub(super) fn make_room(&mut self, tokens: &[AckToken]) {
+    fn needs_consumer(&self) -> bool {
+        let always_consumes = !self.estimator.is_enabled() && !self.idle.is_confirming_empty();
+        always_consumes || self.needs_task() || self.estimator.target() > self.consumer.sized_for
+    }
+
+    /// Whether a slot is free and no task is waiting for it.
+    fn needs_task(&self) -> bool {
+        !self.is_full() && !self.tasks.has(STARTABLE)
+    }
+
+    /// How many more deliveries `--max-tasks` allows: tasks that could still start, plus
+    /// redeliveries of tasks that are in progress here.
+    fn remaining_deliveries(&mut self) -> usize {
+        if self.settings.exit.max_tasks.is_none() {
+            return usize::MAX;
+        }
+        let taken = self.history.started + self.tasks.count(WAITING);
+        let remaining = self.max_tasks().saturating_sub(taken);
+        let redeliveries = self.tasks.in_progress().filter(|held| held.token.is_none());
+        remaining.saturating_add(redeliveries.count())
+    }
+
+    /// Cancels the consumer if these acknowledgements would let unwanted tasks in.
+    pub(super) fn before_acknowledging(&mut self, tokens: &[AckToken]) {
         for token in tokens {
             self.consumer.settled(*token);
         }
-        if self.consumer.room() > self.may_come() {
+        if self.consumer.credit() > self.remaining_deliveries() {
             self.cancel_consumer();
         }
     }
 
-    /// The broker has cancelled the consumer. Tasks that have not begun go back, for other
-    /// consumers. Those that run can still be acknowledged; where the broker has taken one away, it
-    /// ignores the acknowledgement.
-    pub(super) fn consumer_cancelled(&mut self, why: String) {
+    /// Requeues waiting tasks after the broker has cancelled the consumer. Running tasks can still
+    /// be acknowledged; the broker ignores the acknowledgement of a delivery that it has revoked.
+    pub(super) fn on_consumer_cancelled(&mut self, reason: String) {
         self.consumer.phase = Phase::Stopped;
         self.idle.disconnected();
+        self.long_tasks.forget_other_consumers();
         if self.settings.ack != Ack::Auto {
             for held in self.tasks.take_all(WAITING) {
-                self.requeue(held.token);
+                self.nack(held.token);
             }
         }
         if !self.is_stopping() {
             self.send_acks();
-            self.warn(why);
+            self.warn(reason);
             self.consume(ConsumeOn::New);
         }
     }
 
-    /// No task can be settled any more. Those that have not begun are forgotten.
-    fn void_deliveries(&mut self) {
+    /// Drops waiting tasks, and the acknowledgement tokens of all others.
+    fn invalidate_deliveries(&mut self) {
         self.tasks.take_all(WAITING);
-        for mut held in self.tasks.take_all(&[Stage::Done]) {
+        for mut held in self.tasks.take_all(&[Stage::AckPending]) {
             held.token = None;
-            self.done(held);
+            self.queue_ack(held);
         }
-        for held in self.tasks.under_way() {
+        for held in self.tasks.in_progress() {
             held.token = None;
-            // It comes back, and cannot be told from equal ones. One that can takes the copy for its own.
-            let (number, is_copy) = (held.settlement.number, held.settlement.reply.is_none());
-            if number > 0 && is_copy && !held.job.task.has_own_id() {
-                self.actions.push_back(Action::Withdraw(number));
+            // The redelivery of a task without a unique ID cannot be matched with its copy.
+            let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
+            if has_pending_copy && !held.job.task.has_own_id() {
+                self.actions
+                    .push_back(Action::Withdraw(held.settlement.number));
             }
         }
     }
 
-    /// The connection is gone: the broker has all that it delivered over it again.
-    pub(super) fn connection_lost(&mut self, fault: Fault) {
+    pub(super) fn on_connection_lost(&mut self, fault: Fault) {
         self.consumer = Consumer::default();
         self.idle.disconnected();
-        self.known.disconnected(self.now);
-        // With `--ack auto` the broker has forgotten them; they are here alone.
+        self.long_tasks.forget_other_consumers();
+        self.recently_finished.disconnected(self.now);
+        // With `--ack auto` the broker redelivers nothing, so the worker keeps its tasks.
         if self.settings.ack != Ack::Auto {
-            self.void_deliveries();
+            self.invalidate_deliveries();
         }
         if self.is_stopping() {
-            self.stop.lost.get_or_insert(fault);
+            self.stop.record_connection_loss(fault);
         } else if fault.is_transient() {
-            self.report(Event::Disconnected(fault.to_string()));
+            self.report(Event::Disconnected {
+                reason: fault.to_string(),
+            });
             self.warn(match self.running() {
                 0 => format!("{fault}; reconnecting"),
                 1 => format!("{fault}; reconnecting; 1 running task continues"),

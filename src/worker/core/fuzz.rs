@@ -1,8 +1,7 @@
 //! Property tests of what becomes of a message: task, copy, dead letter, and task again.
 
-use super::messages::{
-    self, AttemptReport, begun_anew, dead_letter, failed_once_more, returned_so_often,
-};
+use super::messages::{self, begun_anew, dead_letter, with_failed_attempt, with_redeliveries};
+use super::settlement::AttemptReport;
 use super::testing::{moment, settings};
 use super::{ExitStatus, Outcome};
 use crate::amqp::fuzz::properties;
@@ -34,7 +33,7 @@ fn fuzz_tasks_through_failure_and_replay() {
         &(task(), ".{0,200}", any::<bool>()),
         |(task, reason, redelivered)| {
             let returns = messages::redeliveries(&task, redelivered);
-            let account = AttemptReport {
+            let report = AttemptReport {
                 reason: reason.clone(),
                 ..AttemptReport::of(
                     Outcome::from(ExitStatus::Exit(1)),
@@ -42,10 +41,10 @@ fn fuzz_tasks_through_failure_and_replay() {
                     moment().wall,
                 )
             };
-            let dead = dead_letter(&settings(), &task, &account, moment().wall);
+            let dead = dead_letter(&settings(), &task, &report, moment().wall);
             let copies = [
-                failed_once_more(&task),
-                returned_so_often(&task, returns),
+                with_failed_attempt(&task),
+                with_redeliveries(&task, returns),
                 begun_anew(&dead, moment().wall),
                 dead,
             ];

@@ -1,170 +1,167 @@
-//! A worker without anything to do: whether nothing is left (`--exit-when-empty`, `--idle-timeout`), and what
-//! the broker is asked for that.
+//! Decides when an idle worker exits (`--exit-when-empty`, `--idle-timeout`).
 //!
-//! When the broker says that the queue is empty, a task may be on its way here. So the consumer is cancelled, and the
-//! broker is asked once more.
+//! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
+//! cancels its consumer and counts a second time before it exits.
 
 use super::consumer::Phase;
-use super::stop::Reason;
-use super::tasks::{BUSY, SETTLING, STARTABLE};
-use super::{Action, ConsumeOn, Worker};
+use super::tasks::{IN_SLOT, SETTLING, STARTABLE};
+use super::{Action, ConsumeOn, Counts, StopReason, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-/// How often an idle worker asks. One question costs the broker about 0.1 ms.
-const POLL: Duration = Duration::from_millis(100);
+/// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A task that has left its delay queue is in the work queue after some milliseconds.
-const ON_ITS_WAY: Duration = Duration::from_millis(200);
+/// A generous bound on the time that a task needs from its delay queue to the work queue.
+const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
-/// After this, tasks that are still in the delay queue are another worker's.
-const OVERDUE: Duration = Duration::from_secs(5);
+/// This long after this worker's last retry was due, tasks in its delay queue belong to others.
+const RETRY_OVERDUE: Duration = Duration::from_secs(5);
 
-/// What the queues hold, as the broker says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counts {
-    /// Tasks that are ready in the work queue.
-    pub ready: u32,
-    /// Tasks in the delay queues that were named.
-    pub delayed: u32,
-    /// Consumers of the work queue, this worker's among them.
-    pub consumers: u32,
-    /// Whether cancelled consumers are among them until their deliveries are settled, as with quorum queues.
-    pub cancelled_count: bool,
-}
-
-/// The steps of making sure that the queue is empty.
+/// The progress in confirming that the queue is empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Check {
-    /// Nothing is known.
+enum EmptyCheck {
     #[default]
-    Unknown,
-    /// Asked, while tasks may come.
-    First,
-    /// It is: the consumer is being cancelled.
+    NotStarted,
+    /// Counting while the consumer is active.
+    FirstCount,
+    /// The first count was zero, and the consumer is being cancelled.
     Cancelling,
-    /// Asked while none can come.
-    Last,
+    /// Counting without a consumer.
+    FinalCount,
 }
 
-/// What is known of the queues.
 #[derive(Debug, Default)]
 pub(super) struct Idle {
-    /// When the last task ended, or consuming began.
-    pub(super) since: Option<Instant>,
-    /// The delay queues in which this worker put tasks, and until when these lie there.
-    pub(super) delayed: BTreeMap<String, Instant>,
-    check: Check,
-    /// An answer is under way.
-    is_asked: bool,
-    /// When it may be asked again whether the queue is empty.
+    /// The start of the period that `--idle-timeout` measures.
+    since: Option<Instant>,
+    /// For each delay queue that this worker used, when its last retry is due.
+    retries_due: BTreeMap<String, Instant>,
+    check: EmptyCheck,
+    /// An [`Action::Count`] has no reply yet.
+    is_counting: bool,
     next_poll: Option<Instant>,
-    /// Whether there were other workers, and when that was said.
-    pub(super) others: Option<(Instant, bool)>,
 }
 
 impl Idle {
-    /// The connection is gone, and the answer with it.
-    pub(super) fn disconnected(&mut self) {
-        (self.check, self.is_asked, self.others) = (Check::Unknown, false, None);
+    /// Forgets the pending count, whose reply was lost with the channel.
+    pub fn disconnected(&mut self) {
+        self.check = EmptyCheck::NotStarted;
+        self.is_counting = false;
     }
 
-    /// Something came in between: the next question is the first one again.
-    pub(super) fn start_over(&mut self) {
-        self.check = Check::Unknown;
+    pub fn reset_timer(&mut self, now: Instant) {
+        self.since = Some(now);
     }
 
-    /// Whether the consumer was cancelled to make sure that the queue is empty.
-    pub(super) fn is_looking(&self) -> bool {
-        matches!(self.check, Check::Cancelling | Check::Last)
+    pub fn restart_check(&mut self) {
+        self.check = EmptyCheck::NotStarted;
     }
 
-    /// Whether a task of this worker's is certainly still to come. Forgets those that are not.
-    fn is_one_to_come(&mut self, now: Instant) -> bool {
-        self.delayed.retain(|_, until| now < *until + OVERDUE);
-        let mut still = self.delayed.values();
-        still.any(|until| now < *until + ON_ITS_WAY)
+    pub fn expect_retry(&mut self, delay_queue: String, due: Instant) {
+        self.retries_due.insert(delay_queue, due);
+    }
+
+    /// Whether the consumer was cancelled in order to confirm that the queue is empty.
+    pub fn is_confirming_empty(&self) -> bool {
+        matches!(self.check, EmptyCheck::Cancelling | EmptyCheck::FinalCount)
+    }
+
+    fn forget_retries_older_than(&mut self, age: Duration, now: Instant) {
+        self.retries_due.retain(|_, due| now < *due + age);
+    }
+
+    /// Whether one of this worker's retries has certainly not reached the work queue yet.
+    fn has_pending_retry(&self, now: Instant) -> bool {
+        self.retries_due
+            .values()
+            .any(|due| now < *due + TRANSIT_TIME)
     }
 }
 
 impl Worker {
-    /// Whether nothing runs, waits to run, or is to be settled. What is held back does not count.
-    pub(super) fn has_nothing_to_do(&self) -> bool {
-        !(self.tasks.has(BUSY) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
+    /// Whether no task is running, startable or being settled. Postponed tasks do not count.
+    pub(super) fn is_idle(&self) -> bool {
+        !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
 
-    /// There is nothing to do: stops if that was so for long, or makes sure that nothing is left.
-    pub(super) fn look_for_end(&mut self) {
+    /// Stops an idle worker after `--idle-timeout`, or advances the check for an empty queue.
+    pub(super) fn check_for_exit(&mut self) {
+        self.idle.forget_retries_older_than(RETRY_OVERDUE, self.now);
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now);
-        match (self.consumer.phase, self.idle.check) {
-            (Phase::Consuming, _) if is_due(self.idle_ends()) => self.stop(Reason::Idle),
-            (Phase::Consuming, Check::Unknown) if is_due(self.polls_at()) => {
-                self.idle.next_poll = Some(self.now + POLL);
-                if !self.idle.is_one_to_come(self.now) {
-                    self.ask_as(Check::First);
-                }
+        let has_pending_retry = self.idle.has_pending_retry(self.now);
+        if is_due(self.idle_timeout_at()) {
+            self.stop(StopReason::Idle);
+        } else if is_due(self.next_poll()) {
+            self.idle.next_poll = Some(self.now + POLL_INTERVAL);
+            if !has_pending_retry {
+                self.count_for(EmptyCheck::FirstCount);
             }
-            (Phase::Stopped, Check::Cancelling) if self.idle.is_one_to_come(self.now) => {
+        } else if self.phase() == Phase::Stopped && self.idle.check == EmptyCheck::Cancelling {
+            if has_pending_retry {
                 self.consume(ConsumeOn::Same);
+            } else if self.may_count_queues() {
+                self.count_for(EmptyCheck::FinalCount);
             }
-            (Phase::Stopped, Check::Cancelling) if self.may_ask() => self.ask_as(Check::Last),
-            _ => {}
         }
     }
 
-    fn ask_as(&mut self, check: Check) {
+    fn count_for(&mut self, check: EmptyCheck) {
         self.idle.check = check;
-        self.ask(self.idle.delayed.keys().cloned().collect());
+        self.count_queues(self.idle.retries_due.keys().cloned().collect());
     }
 
-    pub(super) fn ask(&mut self, queues: Vec<String>) {
-        self.idle.is_asked = true;
-        self.act(Action::Count(queues));
+    pub(super) fn count_queues(&mut self, delay_queues: Vec<String>) {
+        self.idle.is_counting = true;
+        self.act(Action::Count(delay_queues));
     }
 
-    /// What the queues hold.
-    pub(super) fn counted(&mut self, counts: Counts) {
-        let own = self.consumer.own(counts.cancelled_count);
-        self.idle.others = Some((self.now, counts.consumers as usize > own));
-        self.idle.is_asked = false;
+    pub(super) fn on_counts(&mut self, counts: Counts) {
+        let own = self.own_consumers(counts.includes_cancelled);
+        let others = (counts.consumers as usize).saturating_sub(own);
+        self.long_tasks.record_other_consumers(others, self.now);
+        self.idle.is_counting = false;
         let check = self.idle.check;
-        if self.is_stopping() || matches!(check, Check::Unknown | Check::Cancelling) {
+        if self.is_stopping() || matches!(check, EmptyCheck::NotStarted | EmptyCheck::Cancelling) {
             return;
         }
         if counts.delayed == 0 {
-            let delayed = &mut self.idle.delayed;
-            delayed.retain(|_, until| self.now < *until + ON_ITS_WAY);
+            self.idle.forget_retries_older_than(TRANSIT_TIME, self.now);
         }
         let is_empty =
-            (counts.ready, counts.delayed) == (0, 0) && self.has_nothing_to_do() && self.may_ask();
+            counts.ready == 0 && counts.delayed == 0 && self.is_idle() && self.may_count_queues();
         match check {
-            Check::First if is_empty => {
-                self.idle.check = Check::Cancelling;
+            EmptyCheck::FirstCount if is_empty => {
+                self.idle.check = EmptyCheck::Cancelling;
                 self.cancel_consumer();
             }
-            Check::Last if is_empty => self.stop(Reason::Empty),
-            _ => self.idle.start_over(),
+            EmptyCheck::FinalCount if is_empty => self.stop(StopReason::Empty),
+            _ => self.idle.restart_check(),
         }
     }
 
-    /// Whether no answer is under way, and it is known if this worker's consumer is among those that are counted.
-    pub(super) fn may_ask(&self) -> bool {
-        matches!(self.consumer.phase, Phase::Consuming | Phase::Stopped) && !self.idle.is_asked
+    /// Whether no count is pending, and it is clear whether one would include this consumer.
+    pub(super) fn may_count_queues(&self) -> bool {
+        matches!(self.phase(), Phase::Consuming | Phase::Stopped) && !self.idle.is_counting
     }
 
-    /// When something is due of itself, if there is nothing to do.
-    pub(super) fn idle_wakes_at(&self) -> Option<Instant> {
-        let is_idle = self.consumer.phase == Phase::Consuming && self.has_nothing_to_do();
-        let due = self.polls_at().into_iter().chain(self.idle_ends());
-        due.min().filter(|_| is_idle)
+    /// When [`Self::check_for_exit`] has something to do.
+    pub(super) fn idle_deadline(&self) -> Option<Instant> {
+        let deadlines = self.next_poll().into_iter().chain(self.idle_timeout_at());
+        deadlines.min().filter(|_| self.is_idle())
     }
 
-    fn polls_at(&self) -> Option<Instant> {
-        let may_poll = self.settings.ending.exit_when_empty && self.idle.check == Check::Unknown;
-        (may_poll && self.may_ask()).then(|| self.idle.next_poll.unwrap_or(self.now))
+    fn next_poll(&self) -> Option<Instant> {
+        // A worker that is backing off has no consumer, but must notice the end of the job.
+        let may_poll = self.settings.exit.exit_when_empty
+            && (self.phase() == Phase::Consuming || self.breaker.is_open())
+            && self.idle.check == EmptyCheck::NotStarted
+            && self.may_count_queues();
+        may_poll.then(|| self.idle.next_poll.unwrap_or(self.now))
     }
 
-    fn idle_ends(&self) -> Option<Instant> {
-        Some(self.idle.since? + self.settings.ending.idle_timeout?)
+    fn idle_timeout_at(&self) -> Option<Instant> {
+        let deadline = self.idle.since? + self.settings.exit.idle_timeout?;
+        (self.phase() == Phase::Consuming).then_some(deadline)
     }
 }

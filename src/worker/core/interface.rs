@@ -1,315 +1,280 @@
-//! What a worker is set to do ([`Settings`]), what it is told ([`Input`]), what it wants done
-//! ([`Action`]), and what it tells ([`Event`]).
+//! The core's interface: [`Input`]s go in, [`Action`]s and [`Event`]s come out.
 
-use super::idle::Counts;
-use super::stop::End;
-use super::{Disposition, ExitStatus, FailurePolicy, Outcome};
-use crate::amqp::{AckToken, Prefetch};
-use crate::base::{Fault, duration};
-use crate::cli::positive;
+use super::exit_status::{CannotRun, ExitStatus, Outcome};
+use super::job::Job;
+use super::policy::Disposition;
+use crate::amqp::AckToken;
+use crate::base::Fault;
 use crate::publisher::core::Message;
-use crate::queues::{Cancellation, QueueName, ReplyPolicy};
+use crate::queues::Cancellation;
 use crate::task::Task;
-use clap::{Args, ValueEnum};
-use std::num::NonZeroU64;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-/// What a worker works with.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// The work queue.
-    pub queue: QueueName,
-    /// Where dead letters go.
-    pub dead_letters: QueueName,
-    /// Which addresses are answered.
-    pub replies: ReplyPolicy,
-    /// The name of this machine.
-    pub host: String,
-    /// Tasks at once: at least 1.
-    pub slots: usize,
-    /// Whether a slot may be given short tasks ahead: its command reads them as lines.
-    pub reads_lines: bool,
-    /// Unsettled tasks that the broker delivers, at first.
-    pub prefetch: Prefetch,
-    /// Whether that stays.
-    pub prefetching: Prefetching,
-    /// When a task is acknowledged.
-    pub ack: Ack,
-    /// What becomes of failed tasks.
-    pub policy: FailurePolicy,
-    /// A task that came back this often without an outcome becomes a dead letter; 0: returns are not
-    /// counted.
-    pub max_redeliveries: u32,
-    /// When it ends, and how.
-    pub ending: EndSettings,
-    /// How long before the end of a connection an acknowledgement may have been lost with it.
-    pub unnoticed_loss: Duration,
-}
-
-/// How the number of unsettled tasks is found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Prefetching {
-    /// The user has set it.
-    Fixed,
-    /// It follows from what is measured (`--prefetch auto`).
-    Auto,
-    /// The same, by default: not on a queue where one consumer does all tasks in their order.
-    AutoUnlessOrdered,
-}
-
-/// When a worker ends by itself, and how it stops.
-#[derive(Args, Clone, Debug)]
-pub struct EndSettings {
-    /// Exit when the queue is empty and this worker has no running task and no pending retry
-    #[arg(long)]
-    pub exit_when_empty: bool,
-
-    /// Exit after DUR without a task
-    #[arg(value_parser = duration, long, value_name = "DUR")]
-    pub idle_timeout: Option<Duration>,
-
-    /// Exit after N tasks
-    #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
-    pub max_tasks: Option<NonZeroU64>,
-
-    /// After the first signal, wait at most DUR for running tasks [default: no limit]
-    #[arg(value_parser = duration, long, value_name = "DUR")]
-    pub grace: Option<Duration>,
-
-    /// `--kill-after`; `None` where the work is pretended and ends at once when it is told to.
-    #[arg(skip)]
-    pub kill_after: Option<Duration>,
-}
-
-/// When a task is acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Ack {
-    /// After the work
-    After,
-    /// On delivery: a killed worker loses tasks
-    Auto,
-    /// Not at all: tasks return when the worker ends, and the broker's memory grows
-    Never,
-}
-
-/// What is to be done. The order counts.
-#[derive(Clone, Debug)]
-pub enum Action {
-    /// Connect, after a pause if the last connection did not last.
-    Connect,
-    /// Start a consumer. The first one of a connection gets a new channel, on which the queue is
-    /// declared; so does one after [`super::Input::ConsumerCancelled`], and the old channel stays
-    /// until its deliveries are settled. Any other runs on the channel of the last one.
-    Consume(ConsumeOn),
-    /// Cancel the consumer.
-    CancelConsumer,
-    /// Run the command for a task, in this slot.
-    Start(usize, Job),
-    /// Write a task to the command in this slot, which reads lines, behind those that it has.
-    WriteAhead(usize, Job),
-    /// Signal all commands that run.
-    Signal(StopSignal),
-    /// End the command for this task, in this slot.
-    TerminateTask(usize, Arc<Task>),
-    /// Publish a message, and tell what came of it.
-    Publish(Box<Outgoing>),
-    /// Do not send this message if it has not been sent. It still gets its verdict.
-    Withdraw(u64),
-    /// Acknowledge these deliveries. What was reported before must have been written out.
-    Acknowledge(Vec<AckToken>),
-    /// Give a delivery back: the broker delivers it again.
-    Return(AckToken),
-    /// Ask what the work queue and these delay queues hold.
-    Count(Vec<String>),
-    /// Tell people, or programs.
-    Report(Event),
-    /// It is over: close the connection.
-    End(End),
-}
-
-/// On which channel a consumer is started.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ConsumeOn {
-    /// A new one, with the queue declared.
-    New,
-    /// The one that the last consumer ran on.
-    Same,
-}
-
-/// A task as it was delivered.
-#[derive(Clone, Debug)]
-pub struct Job {
-    pub task: Arc<Task>,
-    /// Whether it was, or may have been, delivered before.
-    pub redelivered: bool,
-    /// Where it runs or ran, from 0.
-    pub slot: Option<usize>,
-}
-
-impl Job {
-    pub fn new(task: Task, redelivered: bool) -> Self {
-        Self {
-            task: Arc::new(task),
-            redelivered,
-            slot: None,
-        }
-    }
-
-    /// How often it came back without an outcome.
-    pub(super) fn returns(&self) -> u64 {
-        super::messages::redeliveries(&self.task, self.redelivered)
-    }
-}
-
-/// How commands are to end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StopSignal {
-    /// They are asked to (TERM).
-    Term,
-    /// They are killed (KILL).
-    Kill,
-}
-
-/// What has happened.
+/// Something that happened outside the core.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// There is a connection. Answers [`super::Action::Connect`].
+    /// The reply to [`Action::Connect`].
     Connected,
-    /// The queue stands ready, on a new channel. Told before [`Input::Consuming`].
+    /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].
     Opened {
-        /// It may have arguments that are not known here, such as `x-single-active-consumer`.
+        /// The queue may have arguments such as `x-single-active-consumer`.
         has_unknown_arguments: bool,
-        /// What goes back to it keeps its place, and does not count as returned.
-        returns_are_free: bool,
+        /// A requeued task keeps its position and does not count as redelivered.
+        requeue_is_free: bool,
     },
-    /// The consumer has been started. Answers [`super::Action::Consume`].
+    /// The reply to [`Action::Consume`].
     Consuming,
-    /// A task was delivered.
     Delivery(Job, AckToken),
-    /// The consumer is cancelled, and all that it had received was told before. Answers
-    /// [`super::Action::CancelConsumer`].
+    /// The reply to [`Action::CancelConsumer`]. Follows the consumer's last delivery.
     ConsumerStopped,
-    /// The broker has cancelled the consumer: the queue was deleted or moved, or the broker has
-    /// waited too long for an acknowledgement. The channel lives on.
+    /// The broker cancelled the consumer, for this reason: the queue was deleted or moved, or an
+    /// acknowledgement timed out. The channel stays open.
     ConsumerCancelled(String),
-    /// The connection or its channel is gone, and with it all that it delivered.
+    /// The connection or its channel closed, so the broker requeues all unsettled deliveries.
     ConnectionLost(Fault),
-    /// This many acknowledgements could not be sent, or not all of them. [`Input::ConnectionLost`]
-    /// follows.
+    /// This many acknowledgements may not have been sent.
     NotAcknowledged(usize),
-    /// The command in this slot has ended.
-    Ended(usize, Outcome),
-    /// The same, and the slot has begun the first of [`super::Worker::next_tasks`] by itself. What else follows from it
-    /// comes with the next input of another kind.
-    WentOn(usize, Outcome),
+    /// The attempt in this slot finished.
+    Finished(usize, Outcome),
+    /// The attempt in this slot finished, and the slot started the first of
+    /// [`super::Worker::next_tasks`] by itself. Further decisions wait for an input of another kind.
+    FinishedAndContinued(usize, Outcome),
     /// The command in this slot could not be started.
     NotStarted(usize, CannotRun),
-    /// What came of the message of this number.
+    /// The reply to the [`Action::Publish`] with this message number.
     PublishOutcome(u64, PublishOutcome),
-    /// Users have cancelled tasks.
+    /// A user cancelled tasks.
     Cancelled(Cancellation),
-    /// What the queues hold. Answers [`super::Action::Count`]. Deliveries that came before the
-    /// answer are told before it.
+    /// The reply to [`Action::Count`]. Follows the deliveries that the broker sent before it.
     Counts(Counts),
+    /// The reply to [`Action::CheckPeers`].
+    Peers(PeerHealth),
+    /// The reply to [`Action::RequestPermit`]: one task may start, unless this time has passed.
+    Permit {
+        expires: Instant,
+    },
     /// Ctrl+C, SIGTERM or SIGHUP.
     Signal,
-    /// The host is too busy for more tasks; why.
-    Pause(String),
-    /// It is not any more.
-    Resume,
-    /// The worker cannot go on: there will be no connection, as the time is up or access is refused.
+    /// `worker stop`: acts as the first signal, however often it is repeated.
+    Drain,
+    /// The number of slots changed. New slots exist already.
+    Concurrency(NonZeroU16),
+    /// No task may start until the cause is released. The text explains it to the user.
+    Hold(HoldCause, String),
+    Release(HoldCause),
+    /// The worker cannot continue, for example because `--retry-for` expired.
     Failed(Fault),
-    /// Stdout, with the worker's lines and the output of its commands, cannot be written any more.
+    /// Stdout can no longer be written.
     OutputLost(Fault),
     /// Time has passed.
     Time,
 }
 
-/// What has happened to a task. The names are those of the JSON events.
-#[derive(Clone, Debug, strum::AsRefStr, strum::VariantNames)]
+/// An external reason to start no task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HoldCause {
+    /// `worker pause`. The worker stops consuming and requeues prefetched tasks.
+    Paused,
+    /// `--max-load` or `--min-memory` is exceeded. Has the same effect as a pause.
+    HostBusy,
+    /// Earlier cancellations have not been read yet. Deliveries wait in the worker.
+    Cancellations,
+}
+
+/// The broker's counts for the work queue and its delay queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counts {
+    /// Tasks that are ready in the work queue.
+    pub ready: u32,
+    /// Tasks in the delay queues that the request named.
+    pub delayed: u32,
+    /// Consumers of the work queue, including this worker's.
+    pub consumers: u32,
+    /// `consumers` includes cancelled consumers with unsettled deliveries, as on quorum queues.
+    pub includes_cancelled: bool,
+}
+
+/// What the other workers of the queue replied about their health.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PeerHealth {
+    /// Some other worker takes tasks and does not keep failing.
+    pub any_healthy: bool,
+    /// How many workers replied.
+    pub replies: u32,
+}
+
+/// Something that the event loop must do. Actions are executed in order.
+#[derive(Clone, Debug)]
+pub enum Action {
+    /// Connect, with backoff if the last connection was short-lived.
+    Connect,
+    /// Start a consumer with [`super::Worker::prefetch`].
+    Consume(ConsumeOn),
+    CancelConsumer,
+    /// Run the task in this slot.
+    Start(usize, Job),
+    /// Signal all running commands.
+    Signal(StopSignal),
+    /// Terminate the command in this slot, if it still runs this task.
+    TerminateTask(usize, Arc<Task>),
+    Publish(Box<Outgoing>),
+    /// Drop the message with this number unless it was sent. It still gets a [`PublishOutcome`].
+    Withdraw(u64),
+    /// Acknowledge deliveries, after flushing all earlier events.
+    Acknowledge(Vec<AckToken>),
+    /// Nack a delivery, so that the broker delivers it again.
+    Requeue(AckToken),
+    /// Count the tasks in the work queue and in these delay queues.
+    Count(Vec<String>),
+    /// Find out whether another worker of the queue is healthy.
+    CheckPeers,
+    /// Wait for a turn under `--rate`.
+    RequestPermit,
+    Report(Event),
+    /// Close the connection and exit.
+    Exit(Exit),
+}
+
+/// The channel on which a consumer starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsumeOn {
+    /// A new channel, after declaring the queue. An earlier channel stays open until its
+    /// deliveries are settled.
+    New,
+    /// The channel of the previous consumer.
+    Same,
+}
+
+/// The signal that running commands get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StopSignal {
+    Term,
+    Kill,
+}
+
+/// Why a worker stops. The names appear in the JSON event `stopped`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum StopReason {
+    /// The first signal, or `worker stop`.
+    Signal,
+    /// A second signal or `--grace` terminated running commands.
+    Interrupted,
+    MaxTasks,
+    /// `--exit-when-empty`.
+    Empty,
+    /// `--idle-timeout`.
+    Idle,
+    Failed,
+}
+
+/// How a worker stopped.
+#[derive(Clone, Debug)]
+pub struct Exit {
+    pub reason: StopReason,
+    pub fault: Option<Fault>,
+    /// Tasks that were reported as done but requeued, because their results were not confirmed.
+    pub requeued_done: u64,
+}
+
+/// Something that happened to a task. The names are those of the JSON events.
+#[derive(Clone, Debug, strum::AsRefStr)]
 #[strum(serialize_all = "snake_case")]
-pub enum Step {
-    /// It begins.
+pub enum TaskEvent {
+    /// An attempt started.
     Received,
-    /// It is done, after this time.
-    Done(Duration),
-    /// It has failed after this time; how, and what becomes of it.
-    Failed(Duration, ExitStatus, Disposition),
-    /// It waits this long in a delay queue, confirmed.
-    Retried(Duration),
-    /// It lies with the dead letters, confirmed; why.
-    DeadLettered(String),
+    Done {
+        elapsed: Duration,
+    },
+    Failed {
+        elapsed: Duration,
+        status: ExitStatus,
+        disposition: Disposition,
+    },
+    /// The broker confirmed the retry.
+    Retried {
+        delay: Duration,
+    },
+    /// The broker confirmed the dead letter.
+    DeadLettered {
+        reason: String,
+    },
     Dropped,
     Cancelled,
-    /// It goes back to the queue without an outcome, or a copy of it does.
+    /// The task, or a copy of it, was requeued.
     Returned,
-    /// It has had its outcome here before, and is acknowledged without being done again.
+    /// A redelivered task had already finished in this worker, and was only acknowledged.
     Skipped,
 }
 
-/// Something to tell.
+/// Something to report to users and monitoring.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Consuming began on a new channel.
-    Consuming,
-    Task(Job, Step),
-    /// The connection was lost; why.
-    Disconnected(String),
-    /// No tasks are taken for now; why.
-    Paused(String),
-    /// Tasks are taken again.
+    /// A consumer started on a new channel.
+    Consuming {
+        is_first: bool,
+    },
+    Task(Job, TaskEvent),
+    Disconnected {
+        reason: String,
+    },
+    /// A pause or a busy host stopped the consumer.
+    Paused {
+        reason: String,
+    },
     Resumed,
-    /// No new tasks are taken; this many still run.
-    Draining(usize),
-    /// Of interest.
+    /// The circuit breaker stopped the consumer. `error` is that of the last failed attempt.
+    CircuitOpened {
+        reason: String,
+        error: String,
+    },
+    CircuitClosed {
+        reason: String,
+    },
+    Concurrency {
+        slots: usize,
+    },
+    Draining {
+        running: usize,
+    },
     Note(String),
-    /// Of concern.
     Warning(String),
-    /// Of interest to those who want to know everything.
+    /// A note for `--verbose`.
     Detail(String),
 }
 
-/// A message to publish. Its number, from 1 and never used twice, comes back with the verdict.
+/// A message to publish. Message numbers start at 1 and are never reused.
 pub type Outgoing = Message<Task>;
 
-/// What came of a message.
+/// The result of publishing a message.
 #[derive(Clone, Debug)]
 pub enum PublishOutcome {
-    /// It is safe there, in this queue.
+    /// The broker confirmed that the message is in this queue.
     Confirmed(String),
-    /// It cannot be taken, now or later; why. This concerns the one message.
+    /// The broker will never accept this message.
     Refused(Fault),
-    /// It may be there or not; why.
+    /// The message may or may not have arrived.
     Undecided(Fault),
-    /// It was not sent and will not be. Answers [`super::Action::Withdraw`].
+    /// The message was withdrawn before it was sent.
     Withdrawn,
 }
 
-/// The present time, on both of the shell's clocks.
+/// A reading of both system clocks.
 #[derive(Clone, Copy, Debug)]
 pub struct Moment {
-    /// For everything that is measured.
+    /// The monotonic clock, for durations and timers.
     pub instant: Instant,
-    /// For what is shown to people.
+    /// The wall clock, for timestamps in messages.
     pub wall: SystemTime,
 }
 
 impl Moment {
-    /// What the system's clocks show.
     pub fn now() -> Self {
-        let (instant, wall) = (Instant::now(), SystemTime::now());
-        Self { instant, wall }
+        Self {
+            instant: Instant::now(),
+            wall: SystemTime::now(),
+        }
     }
-}
-
-/// Why a command does not run.
-#[derive(Clone, Debug)]
-pub enum CannotRun {
-    /// For want of memory, processes or descriptors: it may run later. Why.
-    ForNow(String),
-    /// Its file is busy or missing: it may be back in a moment.
-    Missing(Fault),
-    /// It cannot be run any more, whatever the task.
-    Ever(Fault),
 }

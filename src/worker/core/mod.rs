@@ -1,39 +1,49 @@
 //! The worker's decisions: deliveries in, starts and acknowledgements out.
 //!
-//! A state machine without I/O, threads, clock or randomness. The shell around it tells what has
-//! happened ([`Input`]) and when ([`Moment`]), and carries out what follows ([`Action`]):
+//! [`Worker`] is a state machine without I/O, threads, clock or randomness. The event loop passes
+//! it each [`Input`] with the current [`Moment`], and executes the resulting [`Action`]s:
 //!
 //! ```text
 //! loop {
-//!     while let Some(action) = worker.poll() { carry_out(action) }
-//!     let input = wait_for_something_until(worker.wakes_at()).unwrap_or(Input::Time);
+//!     while let Some(action) = worker.poll() { execute(action) }
+//!     let input = wait_until(worker.wakes_at()).unwrap_or(Input::Time);
 //!     worker.handle(now(), input);
 //! }
 //! ```
 //!
-//! All that could lose a task, do it twice or leave it undone is decided here. `tasks` is the table that holds them, each
-//! in one stage. The other files move them on; in the order in which a task meets them:
+//! Every decision that could lose, repeat or strand a task is made here. `tasks` is the table of
+//! held tasks. These modules move a task through it:
 //!
-//! - `consumer`: how many tasks may come. `ahead`: how many more than run are of use;
-//! - `arrivals`: a task comes, or comes back;
-//! - `begin`: it gets a slot, unless users have cancelled it;
-//! - `outcome`: it has ended, and what becomes of it;
-//! - `settle`: its retry, dead letter or result is published ([`messages`] makes them), and it is acknowledged.
+//! 1. `consumer` sets the prefetch count, using the estimate of `prefetch` and `long_tasks`.
+//! 2. `arrivals` classifies a delivery as new, redelivered or `recently_finished`.
+//! 3. `admission` decides whether a task may start, and `start` assigns it to a slot.
+//! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
+//! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `idle` and `stop` are about the worker itself.
+//! `idle` and `stop` decide when and how the worker exits. `snapshot` describes its state.
 
-mod ahead;
+mod admission;
 mod arrivals;
-mod begin;
+mod breaker;
 mod cancellations;
 mod consumer;
+mod exit_status;
 #[cfg(test)]
 mod fuzz;
 mod idle;
 mod interface;
+mod job;
+mod long_tasks;
 pub mod messages;
 mod outcome;
+mod policy;
+mod prefetch;
+mod recently_finished;
+mod settings;
 mod settle;
+mod settlement;
+mod snapshot;
+mod start;
 mod stop;
 mod tasks;
 #[cfg(test)]
@@ -42,87 +52,94 @@ pub(super) mod testing;
 use consumer::Phase;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Instant, SystemTime};
-use tasks::{BUSY, Held, POSTPONED, Stage, Tasks, WAITING};
+use tasks::{Held, POSTPONED, Stage, Tasks};
 
-pub use idle::Counts;
-pub use interface::*;
-pub use outcome::{Disposition, ExitStatus, FailurePolicy, OnFailure, Outcome};
-pub use stop::{End, Reason};
+pub use breaker::is_healthy;
+pub use exit_status::{CannotRun, ExitStatus, Outcome};
+pub use interface::{
+    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Outgoing, PeerHealth,
+    PublishOutcome, StopReason, StopSignal, TaskEvent,
+};
+pub use job::Job;
+pub use policy::{Disposition, FailurePolicy, OnFailure};
+pub use settings::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
 
-/// The decisions of one worker.
+/// The state machine of one worker.
 #[derive(Debug)]
 pub struct Worker {
     settings: Settings,
-    /// When the present input came.
+    /// The time of the input that is being handled.
     now: Instant,
     wall: SystemTime,
     tasks: Tasks,
     consumer: consumer::Consumer,
-    ahead: ahead::Ahead,
+    estimator: prefetch::Estimator,
+    long_tasks: long_tasks::LongTasks,
+    admission: admission::Admission,
+    breaker: breaker::Breaker,
     cancelled: cancellations::CancelledTasks,
-    known: arrivals::RecentlyFinished,
+    recently_finished: recently_finished::RecentlyFinished,
     idle: idle::Idle,
     stop: stop::Stop,
-    tally: Tally,
-    /// The host is busy: no task is begun.
-    is_paused: bool,
+    history: History,
     actions: VecDeque<Action>,
 }
 
-/// What is counted, and what was told or seen once.
+/// What the worker has done and learned since it started.
 #[derive(Debug, Default)]
-struct Tally {
-    /// Tasks begun, and tasks that had an outcome.
-    begun: usize,
-    outcomes: usize,
-    /// Messages published.
+struct History {
+    /// Started attempts that count towards `--max-tasks`.
+    started: usize,
+    /// Finished attempts that count towards `--max-tasks`.
+    finished: usize,
+    /// The number of the last published message.
     messages: u64,
-    /// Tasks that had their outcome and could not be acknowledged, since the last connection.
+    /// Finished tasks that could not be acknowledged, since the last successful connection.
     unacknowledged: u64,
-    /// No copy of a task will ever be taken: this user may not publish.
+    /// See [`Exit::requeued_done`].
+    requeued_done: u64,
+    /// The broker refuses all copies of tasks, because this user may not publish.
     cannot_copy: bool,
-    /// What was warned of, and is not again.
-    told: BTreeSet<&'static str>,
-    /// A command could run what it runs.
-    has_run: bool,
-    /// The tasks that ended as if a program was missing, by id and body.
-    unproven: BTreeSet<u64>,
-    /// The end has been told.
-    is_over: bool,
+    /// The warnings that are printed only once and have been printed.
+    warned: BTreeSet<&'static str>,
+    /// Some attempt showed that the programs that the command needs exist on this host.
+    program_exists: bool,
+    /// Hashes of the tasks that exited as if a program were missing.
+    program_missing_for: BTreeSet<u64>,
+    /// A consumer has been started at least once.
+    has_consumed: bool,
 }
 
 impl Worker {
-    /// A worker that is about to connect.
+    /// Creates a worker whose first action is to connect.
     pub fn new(settings: Settings, now: Moment) -> Self {
-        let (mut ahead, mut known) = (
-            ahead::Ahead::default(),
-            arrivals::RecentlyFinished::default(),
-        );
-        ahead.is_on = settings.prefetching != Prefetching::Fixed;
-        known.unnoticed = settings.unnoticed_loss;
         Self {
             now: now.instant,
             wall: now.wall,
-            tasks: Tasks::new(settings.slots),
+            tasks: Tasks::default(),
             consumer: consumer::Consumer::default(),
-            ahead,
+            estimator: prefetch::Estimator::new(settings.prefetch_mode),
+            long_tasks: long_tasks::LongTasks::default(),
+            admission: admission::Admission::default(),
+            breaker: breaker::Breaker::new(settings.breaker),
             cancelled: cancellations::CancelledTasks::default(),
-            known,
+            recently_finished: recently_finished::RecentlyFinished::new(
+                settings.loss_detection_time,
+            ),
             idle: idle::Idle::default(),
             stop: stop::Stop::default(),
-            tally: Tally::default(),
-            is_paused: false,
+            history: History::default(),
             actions: VecDeque::from([Action::Connect]),
             settings,
         }
     }
 
-    /// The next thing to do, if there is one now.
+    /// Removes the next pending action.
     pub fn poll(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// All that is to be told, ahead of what is to be done before it.
+    /// Removes all pending events, leaving the other actions in order.
     pub fn take_events(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
         for _ in 0..self.actions.len() {
@@ -134,133 +151,161 @@ impl Worker {
         events
     }
 
-    /// Takes in what has happened.
+    /// Applies an input and queues the actions that follow from it.
     pub fn handle(&mut self, now: Moment, input: Input) {
-        (self.now, self.wall) = (now.instant, now.wall);
+        self.now = now.instant;
+        self.wall = now.wall;
         if matches!(input, Input::NotAcknowledged(_) | Input::OutputLost(_)) {
-            self.retract_end();
+            self.retract_exit();
+        }
+        if self.stop.has_exited() {
+            return;
         }
         match input {
-            _ if self.tally.is_over => return,
             Input::Connected if !self.is_stopping() => self.consume(ConsumeOn::New),
             Input::Failed(fault) => self.fail(fault),
-            Input::OutputLost(fault) => self.output_lost(fault),
+            Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {
                 has_unknown_arguments,
-                returns_are_free,
-            } => self.opened(has_unknown_arguments, returns_are_free),
-            Input::Consuming => self.consuming(),
-            Input::Delivery(job, token) => self.arrived(job, token),
-            // Otherwise it was an earlier one, in whose place there is another.
-            Input::ConsumerStopped if self.consumer.phase == Phase::Cancelling => {
-                self.consumer.phase = Phase::Stopped;
+                requeue_is_free,
+            } => self.on_opened(has_unknown_arguments, requeue_is_free),
+            Input::Consuming => self.on_consuming(),
+            Input::Delivery(job, token) => self.on_delivery(job, token),
+            Input::ConsumerStopped => self.consumer.stopped(),
+            Input::ConsumerCancelled(reason) => self.on_consumer_cancelled(reason),
+            Input::ConnectionLost(fault) => self.on_connection_lost(fault),
+            Input::NotAcknowledged(count) => self.on_not_acknowledged(count),
+            Input::Finished(slot, outcome) => self.on_finished(slot, outcome),
+            Input::FinishedAndContinued(slot, outcome) => {
+                self.on_finished(slot, outcome);
+                self.on_continued(slot);
+                // `step` could reorder the ready tasks, which other slots may have started too.
+                return;
             }
-            Input::ConsumerCancelled(why) => self.consumer_cancelled(why),
-            Input::ConnectionLost(fault) => self.connection_lost(fault),
-            Input::NotAcknowledged(count) => self.not_acknowledged(count),
-            Input::Ended(slot, outcome) => self.slot_ended(slot, outcome),
-            // Nothing may change which tasks are next: other slots may have begun them.
-            Input::WentOn(slot, outcome) => return self.went_on(slot, outcome),
-            Input::NotStarted(slot, why) => self.not_started(slot, why),
-            Input::PublishOutcome(number, verdict) => self.verdict(number, verdict),
-            Input::Cancelled(cancellation) => self.heard_of_cancelled(cancellation),
-            Input::Counts(counts) => self.counted(counts),
-            Input::Signal => self.signalled(),
-            Input::Pause(_) if self.is_stopping() => self.stop.begins_until = None,
-            Input::Pause(why) if !self.is_paused => {
-                self.is_paused = true;
-                self.idle.start_over();
-                self.report(Event::Paused(why));
-            }
-            Input::Resume if self.is_paused && !self.is_stopping() => {
-                // There was something to do, but not here.
-                (self.is_paused, self.idle.since) = (false, Some(self.now));
-                self.report(Event::Resumed);
-            }
-            Input::Connected
-            | Input::ConsumerStopped
-            | Input::Pause(_)
-            | Input::Resume
-            | Input::Time => {}
+            Input::NotStarted(slot, cause) => self.on_not_started(slot, cause),
+            Input::PublishOutcome(number, outcome) => self.on_publish_outcome(number, outcome),
+            Input::Cancelled(cancellation) => self.on_cancellation(cancellation),
+            Input::Counts(counts) => self.on_counts(counts),
+            Input::Peers(health) => self.on_peers(health),
+            Input::Permit { expires } => self.on_permit(expires),
+            Input::Signal => self.on_signal(),
+            Input::Drain => self.on_drain(),
+            Input::Concurrency(slots) => self.on_concurrency(slots),
+            Input::Hold(cause, reason) => self.on_hold(cause, reason),
+            Input::Release(cause) => self.on_release(cause),
+            Input::Connected | Input::Time => {}
         }
         self.step();
     }
 
-    /// When something is due of itself.
+    /// When the worker needs an [`Input::Time`] if nothing else happens.
     pub fn wakes_at(&self) -> Option<Instant> {
-        let own = if self.is_stopping() || self.is_paused {
-            self.stop.deadlines()
+        let timers = if self.is_stopping() || self.is_paused() {
+            self.stop.next_deadline()
         } else {
-            [self.idle_wakes_at(), self.ahead.looks_again, None]
+            let long_task_check = self
+                .long_tasks
+                .next_check()
+                .filter(|_| !self.is_suspended());
+            let timers = [
+                self.idle_deadline(),
+                long_task_check,
+                self.breaker.next_probe(),
+                self.permit_wait_deadline(),
+            ];
+            timers.into_iter().flatten().min()
         };
-        let of_tasks = self.deadlines().map(|(_, at)| at);
-        of_tasks.chain(own.into_iter().flatten()).min()
+        self.stage_deadlines().map(|(_, at)| at).chain(timers).min()
     }
 
-    /// What follows from the state and the time alone.
+    /// Makes the decisions that follow from the current state and time.
     fn step(&mut self) {
-        if self.is_stopping() || self.is_paused {
-            self.cancel_consumer();
-        }
         if self.is_stopping() {
-            return self.step_stop();
+            self.cancel_consumer();
+            self.step_stop();
+            return;
+        }
+        self.step_breaker();
+        if self.is_suspended() {
+            self.cancel_consumer();
+            self.release_unstarted();
         }
         self.expire();
-        self.begin_tasks();
-        // Results and acknowledgements wait only while company may come soon.
-        if !self.is_full() || self.tasks.count(&[Stage::Answering]) >= self.batch() {
-            self.send_results();
+        self.start_tasks();
+        self.flush_batches();
+        // Starting a probe suspends the worker again.
+        if self.is_suspended() {
+            self.cancel_consumer();
+            self.release_prefetched();
+            if !self.is_paused() && self.is_idle() {
+                self.check_for_exit();
+            }
+            return;
         }
-        if self.running() == 0 || self.tasks.count(&[Stage::Done]) >= self.batch() {
-            self.send_acks();
+        self.release_overdue_for_permit();
+        self.check_long_tasks();
+        if self.long_tasks.blocks_prefetch() {
+            self.release_prefetched();
         }
-        if self.is_paused {
-            return self.hand_on_waiting();
-        }
-        self.find_long_run();
-        if self.ahead.has_long_run {
-            self.hand_on_waiting();
-        }
-        let is_idle = self.has_nothing_to_do();
-        if !(is_idle && self.idle.is_looking()) {
+        let is_idle = self.is_idle();
+        if !(is_idle && self.idle.is_confirming_empty()) {
             self.adjust_consumer();
         }
         if is_idle {
-            self.look_for_end();
+            self.check_for_exit();
         }
     }
 
-    /// Those of the table. A worker that stops leaves postponed tasks where they are.
-    fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
-        let all = self.tasks.deadlines();
-        all.filter(|(stage, _)| !(self.is_stopping() && POSTPONED.contains(stage)))
+    /// Sends pending results and acknowledgements, unless their batch may still grow.
+    fn flush_batches(&mut self) {
+        if !self.is_full() || self.tasks.count(&[Stage::ResultPending]) >= self.batch_size() {
+            self.send_results();
+        }
+        if self.running() == 0 || self.tasks.count(&[Stage::AckPending]) >= self.batch_size() {
+            self.send_acks();
+        }
     }
 
-    fn overdue(&self) -> Option<Stage> {
-        Some(self.deadlines().find(|(_, at)| *at <= self.now)?.0)
+    /// The timeouts of the table. A stopping worker does not resume postponed tasks.
+    fn stage_deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
+        self.tasks
+            .deadlines()
+            .filter(|(stage, _)| !(self.is_stopping() && POSTPONED.contains(stage)))
     }
 
-    /// Moves on the tasks whose time in their stage is up.
+    fn overdue_stage(&self) -> Option<Stage> {
+        let (stage, _) = self.stage_deadlines().find(|(_, at)| *at <= self.now)?;
+        Some(stage)
+    }
+
+    /// Advances the tasks whose stage has timed out.
     fn expire(&mut self) {
-        while let Some(stage) = self.overdue() {
+        while let Some(stage) = self.overdue_stage() {
             match stage {
-                Stage::Answering => self.send_results(),
-                Stage::Done => self.send_acks(),
-                // A copy may have been on its way, and is asked for again. All together, so that they keep their order.
+                Stage::ResultPending => self.send_results(),
+                Stage::AckPending => self.send_acks(),
+                // A copy in flight cannot be withdrawn, so the request is repeated. Repeating it
+                // for all tasks keeps their message numbers in order.
                 Stage::Withdrawing => {
                     for held in self.tasks.take_all(&[stage]) {
                         self.withdraw(held);
                     }
                 }
-                _ => match (stage, self.tasks.take_first(&[stage])) {
-                    (Stage::Duplicate, Some(held)) => self.admit(held),
-                    (Stage::Stuck, Some(held)) => self.unstick(held),
-                    (Stage::Unstarted, Some(held)) => self.start_again(held),
-                    (Stage::Copying, Some(held)) => self.withdraw(held),
-                    (_, Some(held)) => self.put(Stage::Slow, held),
-                    (_, None) => {}
-                },
+                _ => self.expire_first(stage),
             }
+        }
+    }
+
+    fn expire_first(&mut self, stage: Stage) {
+        let Some(held) = self.tasks.take_first(&[stage]) else {
+            return;
+        };
+        match stage {
+            Stage::Duplicate => self.classify_redelivery(held),
+            Stage::Stuck => self.retry_stuck(held),
+            Stage::Unstarted => self.retry_start(held),
+            Stage::Copying => self.withdraw(held),
+            _ => self.put(Stage::PublishingSlowly, held),
         }
     }
 
@@ -281,73 +326,32 @@ impl Worker {
         self.act(Action::Report(event));
     }
 
-    fn tell(&mut self, held: &Held, step: Step) {
-        self.report(Event::Task(held.job.clone(), step));
+    fn report_task(&mut self, held: &Held, event: TaskEvent) {
+        self.report(Event::Task(held.job.clone(), event));
     }
 
     fn warn(&mut self, text: String) {
         self.report(Event::Warning(text));
     }
 
-    /// Warns of something that may concern many tasks, the first time.
-    fn warn_once(&mut self, what: &'static str, more: &str) {
-        if self.tally.told.insert(what) {
-            self.warn(format!("{what}{more}"));
+    /// Warns only the first time for each `text`, since the problem may affect many tasks.
+    fn warn_once(&mut self, text: &'static str, details: &str) {
+        if self.history.warned.insert(text) {
+            self.warn(format!("{text}{details}"));
         }
     }
 
-    fn warn_of(&mut self, held: &Held, text: &str) {
+    fn warn_about(&mut self, held: &Held, text: &str) {
         self.warn(format!("{text}: {}", held.job.task.line()));
     }
 
     fn max_tasks(&self) -> usize {
-        let max = self.settings.ending.max_tasks.map_or(u64::MAX, u64::from);
+        let max = self.settings.exit.max_tasks.map_or(u64::MAX, u64::from);
         usize::try_from(max).unwrap_or(usize::MAX)
     }
 
-    /// Whether it has begun to stop.
-    pub fn is_stopping(&self) -> bool {
-        self.stop.reason.is_some()
-    }
-
-    /// Whether a signal has told it to stop.
-    pub fn is_told_to_stop(&self) -> bool {
-        self.stop.signals > 0
-    }
-
-    /// Whether it knows that stdout cannot be written any more.
-    pub fn has_lost_output(&self) -> bool {
-        self.stop.has_lost_output
-    }
-
-    /// Whether there is a connection to consume over.
-    pub fn is_connected(&self) -> bool {
-        self.consumer.phase != Phase::Disconnected
-    }
-
-    /// Whether it has a channel on which the queue stands ready.
-    pub fn is_consuming(&self) -> bool {
-        self.is_connected() && self.consumer.phase != Phase::Starting(ConsumeOn::New)
-    }
-
-    /// Whether it takes no tasks, as the host is busy.
-    pub fn is_paused(&self) -> bool {
-        self.is_paused
-    }
-
-    /// Whether no slot is free.
-    pub fn is_full(&self) -> bool {
-        self.running() == self.settings.slots
-    }
-
-    /// How many tasks run.
-    pub fn running(&self) -> usize {
-        self.tasks.count(BUSY)
-    }
-
-    /// How many tasks were delivered and have not begun.
-    pub fn waiting(&self) -> usize {
-        self.tasks.count(WAITING) + self.tasks.count(&[Stage::Behind])
+    fn phase(&self) -> Phase {
+        self.consumer.phase()
     }
 }
 

@@ -1,119 +1,138 @@
-//! The table of all tasks that a worker holds, from delivery to acknowledgement. Each is in one [`Stage`].
+//! The table of all tasks that a worker holds, from delivery to acknowledgement.
 //!
-//! The tasks of a stage stand in the order in which they entered it. A stage may have a time limit, so only its first
-//! task needs a timer.
+//! Each task is in one [`Stage`], and each stage is a FIFO queue. All tasks of a stage share its
+//! timeout, so only the first one needs a timer.
 
-use super::Job;
-use super::settle::Settlement;
+use super::job::Job;
+use super::settlement::Settlement;
 use crate::amqp::AckToken;
 use Stage::{
-    Answering, Behind, Copying, Done, Duplicate, Publishing, Ready, Returned, Running, Slow, Stuck,
-    Unstarted, Withdrawing,
+    AckPending, Copying, Duplicate, Publishing, PublishingSlowly, Ready, Redelivered,
+    ResultPending, Running, Stuck, Unstarted, Withdrawing,
 };
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
+use strum::{EnumCount, VariantArray};
 
-/// Where a task stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The state of a task inside the worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, EnumCount, VariantArray)]
 pub(super) enum Stage {
-    /// It waits for a slot.
+    /// Waiting for a slot.
     Ready,
-    /// The same, but it came back: it may have killed its worker.
-    Returned,
-    /// It came back, and cannot be told from one that runs here.
+    /// Waiting for a slot after a redelivery. The task may have killed its previous worker.
+    Redelivered,
+    /// Redelivered, and indistinguishable from a task that is still running here.
     Duplicate,
-    /// It has failed and can be moved nowhere. It waits here, or it would come back at once.
+    /// Failed, but the broker refuses its dead letter. Requeueing would redeliver it at once.
     Stuck,
-    /// It was written ahead to a command that reads lines.
-    Behind,
     Running,
-    /// It has a slot, but its command could not be started.
+    /// Assigned to a slot whose command could not be started.
     Unstarted,
-    /// It has no outcome. A copy that counts its return, or goes to other workers, is being published.
+    /// A copy that stands for the same attempt is being published.
     Copying,
-    /// That copy is not wanted any more.
+    /// Publishing the copy took too long, and it is being withdrawn.
     Withdrawing,
-    /// Its result waits for others, to be published with them.
-    Answering,
-    /// Its retry, dead letter or result is being published.
+    /// The result waits to be published in a batch.
+    ResultPending,
+    /// The retry, dead letter or result is being published.
     Publishing,
-    /// The same and it takes long: another task may have its place.
-    Slow,
-    /// Its acknowledgement waits for others.
-    Done,
+    /// Publishing takes so long that the task no longer counts towards the prefetch.
+    PublishingSlowly,
+    /// The acknowledgement waits to be sent in a batch.
+    AckPending,
 }
 
-pub(super) const STARTABLE: &[Stage] = &[Returned, Ready];
+pub(super) const STARTABLE: &[Stage] = &[Redelivered, Ready];
 pub(super) const POSTPONED: &[Stage] = &[Duplicate, Stuck];
-pub(super) const WAITING: &[Stage] = &[Returned, Ready, Duplicate, Stuck];
-/// The first task of each slot that is not free.
-pub(super) const BUSY: &[Stage] = &[Running, Unstarted];
-pub(super) const IN_SLOT: &[Stage] = &[Running, Unstarted, Behind];
-pub(super) const COPIED: &[Stage] = &[Withdrawing, Copying];
-pub(super) const SETTLING: &[Stage] = &[Slow, Publishing, Withdrawing, Copying, Answering];
+pub(super) const WAITING: &[Stage] = &[Redelivered, Ready, Duplicate, Stuck];
+pub(super) const IN_SLOT: &[Stage] = &[Running, Unstarted];
+pub(super) const COPYING: &[Stage] = &[Withdrawing, Copying];
+pub(super) const SETTLING: &[Stage] = &[
+    PublishingSlowly,
+    Publishing,
+    Withdrawing,
+    Copying,
+    ResultPending,
+];
 
-/// How long a task stays in a stage at most. `Worker::expire` says what follows.
-const LIMITS: [(Stage, Duration); 8] = [
+/// The longest time in each stage. `Worker::expire` decides what follows.
+const TIMEOUTS: [(Stage, Duration); 8] = [
     (Duplicate, Duration::from_secs(1)),
     (Stuck, Duration::from_secs(60)),
-    // Other commands give back memory, processes and descriptors when they end.
+    // Other commands free memory, processes and descriptors when they exit.
     (Unstarted, Duration::from_millis(100)),
-    // A broker that takes nothing for now must not keep sound tasks from being done.
+    // A broker that blocks publishers must not keep healthy tasks from running.
     (Copying, Duration::from_secs(2)),
     (Withdrawing, Duration::from_secs(2)),
     // The first message to a new quorum queue takes two seconds.
     (Publishing, Duration::from_millis(250)),
-    // With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9 ms of CPU time on a task without this wait, 0.42 ms
-    // with 20 ms, 0.21 ms with 80 ms.
-    (Answering, Duration::from_millis(80)),
-    // With `true` the broker spends 35 µs on a task, at 5 ms 65 µs. A worker that is killed leaves this much work to be
-    // done again.
-    (Done, Duration::from_millis(20)),
+    // With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9 ms of CPU time per task without
+    // batching, 0.42 ms with batches of 20 ms, and 0.21 ms with batches of 80 ms.
+    (ResultPending, Duration::from_millis(80)),
+    // With `true` the broker spends 35 µs per task, against 65 µs with batches of 5 ms. A killed
+    // worker leaves this much finished work to be repeated.
+    (AckPending, Duration::from_millis(20)),
 ];
 
-/// A task in this worker.
+/// A row of the table.
 #[derive(Debug)]
 pub(super) struct Held {
     pub job: Job,
-    /// What it is settled with. `None` once the connection is gone over which it came.
+    /// `None` once the connection that delivered the task is lost.
     pub token: Option<AckToken>,
-    /// When it was delivered, and when it entered its stage.
-    pub came: Instant,
+    pub delivered_at: Instant,
+    /// When the task entered its stage.
     pub since: Instant,
-    /// Since when its command cannot be started.
-    pub unstarted: Option<Instant>,
-    /// There may be a copy of it, which counts one more return.
+    /// When starting the command first failed.
+    pub unstarted_since: Option<Instant>,
+    /// An unconfirmed copy of the task may be in the queue.
     pub has_copy: bool,
-    /// Its command was told to end, as it was cancelled.
-    pub is_ended: bool,
+    /// The task was cancelled while running, and its command was signalled.
+    pub is_terminated: bool,
+    /// The circuit breaker runs this task to test the host.
+    pub is_probe: bool,
     pub settlement: Settlement,
+}
+
+impl Held {
+    pub fn new(job: Job, token: AckToken, now: Instant) -> Self {
+        Self {
+            job,
+            token: Some(token),
+            delivered_at: now,
+            since: now,
+            unstarted_since: None,
+            has_copy: false,
+            is_terminated: false,
+            is_probe: false,
+            settlement: Settlement::default(),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Tasks {
-    stages: [VecDeque<Held>; Done as usize + 1],
-    /// How many tasks each slot holds.
-    load: Vec<usize>,
+    stages: [VecDeque<Held>; Stage::COUNT],
+    /// Whether each slot has a task. Grows as slots are first used.
+    occupied: Vec<bool>,
 }
 
 impl Tasks {
-    pub fn new(slots: usize) -> Self {
-        let (stages, load) = (Default::default(), vec![0; slots]);
-        Self { stages, load }
-    }
-
-    /// The only way into a stage.
+    /// Appends a task to a stage.
     pub fn put(&mut self, stage: Stage, mut held: Held, now: Instant) {
         if let Some(slot) = held.job.slot.filter(|_| IN_SLOT.contains(&stage)) {
-            self.load[slot] += 1;
+            if slot >= self.occupied.len() {
+                self.occupied.resize(slot + 1, false);
+            }
+            self.occupied[slot] = true;
         }
-        // The broker does not mark a copy that counts returns.
-        held.job.redelivered |= stage == Returned;
+        // The broker does not flag the copy that counts a redelivery.
+        held.job.redelivered |= stage == Redelivered;
         held.since = now;
         self.stages[stage as usize].push_back(held);
     }
 
-    /// The only way out of one: takes the task that `find` points at, in the first of `stages` that has it.
+    /// Removes the task at the position that `find` returns, from the first stage that has one.
     fn take(
         &mut self,
         stages: &[Stage],
@@ -123,7 +142,7 @@ impl Tasks {
             let tasks = &mut self.stages[*stage as usize];
             let held = tasks.remove(find(tasks)?)?;
             if let Some(slot) = held.job.slot.filter(|_| IN_SLOT.contains(stage)) {
-                self.load[slot] -= 1;
+                self.occupied[slot] = false;
             }
             Some(held)
         })
@@ -133,13 +152,12 @@ impl Tasks {
         self.take(stages, |_| Some(0))
     }
 
-    /// Takes the first task in a slot.
     pub fn take_from_slot(&mut self, slot: usize) -> Option<Held> {
-        let is_there = |held: &Held| held.job.slot == Some(slot);
-        self.take(IN_SLOT, |tasks| tasks.iter().position(is_there))
+        let is_in_slot = |held: &Held| held.job.slot == Some(slot);
+        self.take(IN_SLOT, |tasks| tasks.iter().position(is_in_slot))
     }
 
-    /// Takes the task that waits for the message of this number. Within a stage the numbers ascend.
+    /// Removes the task that waits for this message. Message numbers ascend within a stage.
     pub fn take_by_message(&mut self, number: u64) -> Option<Held> {
         let compare = |held: &Held| held.settlement.number.cmp(&number);
         self.take(SETTLING, |tasks| tasks.binary_search_by(compare).ok())
@@ -150,13 +168,22 @@ impl Tasks {
     }
 
     pub fn iter(&self, stages: &'static [Stage]) -> impl Iterator<Item = &Held> {
-        stages.iter().flat_map(|at| &self.stages[*at as usize])
+        stages
+            .iter()
+            .flat_map(|stage| &self.stages[*stage as usize])
     }
 
-    /// The tasks that may be delivered once more while they are here: all but the first stage and the last.
-    pub fn under_way(&mut self) -> impl Iterator<Item = &mut Held> {
-        let stages = Returned as usize..Done as usize;
-        self.stages[stages].iter_mut().flatten()
+    pub fn first(&self, stages: &'static [Stage]) -> Option<&Held> {
+        self.iter(stages).next()
+    }
+
+    /// The tasks that a redelivery may duplicate.
+    pub fn in_progress(&mut self) -> impl Iterator<Item = &mut Held> {
+        Stage::VARIANTS
+            .iter()
+            .zip(&mut self.stages)
+            .filter(|(stage, _)| !matches!(stage, Ready | AckPending))
+            .flat_map(|(_, tasks)| tasks)
     }
 
     pub fn running(&mut self) -> impl Iterator<Item = &mut Held> {
@@ -172,16 +199,21 @@ impl Tasks {
         self.count(stages) > 0
     }
 
-    /// The first slot with the fewest tasks, and how many it holds.
-    pub fn emptiest_slot(&self) -> (usize, usize) {
-        let slots = self.load.iter().copied().enumerate();
-        slots.min_by_key(|(_, load)| *load).unwrap_or_default()
+    /// The lowest slot number without a task.
+    pub fn free_slot(&self) -> usize {
+        let free = self.occupied.iter().position(|occupied| !occupied);
+        free.unwrap_or(self.occupied.len())
     }
 
-    /// When the time of the first task is up, for each stage with a limit.
+    /// Whether a task runs outside the first `slots` slots, as after lowering the concurrency.
+    pub fn occupies_beyond(&self, slots: usize) -> bool {
+        self.occupied.iter().skip(slots).any(|occupied| *occupied)
+    }
+
+    /// The next timeout of each stage.
     pub fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
-        LIMITS.iter().filter_map(|&(stage, limit)| {
-            Some((stage, self.stages[stage as usize].front()?.since + limit))
+        TIMEOUTS.iter().filter_map(|&(stage, timeout)| {
+            Some((stage, self.stages[stage as usize].front()?.since + timeout))
         })
     }
 }

@@ -1,6 +1,8 @@
 //! What the tests of several parts need.
 
-use super::{Ack, EndSettings, FailurePolicy, Moment, OnFailure, Prefetching, Settings};
+use super::{
+    Ack, BreakerMode, ExitSettings, FailurePolicy, Moment, OnFailure, PrefetchMode, Settings,
+};
 use crate::amqp::{Prefetch, Properties};
 use crate::queues::ReplyPolicy;
 use crate::task::{Task, TaskOptions, Template};
@@ -22,7 +24,7 @@ pub(super) fn settings() -> Settings {
         host: "host".to_owned(),
         slots: 1,
         prefetch: Prefetch::AtMost(std::num::NonZeroU16::MIN),
-        prefetching: Prefetching::Fixed,
+        prefetch_mode: PrefetchMode::Fixed,
         ack: Ack::After,
         policy: FailurePolicy {
             on_failure: OnFailure::Retry,
@@ -32,15 +34,17 @@ pub(super) fn settings() -> Settings {
             fatal_exit: Vec::new(),
         },
         max_redeliveries: 3,
-        ending: EndSettings {
+        exit: ExitSettings {
             exit_when_empty: false,
             idle_timeout: None,
             max_tasks: None,
             grace: None,
             kill_after: Some(Duration::from_secs(5)),
         },
-        unnoticed_loss: Duration::from_secs(60),
-        reads_lines: false,
+        loss_detection_time: Duration::from_secs(60),
+        is_simulated: false,
+        breaker: BreakerMode::Off,
+        start_interval: None,
     }
 }
 

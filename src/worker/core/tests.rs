@@ -6,17 +6,17 @@ use crate::queues::Destination;
 use crate::task::Task;
 use std::time::Duration;
 
-mod ahead;
-mod answers;
 mod cancelling;
 mod failing;
 mod lost;
+mod missing_program;
 mod next_tasks;
 mod pause;
+mod prefetching;
+mod results;
 mod sending;
 mod stopping;
 mod time_limits;
-mod unproven;
 mod working;
 
 /// A worker, and the broker, the commands and the clock around it.
@@ -98,7 +98,7 @@ impl Script {
 
     fn ends(&mut self, slot: usize, code: i32) -> Vec<String> {
         let outcome = Outcome::from(ExitStatus::Exit(code));
-        self.on(Input::Ended(slot, outcome))
+        self.on(Input::Finished(slot, outcome))
     }
 
     fn confirmed(&mut self, number: u64) -> Vec<String> {
@@ -152,7 +152,7 @@ fn ready(ready: u32) -> Input {
         ready,
         delayed: 0,
         consumers: 1,
-        cancelled_count: false,
+        includes_cancelled: false,
     })
 }
 
@@ -176,7 +176,7 @@ fn shown(action: &Action) -> Option<String> {
         Action::Consume(ConsumeOn::New) => "consume on new".to_owned(),
         Action::Consume(ConsumeOn::Same) => "consume".to_owned(),
         Action::CancelConsumer => "cancel".to_owned(),
-        Action::Start(slot, job) | Action::WriteAhead(slot, job) => {
+        Action::Start(slot, job) => {
             format!("start {} in {slot}", body(&job.task))
         }
         Action::Signal(StopSignal::Term) => "term".to_owned(),
@@ -188,11 +188,13 @@ fn shown(action: &Action) -> Option<String> {
             let tags: Vec<String> = tokens.iter().map(|token| token.tag.to_string()).collect();
             format!("ack {}", tags.join(" "))
         }
-        Action::Return(token) => format!("return {}", token.tag),
+        Action::Requeue(token) => format!("return {}", token.tag),
         Action::Count(queues) if queues.is_empty() => "count".to_owned(),
         Action::Count(queues) => format!("count {}", queues.join(" ")),
+        Action::CheckPeers => "check peers".to_owned(),
+        Action::RequestPermit => "request permit".to_owned(),
         Action::Report(event) => return told(event),
-        Action::End(end) => match &end.fault {
+        Action::Exit(end) => match &end.fault {
             Some(fault) => format!("end {}: {fault}", <&str>::from(end.reason)),
             None => format!("end {}", <&str>::from(end.reason)),
         },
@@ -216,20 +218,23 @@ fn published(message: &Outgoing) -> String {
 
 fn told(event: &Event) -> Option<String> {
     Some(match event {
-        Event::Consuming => "consuming".to_owned(),
-        Event::Task(of, Step::Done(..)) => format!("done {}", body(&of.task)),
-        Event::Task(of, Step::Failed(..)) => format!("failed {}", body(&of.task)),
-        Event::Task(of, Step::Retried(..)) => format!("retried {}", body(&of.task)),
-        Event::Task(of, Step::DeadLettered(..)) => format!("dead {}", body(&of.task)),
-        Event::Task(of, Step::Dropped) => format!("dropped {}", body(&of.task)),
-        Event::Task(of, Step::Cancelled) => format!("cancelled {}", body(&of.task)),
-        Event::Task(of, Step::Returned) => format!("returned {}", body(&of.task)),
-        Event::Task(of, Step::Skipped) => format!("skipped {}", body(&of.task)),
-        Event::Disconnected(_) => "disconnected".to_owned(),
-        Event::Draining(count) => format!("draining {count}"),
-        Event::Paused(why) => format!("paused: {why}"),
+        Event::Consuming { .. } => "consuming".to_owned(),
+        Event::Task(of, TaskEvent::Done { .. }) => format!("done {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Failed { .. }) => format!("failed {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Retried { .. }) => format!("retried {}", body(&of.task)),
+        Event::Task(of, TaskEvent::DeadLettered { .. }) => format!("dead {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Dropped) => format!("dropped {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Cancelled) => format!("cancelled {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Returned) => format!("returned {}", body(&of.task)),
+        Event::Task(of, TaskEvent::Skipped) => format!("skipped {}", body(&of.task)),
+        Event::Disconnected { .. } => "disconnected".to_owned(),
+        Event::Draining { running: count } => format!("draining {count}"),
+        Event::Paused { reason: why } => format!("paused: {why}"),
+        Event::CircuitOpened { .. } => "circuit opened".to_owned(),
+        Event::CircuitClosed { .. } => "circuit closed".to_owned(),
+        Event::Concurrency { slots } => format!("{slots} slots"),
         Event::Resumed => "resumed".to_owned(),
-        Event::Task(_, Step::Received) | Event::Note(_) | Event::Detail(_) => return None,
+        Event::Task(_, TaskEvent::Received) | Event::Note(_) | Event::Detail(_) => return None,
         Event::Warning(text) => format!("warning: {}", text.split([':', ',', ';']).next()?),
     })
 }

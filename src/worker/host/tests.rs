@@ -1,16 +1,17 @@
+use super::parse::of_cpus;
 use super::*;
 
 #[test]
-fn tasks_are_begun_again_only_after_some_calm() {
+fn tasks_start_again_only_after_some_calm() {
     let mut calm = 0;
-    let mut seen = |busy: bool| judge(&mut calm, busy.then(|| "busy".to_owned()));
-    for looks in [3, 5] {
-        assert!(matches!(seen(true), Input::Pause(why) if why == "busy"));
-        for _ in 0..looks {
+    let mut seen = |busy: bool| debounce(&mut calm, busy.then(|| "busy".to_owned()));
+    for polls in [3, 5] {
+        assert!(matches!(seen(true), Input::Hold(_, why) if why == "busy"));
+        for _ in 0..polls {
             assert!(matches!(seen(false), Input::Time));
         }
     }
-    assert!(matches!(seen(false), Input::Resume));
+    assert!(matches!(seen(false), Input::Release(_)));
 }
 
 /// A root directory with these files.
@@ -34,23 +35,23 @@ fn limits(load: Option<&str>, memory: Option<&str>) -> HostLimits {
 }
 
 #[test]
-fn a_load_above_the_limit_is_told() {
+fn a_load_above_the_limit_is_reported() {
     let root = root(&[("proc/loadavg", "2.50 1.00 0.50 1/100 1\n")]);
     let exceeded = |most| limits(Some(most), None).exceeded(root.path()).unwrap();
     assert_eq!(exceeded("2.5"), None);
-    let told = exceeded("2").unwrap();
-    assert_eq!(told, "the load is 2.50 (--max-load 2)");
+    let reason = exceeded("2").unwrap();
+    assert_eq!(reason, "the load is 2.50 (--max-load 2)");
 }
 
 #[test]
-fn memory_below_the_limit_is_told() {
+fn memory_below_the_limit_is_reported() {
     let root = root(&[("proc/meminfo", MEMINFO)]);
     let exceeded = |least| limits(None, Some(least)).exceeded(root.path()).unwrap();
     for enough in ["1G", "1024M", "1048576k", "1073741824", "25%"] {
         assert_eq!(exceeded(enough), None, "{enough}");
     }
-    let told = exceeded("2G").unwrap();
-    assert_eq!(told, "1024M of memory is available (--min-memory 2048M)");
+    let reason = exceeded("2G").unwrap();
+    assert_eq!(reason, "1024M of memory is available (--min-memory 2048M)");
     assert!(exceeded("26%").is_some());
 }
 
@@ -71,8 +72,8 @@ fn a_cgroup_counts() {
     ]);
     let exceeded = |least| limits(None, Some(least)).exceeded(root.path()).unwrap();
     assert_eq!(exceeded("256M"), None);
-    let told = exceeded("257M").unwrap();
-    assert_eq!(told, "256M of memory is available (--min-memory 257M)");
+    let reason = exceeded("257M").unwrap();
+    assert_eq!(reason, "256M of memory is available (--min-memory 257M)");
     // A share of what the cgroup may use.
     assert_eq!(exceeded("50%"), None);
     assert!(exceeded("51%").is_some());
@@ -96,15 +97,15 @@ fn a_cgroup_of_version_1_counts() {
             "inactive_file 0\ntotal_inactive_file 20971520\n",
         ),
     ]);
-    let told = limits(None, Some("51M")).exceeded(root.path()).unwrap();
+    let reason = limits(None, Some("51M")).exceeded(root.path()).unwrap();
     assert_eq!(
-        told.unwrap(),
+        reason.unwrap(),
         "50M of memory is available (--min-memory 51M)"
     );
 }
 
 #[test]
-fn a_system_that_does_not_tell_is_an_error() {
+fn a_system_without_statistics_is_an_error() {
     let root = root(&[]);
     let fault = limits(Some("1"), None).exceeded(root.path()).unwrap_err();
     assert!(fault.to_string().ends_with("(--max-load)"), "{fault}");
@@ -113,7 +114,7 @@ fn a_system_that_does_not_tell_is_an_error() {
 }
 
 #[test]
-fn what_is_no_limit_is_refused() {
+fn invalid_limits_are_refused() {
     for text in ["", "0", "-1", "x", "1e3", "inf", "NaN", "0%", "%"] {
         assert!(max_load(text).is_err(), "{text}");
     }
@@ -133,7 +134,6 @@ fn what_is_no_limit_is_refused() {
     }
 }
 
-/// This system tells.
 #[test]
 fn the_real_files_are_read() {
     if cfg!(target_os = "linux") {
@@ -163,7 +163,7 @@ fn numbers_follow_from_the_cpus() {
 }
 
 #[test]
-fn what_is_no_such_number_is_refused() {
+fn an_invalid_concurrency_is_refused() {
     for text in [
         "", "0", "x", "1.5", "%", "x%", "-", "+", "--1", "-1%", "65536", "+65530",
     ] {

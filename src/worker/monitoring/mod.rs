@@ -1,122 +1,153 @@
-//! What those who watch a worker are told: numbers and probes over HTTP, and the service manager.
+//! Exposes the worker's state to Prometheus, health probes and systemd.
 //!
-//! The main loop leaves its state here each time it comes round; a thread of its own answers who
-//! asks. So a question never waits for the loop, nor the loop for one who asks. The service manager
-//! is told by the loop itself, so that it hears when that hangs.
+//! The event loop stores a snapshot on every iteration, and an HTTP thread serves it, so neither
+//! waits for the other. The loop notifies systemd itself, so that the watchdog detects a hang.
 
 mod metrics;
 mod systemd;
 
-use super::core::{Job, Step, Worker};
-use super::reporter::Reporter;
-use super::setup::Setup;
+use super::core::TaskEvent;
+use super::counters::Counters;
 use crate::base::{Fault, Kind, counted, spawn};
+use crate::control::WorkerState;
 use crate::http::{self, ListenAddress, Request, Response, SocketFile};
 use crate::output::Report;
+use crate::queues::QueueName;
+use crate::task::Task;
 use metrics::Metrics;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use systemd::Notifier;
 
-/// How often the main loop ticks of itself while it is watched.
-const TICK: Duration = Duration::from_secs(10);
+/// How often an idle event loop updates the snapshot.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long the main loop may take until its next tick. Idle, it ticks every ten seconds. But it waits for the broker's
-/// answers, each of which is given up after half a minute, by a thread that ends the connection; and a few may follow each
-/// other.
-const STUCK_AFTER: Duration = Duration::from_secs(5 * 60);
+/// `/livez` fails if the snapshot is older than this. A healthy loop can block on a few broker
+/// requests in a row, each of which times out after 30 seconds.
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// What the main loop feeds.
-#[derive(Default)]
-pub struct Monitoring {
-    served: Option<Arc<Served>>,
-    /// It goes when the worker ends.
-    file: Option<SocketFile>,
-    notifier: Option<Notifier>,
-    state: State,
+/// The state of the worker at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    pub state: WorkerState,
+    /// The explanation of `state`, escaped.
+    pub reason: String,
+    /// Whether the consuming connection is open.
+    pub connected: bool,
+    pub slots: usize,
+    pub running: usize,
+    pub prefetched: usize,
+    pub counters: Counters,
 }
 
-/// What is served over HTTP: the numbers, the state at the last tick, and when that was.
-struct Served {
+pub struct Monitoring {
+    endpoints: Option<Arc<Endpoints>>,
+    /// Removes the Unix socket when dropped.
+    _socket_file: Option<SocketFile>,
+    notifier: Option<Notifier>,
+}
+
+/// The data behind the HTTP endpoints.
+struct Endpoints {
     metrics: Metrics,
-    state: Mutex<(State, Instant)>,
+    latest: Mutex<Latest>,
+}
+
+#[derive(Clone)]
+struct Latest {
+    snapshot: Snapshot,
+    updated_at: Instant,
 }
 
 impl Monitoring {
-    /// Finds the service manager, if there is one. Begins to serve, if the user wants it, and says where.
-    pub fn begin(setup: &Setup, report: &Report) -> Result<Self, Fault> {
-        let mut all = Self::default();
-        (all.notifier, all.state.slots) = (Notifier::from_environment(), setup.core.slots);
-        let Some(address) = &setup.args.work.metrics else {
-            return Ok(all);
+    /// Finds the service manager, if any, and serves HTTP at `address`, if given.
+    pub fn start(
+        address: Option<&ListenAddress>,
+        queue: &QueueName,
+        slots: usize,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let notifier = Notifier::from_environment();
+        let Some(address) = address else {
+            return Ok(Self {
+                endpoints: None,
+                _socket_file: None,
+                notifier,
+            });
         };
         let cannot = |what| Fault::new(Kind::SetUp, format!("cannot {what}"));
-        let (listener, bound, file) = http::listen(address)
+        let (listener, bound, socket_file) = http::listen(address)
             .map_err(|error| cannot(format!("listen on {address} (--metrics): {error}")))?;
-        let metrics = Metrics::new(setup.queue.name.as_str())
+        let metrics = Metrics::new(queue.as_str())
             .map_err(|error| cannot(format!("count for --metrics: {error}")))?;
-        let state = Mutex::new((all.state, Instant::now()));
-        let served = Arc::new(Served { metrics, state });
-        (all.served, all.file) = (Some(Arc::clone(&served)), file);
-        let answer = move |request: &Request| served.answer(&request.path);
-        spawn("metrics", move || http::serve(&listener, answer))?;
+        let latest = Mutex::new(Latest {
+            snapshot: Snapshot {
+                slots,
+                ..Snapshot::default()
+            },
+            updated_at: Instant::now(),
+        });
+        let endpoints = Arc::new(Endpoints { metrics, latest });
+        let served = Arc::clone(&endpoints);
+        let respond = move |request: &Request| served.respond(&request.path);
+        spawn("metrics", move || http::serve(&listener, respond))?;
         report.note(&match bound {
             ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
             ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),
         });
-        Ok(all)
+        Ok(Self {
+            endpoints: Some(endpoints),
+            _socket_file: socket_file,
+            notifier,
+        })
     }
 
-    /// Counts what has happened to a task.
-    pub fn task(&self, job: &Job, step: &Step) {
-        if let Some(served) = &self.served {
-            served.metrics.task(&job.task, step);
+    /// Records an event in the histograms and in the counters by exit status.
+    pub fn record(&self, task: &Task, event: &TaskEvent) {
+        if let Some(endpoints) = &self.endpoints {
+            endpoints.metrics.record(task, event);
         }
     }
 
-    /// Raises the counter of this name.
-    pub fn count(&self, name: &str) {
-        if let Some(served) = &self.served {
-            served.metrics.count(name, &[]);
-        }
-    }
-
-    /// The main loop has come round.
-    pub fn tick(&mut self, core: &Worker, reporter: &Reporter) {
-        let state = &mut self.state;
-        state.phase = match core.is_consuming() {
-            _ if core.is_stopping() => Phase::Draining,
-            true if core.is_paused() => Phase::Busy,
-            true => Phase::Consuming,
-            false if reporter.starting.is_some() => Phase::Starting,
-            false => Phase::Away,
+    /// Publishes a snapshot. Fails the first time that the service manager cannot be notified.
+    pub fn update(&mut self, snapshot: Snapshot) -> io::Result<()> {
+        let notified = match &mut self.notifier {
+            Some(notifier) => notifier.update(&snapshot, Instant::now()),
+            None => Ok(()),
         };
-        state.connected = core.is_connected();
-        (state.running, state.prefetched) = (core.running(), core.waiting());
-        (state.done, state.dead) = (reporter.total("done"), reporter.total("dead_lettered"));
-        if let Some(served) = &self.served {
-            *served.state.lock().unwrap_or_else(PoisonError::into_inner) = (*state, Instant::now());
+        if let Some(endpoints) = &self.endpoints {
+            *endpoints.latest() = Latest {
+                snapshot,
+                updated_at: Instant::now(),
+            };
         }
-        let notifier = self.notifier.as_mut();
-        if let Some(Err(error)) = notifier.map(|to| to.tick(*state, Instant::now())) {
-            let text = format!("cannot tell the service manager (NOTIFY_SOCKET): {error}");
-            reporter.warn(&text);
-        }
+        notified
     }
 
-    /// When the main loop is to come round at the latest.
+    /// When [`Self::update`] must next be called.
     pub fn wakes_at(&self) -> Option<Instant> {
-        let tick = self.served.is_some().then(|| Instant::now() + TICK);
-        let due = self.notifier.as_ref().and_then(|to| to.next);
-        tick.into_iter().chain(due).min()
+        let for_probes = self
+            .endpoints
+            .as_ref()
+            .map(|_| Instant::now() + UPDATE_INTERVAL);
+        let for_systemd = self.notifier.as_ref().and_then(Notifier::next_due);
+        for_probes.into_iter().chain(for_systemd).min()
     }
 }
 
-impl Served {
-    fn answer(&self, path: &str) -> Response {
-        let (state, ticked) = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+impl Endpoints {
+    fn latest(&self) -> MutexGuard<'_, Latest> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn respond(&self, path: &str) -> Response {
+        let Latest {
+            snapshot,
+            updated_at,
+        } = self.latest().clone();
         match path {
-            "/metrics" => match self.metrics.text(state) {
+            "/metrics" => match self.metrics.encode(&snapshot) {
                 Ok(body) => Response {
                     status: http::OK,
                     content_type: prometheus::TEXT_FORMAT,
@@ -124,62 +155,36 @@ impl Served {
                 },
                 Err(_) => Response::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
             },
-            // A broker that is away does not count: no restart of the worker brings it back.
-            "/livez" if ticked.elapsed() <= STUCK_AFTER => Response::line(http::OK, "live"),
+            // An unreachable broker does not count: restarting the worker would not help.
+            "/livez" if updated_at.elapsed() <= LIVENESS_TIMEOUT => {
+                Response::line(http::OK, "live")
+            }
             "/livez" => {
-                let age = ticked.elapsed().as_secs();
+                let age = updated_at.elapsed().as_secs();
                 let text = format!("not live: the main loop has not ticked for {age} s");
                 Response::line(http::UNAVAILABLE, &text)
             }
-            "/readyz" => ready(state),
+            "/readyz" => readiness(&snapshot),
             _ => Response::line(http::NOT_FOUND, "there are /metrics, /livez and /readyz"),
         }
     }
 }
 
-fn ready(state: State) -> Response {
-    let running = counted(state.running as u64, "running task");
-    let why = match (state.phase, state.connected) {
-        (Phase::Consuming, _) => return Response::line(http::OK, "ready"),
-        (Phase::Starting, false) => "starting, not connected to the broker yet",
-        (Phase::Starting, true) => "starting, connected to the broker",
-        (Phase::Away, false) => "the connection to the broker is lost; reconnecting",
-        (Phase::Away, true) => "the broker has cancelled the consumer",
-        (Phase::Busy, _) => "the host is busy (--max-load, --min-memory)",
-        (Phase::Draining, _) => &format!("draining, {running}"),
+fn readiness(snapshot: &Snapshot) -> Response {
+    let reason = match snapshot.state {
+        WorkerState::Active | WorkerState::RateLimited => return Response::line(http::OK, "ready"),
+        // A pause must not stall a rolling update: deploying is a common reason to pause.
+        WorkerState::Paused => return Response::line(http::OK, "ready, but the queue is paused"),
+        WorkerState::Starting if snapshot.connected => "starting, connected to the broker",
+        WorkerState::Starting | WorkerState::Unknown => "starting, not connected to the broker yet",
+        WorkerState::Disconnected if snapshot.connected => "the broker has cancelled the consumer",
+        WorkerState::Disconnected => "the connection to the broker is lost; reconnecting",
+        WorkerState::HostBusy => "the host is busy (--max-load, --min-memory)",
+        WorkerState::BackingOff => &format!("backing off; last error: {}", snapshot.reason),
+        WorkerState::Draining => &format!(
+            "draining, {}",
+            counted(snapshot.running as u64, "running task")
+        ),
     };
-    Response::line(http::UNAVAILABLE, &format!("not ready: {why}"))
-}
-
-/// What a worker is at.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Phase {
-    /// It has not consumed yet.
-    #[default]
-    Starting,
-    /// Tasks come.
-    Consuming,
-    /// It has consumed and does not: the connection is lost, or the broker has cancelled the
-    /// consumer.
-    Away,
-    /// It takes no tasks for now: the host has no room for more.
-    Busy,
-    /// It takes no more tasks, and ends when those that run are done.
-    Draining,
-}
-
-/// Where a worker stands.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct State {
-    pub phase: Phase,
-    /// Whether there is a connection to consume over.
-    pub connected: bool,
-    /// How many tasks it does at once.
-    pub slots: usize,
-    pub running: usize,
-    /// Tasks that were delivered and have not begun.
-    pub prefetched: usize,
-    /// Tasks done, and tasks that became dead letters.
-    pub done: u64,
-    pub dead: u64,
+    Response::line(http::UNAVAILABLE, &format!("not ready: {reason}"))
 }

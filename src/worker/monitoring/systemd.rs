@@ -1,6 +1,7 @@
-//! Tells a service manager where the worker stands: `sd_notify(3)`.
+//! Reports the worker's state to a service manager, as described in `sd_notify(3)`.
 
-use super::{Phase, State};
+use super::Snapshot;
+use crate::control::WorkerState;
 use std::env;
 use std::ffi::OsString;
 use std::io;
@@ -8,80 +9,94 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
-/// A manager is told this often at least, and of changes, or once more of what it did not take, this often at most.
-const EVERY: Duration = Duration::from_secs(10);
-const CHANGES: Duration = Duration::from_secs(1);
+/// The longest time between two notifications.
+const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
-/// By how much its time-outs are put off each time, while the worker starts or stops.
-const EXTEND: &str = "\nEXTEND_TIMEOUT_USEC=30000000";
+/// The shortest time between two updates of the counters, and between two retries.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Tells the service manager where the worker stands.
 #[derive(Default)]
 pub(super) struct Notifier {
     socket: OsString,
-    /// How often it is told at least.
-    every: Duration,
-    /// What it has taken last.
-    told: Option<State>,
-    is_ready: bool,
-    /// When it was told last, whether it took that or not, and when it is told next.
-    last: Option<Instant>,
-    pub(super) next: Option<Instant>,
-    /// It did not take that; that was said.
-    is_deaf: bool,
-    has_failed: bool,
+    /// How often to notify even if nothing has changed.
+    keepalive: Duration,
+    /// The last snapshot that the service manager received.
+    delivered: Option<Snapshot>,
+    has_sent_ready: bool,
+    last_attempt: Option<Instant>,
+    next_due: Option<Instant>,
+    last_attempt_failed: bool,
+    has_reported_failure: bool,
 }
 
 impl Notifier {
-    /// As the environment asks for it, if it does.
-    pub(super) fn from_environment() -> Option<Self> {
+    /// Returns `None` unless a service manager has set `NOTIFY_SOCKET`.
+    pub fn from_environment() -> Option<Self> {
         let socket = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty())?;
         let number = |name: &str| env::var(name).ok()?.parse::<u64>().ok();
-        let own = u64::from(std::process::id());
-        let is_meant = number("WATCHDOG_PID").is_none_or(|pid| pid == own);
-        let watchdog = number("WATCHDOG_USEC").filter(|usec| is_meant && *usec > 0);
-        // The manager takes a worker for stuck that is silent for as long as that.
-        let every = watchdog.map_or(EVERY, |usec| EVERY.min(Duration::from_micros(usec) / 2));
+        let own_pid = u64::from(std::process::id());
+        let is_watched = number("WATCHDOG_PID").is_none_or(|pid| pid == own_pid);
+        let watchdog = number("WATCHDOG_USEC").filter(|usec| is_watched && *usec > 0);
+        let keepalive = watchdog.map_or(MAX_INTERVAL, |usec| {
+            MAX_INTERVAL.min(Duration::from_micros(usec) / 2)
+        });
         Some(Self {
             socket,
-            every,
+            keepalive,
             ..Self::default()
         })
     }
 
-    /// The main loop has come round. The first time that the manager cannot be told is an error.
-    pub(super) fn tick(&mut self, state: State, now: Instant) -> io::Result<()> {
-        let before = self.told.map(|told| told.phase);
-        let pause = match self.told {
-            _ if self.is_deaf => CHANGES,
-            Some(told) if told == state => self.every,
-            _ if before == Some(state.phase) => CHANGES.min(self.every),
+    pub fn next_due(&self) -> Option<Instant> {
+        self.next_due
+    }
+
+    /// Sends a notification if one is due. Only the first failure is returned.
+    pub fn update(&mut self, snapshot: &Snapshot, now: Instant) -> io::Result<()> {
+        let interval = match &self.delivered {
+            _ if self.last_attempt_failed => MIN_INTERVAL,
+            Some(last) if last == snapshot => self.keepalive,
+            Some(last) if state_label(last) == state_label(snapshot) => {
+                MIN_INTERVAL.min(self.keepalive)
+            }
             _ => Duration::ZERO,
         };
-        let due = self.last.map_or(now, |last| last + pause);
+        let due = self.last_attempt.map_or(now, |last| last + interval);
         if due > now {
-            self.next = Some(due);
+            self.next_due = Some(due);
             return Ok(());
         }
-        (self.last, self.next) = (Some(now), Some(now + self.every));
-        let is_ready = self.is_ready || matches!(state.phase, Phase::Consuming | Phase::Busy);
-        let is_draining = state.phase == Phase::Draining;
-        let mut news = format!("STATUS={}\nWATCHDOG=1", describe(state));
-        news.extend((is_ready && !self.is_ready).then_some("\nREADY=1"));
-        news.extend((is_draining && before != Some(Phase::Draining)).then_some("\nSTOPPING=1"));
-        news.extend((is_draining || !is_ready).then_some(EXTEND));
-        let sent = self.send(&news);
-        self.is_deaf = sent.is_err();
-        if self.is_deaf {
-            self.next = Some(now + CHANGES);
-            let is_new = !std::mem::replace(&mut self.has_failed, true);
-            return if is_new { sent } else { Ok(()) };
+        let sent = self.send(&self.notification(snapshot));
+        self.last_attempt = Some(now);
+        self.last_attempt_failed = sent.is_err();
+        if sent.is_err() {
+            self.next_due = Some(now + MIN_INTERVAL);
+            let was_reported = std::mem::replace(&mut self.has_reported_failure, true);
+            return if was_reported { Ok(()) } else { sent };
         }
-        (self.told, self.is_ready) = (Some(state), is_ready);
+        self.next_due = Some(now + self.keepalive);
+        self.has_sent_ready |= is_ready(snapshot);
+        self.delivered = Some(snapshot.clone());
         Ok(())
     }
 
-    fn send(&self, news: &str) -> io::Result<()> {
+    fn notification(&self, snapshot: &Snapshot) -> String {
+        let is_draining = |snapshot: &Snapshot| snapshot.state == WorkerState::Draining;
+        let mut text = format!("STATUS={}\nWATCHDOG=1", describe(snapshot));
+        if is_ready(snapshot) && !self.has_sent_ready {
+            text.push_str("\nREADY=1");
+        }
+        if is_draining(snapshot) && !self.delivered.as_ref().is_some_and(is_draining) {
+            text.push_str("\nSTOPPING=1");
+        }
+        let is_starting = !self.has_sent_ready && !is_ready(snapshot);
+        if is_starting || is_draining(snapshot) {
+            text.push_str("\nEXTEND_TIMEOUT_USEC=30000000");
+        }
+        text
+    }
+
+    fn send(&self, notification: &str) -> io::Result<()> {
         let manager = match self.socket.as_bytes() {
             #[cfg(target_os = "linux")]
             [b'@', name @ ..] => {
@@ -91,35 +106,60 @@ impl Notifier {
             _ => SocketAddr::from_pathname(&self.socket)?,
         };
         let socket = UnixDatagram::unbound()?;
-        // One that does not read must not hold up the worker.
+        // A service manager that does not read must not block the worker.
         socket.set_nonblocking(true)?;
-        socket.send_to_addr(news.as_bytes(), &manager)?;
+        socket.send_to_addr(notification.as_bytes(), &manager)?;
         Ok(())
     }
 }
 
-/// The state in a few words, for people.
-fn describe(state: State) -> String {
-    let before = match (state.phase, state.connected) {
-        (Phase::Starting, false) => return "waiting for the broker".to_owned(),
-        (Phase::Starting, true) => return "starting".to_owned(),
-        (Phase::Consuming, _) => "",
-        (Phase::Away, true) => "not consuming, ",
-        (Phase::Away, false) => "not connected, ",
-        (Phase::Busy, _) => "the host is busy, ",
-        (Phase::Draining, _) => "draining, ",
-    };
-    let (running, slots, done, dead) = (state.running, state.slots, state.done, state.dead);
-    format!("{before}{running} of {slots} slots busy, {done} done, {dead} dead")
+fn is_ready(snapshot: &Snapshot) -> bool {
+    !matches!(
+        snapshot.state,
+        WorkerState::Starting | WorkerState::Disconnected | WorkerState::Draining
+    )
+}
+
+/// The state in a few words; `None` during normal work.
+fn state_label(snapshot: &Snapshot) -> Option<&'static str> {
+    Some(match snapshot.state {
+        WorkerState::Active | WorkerState::RateLimited | WorkerState::Unknown => return None,
+        WorkerState::Starting if snapshot.connected => "starting",
+        WorkerState::Starting => "waiting for the broker",
+        WorkerState::Disconnected if snapshot.connected => "not consuming",
+        WorkerState::Disconnected => "not connected",
+        WorkerState::Paused => "paused",
+        WorkerState::HostBusy => "the host is busy",
+        WorkerState::BackingOff => "backing off",
+        WorkerState::Draining => "draining",
+    })
+}
+
+/// The line that `systemctl status` shows.
+fn describe(snapshot: &Snapshot) -> String {
+    let Snapshot {
+        running,
+        slots,
+        counters,
+        ..
+    } = snapshot;
+    let numbers = format!(
+        "{running} of {slots} slots busy, {} done, {} dead",
+        counters.done, counters.dead_lettered
+    );
+    match state_label(snapshot) {
+        Some(label) if snapshot.state == WorkerState::Starting => label.to_owned(),
+        Some(label) => format!("{label}, {numbers}"),
+        None => numbers,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A manager that reads nothing for a while holds nobody up, and hears later that the worker is ready.
     #[test]
-    fn what_a_manager_did_not_take_is_said_again() {
+    fn a_notification_is_repeated_when_the_socket_was_full() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("notify");
         let manager = UnixDatagram::bind(&path).unwrap();
@@ -129,21 +169,24 @@ mod tests {
         while filler.send_to(b"x", &path).is_ok() {}
         let mut notifier = Notifier {
             socket: path.into(),
-            every: EVERY,
+            keepalive: MAX_INTERVAL,
             ..Notifier::default()
         };
-        let state = State {
-            phase: Phase::Consuming,
-            ..State::default()
+        let state = Snapshot {
+            state: WorkerState::Active,
+            ..Snapshot::default()
         };
         let now = Instant::now();
-        assert!(notifier.tick(state, now).is_err());
-        assert!(notifier.tick(state, now + CHANGES).is_ok(), "said once");
+        assert!(notifier.update(&state, now).is_err());
+        assert!(
+            notifier.update(&state, now + MIN_INTERVAL).is_ok(),
+            "reported once"
+        );
         let mut message = [0; 200];
         while manager.recv(&mut message).is_ok_and(|count| count == 1) {}
-        notifier.tick(state, now + CHANGES * 2).unwrap();
+        notifier.update(&state, now + MIN_INTERVAL * 2).unwrap();
         let count = manager.recv(&mut message).unwrap();
-        let told = std::str::from_utf8(&message[..count]).unwrap();
-        assert!(told.contains("\nREADY=1"), "{told}");
+        let received = std::str::from_utf8(&message[..count]).unwrap();
+        assert!(received.contains("\nREADY=1"), "{received}");
     }
 }

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use work_queue::queues::{Care, Destination, QueueType};
 use work_queue::task::{TaskOptions, Template};
-use work_queue::worker::core::{OnFailure, Prefetching};
+use work_queue::worker::core::{OnFailure, PrefetchMode};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -40,7 +40,7 @@ impl Workers {
         let plan = WorkerPlan {
             slots,
             prefetch,
-            prefetching: Prefetching::Fixed,
+            prefetch_mode: PrefetchMode::Fixed,
             queue_type: Some(QueueType::Classic),
             on_failure: OnFailure::Drop,
             retries: 0,

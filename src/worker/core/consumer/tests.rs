@@ -39,26 +39,45 @@ fn a_task_that_is_held_back_starves_the_others_until_the_consumer_is_renewed() {
 fn a_quorum_queue_counts_cancelled_consumers_whose_tasks_are_unsettled() {
     let mut consumer = consuming(1);
     consumer.delivered(token(1));
-    assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [1, 1]);
+    assert_eq!(
+        [false, true].map(|quorum| consumer.counted_by_broker(quorum)),
+        [1, 1]
+    );
     consumer.start(ConsumeOn::Same);
     consumer.phase = Phase::Consuming;
     consumer.delivered(token(2));
-    assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [1, 2]);
+    assert_eq!(
+        [false, true].map(|quorum| consumer.counted_by_broker(quorum)),
+        [1, 2]
+    );
     consumer.phase = Phase::Stopped;
-    assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [0, 2]);
+    assert_eq!(
+        [false, true].map(|quorum| consumer.counted_by_broker(quorum)),
+        [0, 2]
+    );
     consumer.settled(token(1));
-    assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [0, 1]);
+    assert_eq!(
+        [false, true].map(|quorum| consumer.counted_by_broker(quorum)),
+        [0, 1]
+    );
     consumer.settled(token(2));
-    assert_eq!([false, true].map(|quorum| consumer.own(quorum)), [0, 0]);
+    assert_eq!(
+        [false, true].map(|quorum| consumer.counted_by_broker(quorum)),
+        [0, 0]
+    );
 }
 
 #[test]
 fn there_is_a_bound() {
     let mut consumer = consuming(1);
-    for tag in 1..=BEYOND_MAX as u64 {
+    for tag in 1..=MAX_STALLED as u64 {
         consumer.delivered(token(tag));
         let beyond = usize::try_from(tag).unwrap();
-        assert_eq!(consumer.is_starved(beyond, 0), beyond < BEYOND_MAX, "{tag}");
+        assert_eq!(
+            consumer.is_starved(beyond, 0),
+            beyond < MAX_STALLED,
+            "{tag}"
+        );
         consumer.start(ConsumeOn::Same);
         consumer.phase = Phase::Consuming;
     }

@@ -63,7 +63,7 @@ fn names(task: &Task) -> Vec<&str> {
 fn a_dead_letter_tells_how_it_failed() {
     let dead = dead_letter(&settings(), &task("x"), &failed(), moment().wall);
     assert_eq!(names(&dead).len(), 6);
-    assert!(names(&without_story(&task("x"))).is_empty());
+    assert!(names(&fresh_copy(&task("x"))).is_empty());
     assert_eq!(dead.body, "x");
     let header = |name| dead.properties.header(name);
     assert_eq!(header(ERROR).as_deref(), Some("exit code 3"));
@@ -71,11 +71,11 @@ fn a_dead_letter_tells_how_it_failed() {
     assert_eq!(header(ATTEMPTS).as_deref(), Some("1"));
 }
 
-fn result_of(next: Disposition, account: AttemptReport, is_short: bool) -> Task {
+fn result_of(disposition: Disposition, report: AttemptReport, is_reduced: bool) -> Task {
     let of = Settlement {
-        next,
-        account,
-        is_short,
+        disposition,
+        report,
+        is_reduced,
         ..Settlement::default()
     };
     result(&settings(), &asking("x"), &of, moment().wall)
@@ -101,8 +101,8 @@ fn a_result_tells_how_the_task_ended() {
 #[test]
 fn a_clock_that_begins_in_1970_stops_nobody() {
     let outcome = Outcome::from(ExitStatus::Exit(0));
-    let account = AttemptReport::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
-    let result = result_of(Disposition::Done, account, false);
+    let report = AttemptReport::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
+    let result = result_of(Disposition::Done, report, false);
     let started = result.properties.header(STARTED_AT);
     assert_eq!(started.as_deref(), Some("0"));
 }
@@ -128,6 +128,6 @@ fn results_have_ids_of_their_own() {
 fn a_task_that_is_handed_on_still_expires() {
     let mut task = task("x");
     task.properties = task.properties.with_expiration(7000);
-    let copy = handed_on(&task);
+    let copy = released(&task);
     assert_eq!(copy.properties, task.properties);
 }

@@ -16,7 +16,7 @@ pub(super) fn cancelled(tasks: &[&Task]) -> Input {
 fn what_waits_is_acknowledged_and_what_runs_is_ended() {
     let mut settings = slots(2);
     settings.prefetch = Prefetch::Unlimited;
-    settings.ending.kill_after = Some(Duration::from_secs(5));
+    settings.exit.kill_after = Some(Duration::from_secs(5));
     let mut script = Script::new(settings);
     let [a, b, c, d] = ["a", "b", "c", "d"].map(task);
     for task in [&a, &b, &c, &d] {
@@ -26,7 +26,7 @@ fn what_waits_is_acknowledged_and_what_runs_is_ended() {
     // The others' is the next turn.
     assert!(script.worker.next_tasks().next().is_none());
     assert_eq!(script.on(cancelled(&[&a])), [""; 0]);
-    let ended = Input::Ended(0, Outcome::from(ExitStatus::Signal(9)));
+    let ended = Input::Finished(0, Outcome::from(ExitStatus::Signal(9)));
     let follows = script.on(ended);
     assert_eq!(follows, ["cancelled a", "cancelled c", "start d in 0"]);
     assert_eq!(script.ends(0, 0), ["done d"]);
@@ -34,12 +34,12 @@ fn what_waits_is_acknowledged_and_what_runs_is_ended() {
 }
 
 #[test]
-fn a_command_that_ends_well_has_done_its_task_and_one_that_cannot_start_is_not_awaited() {
+fn a_task_is_cancelled_even_if_its_command_exits_with_0_or_cannot_start() {
     let mut script = Script::new(settings());
     let [a, b] = ["a", "b"].map(task);
     script.fresh(&a);
     script.on(cancelled(&[&a, &b]));
-    assert_eq!(script.ends(0, 0), ["done a", "ack 1"]);
+    assert_eq!(script.ends(0, 0), ["cancelled a", "ack 1"]);
     assert_eq!(script.fresh(&b), ["cancelled b", "ack 2"]);
     let c = task("c");
     script.fresh(&c);

@@ -13,7 +13,7 @@ fn a_retry_is_safe_before_the_original_is_acknowledged() {
     assert_eq!(failed, ["failed x", "publish 1 x to delay 1s"]);
     assert_eq!(script.confirmed(1), ["retried x", "ack 1"]);
     // The second failure is the last one.
-    script.fresh(&messages::failed_once_more(&task));
+    script.fresh(&messages::with_failed_attempt(&task));
     assert_eq!(script.ends(0, 1).pop().unwrap(), "publish 2 x to dead");
     assert_eq!(script.confirmed(2), ["dead x", "ack 2"]);
 }
@@ -106,7 +106,7 @@ fn a_return_is_counted_by_a_copy_which_waits_for_the_original() {
     let mut script = Script::new(slots(2));
     let task = task("x");
     assert_eq!(script.again(&task), ["publish 1 x to work"]);
-    let copy = messages::returned_so_often(&task, 1);
+    let copy = messages::with_redeliveries(&task, 1);
     assert!(script.fresh(&copy).is_empty());
     assert_eq!(script.confirmed(1), ["ack 1", "start x in 0"]);
     assert_eq!(script.ends(0, 0), ["done x", "ack 2"]);
@@ -121,7 +121,7 @@ fn tasks_that_came_back_wait_until_all_that_came_with_them_are_counted() {
     assert_eq!(script.again(&second), ["publish 2 y to work"]);
     assert!(
         script
-            .fresh(&messages::returned_so_often(&second, 1))
+            .fresh(&messages::with_redeliveries(&second, 1))
             .is_empty()
     );
     assert_eq!(script.confirmed(2), ["ack 2"]);
@@ -137,7 +137,7 @@ fn messages_of_one_task_that_came_back_are_counted_before_one_begins() {
     let task = task("x");
     assert_eq!(script.again(&task), ["publish 1 x to work"]);
     assert_eq!(script.again(&task), ["publish 2 x to work"]);
-    let copy = messages::returned_so_often(&task, 1);
+    let copy = messages::with_redeliveries(&task, 1);
     assert!(script.fresh(&copy).is_empty());
     assert_eq!(script.confirmed(1), ["ack 1"]);
     assert_eq!(script.confirmed(2), ["ack 2", "start x in 0"]);
@@ -184,7 +184,7 @@ fn counting_is_best_effort() {
 fn a_copy_that_was_sent_all_the_same_is_not_done_again() {
     let mut script = Script::new(slots(2));
     let task = task("x");
-    let copy = messages::returned_so_often(&task, 1);
+    let copy = messages::with_redeliveries(&task, 1);
     script.again(&task);
     assert_eq!(script.waits_until_due().1, ["withdraw 1"]);
     let undecided = || PublishOutcome::Undecided(Fault::new(Kind::Lost, "blocked"));
@@ -196,7 +196,7 @@ fn a_copy_that_was_sent_all_the_same_is_not_done_again() {
     // The same, where it comes later.
     script.passes(60.0);
     let task = super::super::testing::task("y");
-    let copy = messages::returned_so_often(&task, 1);
+    let copy = messages::with_redeliveries(&task, 1);
     script.again(&task);
     script.verdict(2, undecided());
     script.ends(0, 0);

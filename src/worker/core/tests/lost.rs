@@ -237,7 +237,7 @@ fn a_last_acknowledgement_that_fails_is_no_clean_end() {
     script.on(Input::ConsumerStopped);
     script
         .worker
-        .handle(script.now, Input::Ended(0, ExitStatus::Exit(0).into()));
+        .handle(script.now, Input::Finished(0, ExitStatus::Exit(0).into()));
     while !matches!(script.worker.poll().unwrap(), Action::Acknowledge(_)) {}
     let end = "end failed: 1 finished task could not be acknowledged and will run again";
     assert_eq!(script.on(Input::NotAcknowledged(1))[1..], [end]);
@@ -247,12 +247,12 @@ fn a_last_acknowledgement_that_fails_is_no_clean_end() {
 #[test]
 fn without_acknowledgements_no_task_is_expected_back() {
     let mut settings = settings();
-    (settings.ack, settings.ending.max_tasks) = (Ack::Auto, std::num::NonZeroU64::new(1));
+    (settings.ack, settings.exit.max_tasks) = (Ack::Auto, std::num::NonZeroU64::new(1));
     let mut script = Script::new(settings);
     script.fresh(&task("x"));
     script.loses_the_connection();
     script.connects();
-    script.on(Input::Pause("busy".to_owned()));
+    script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
     script.on(Input::ConsumerStopped);
-    assert_eq!(script.on(Input::Resume), ["resumed"]);
+    assert_eq!(script.on(Input::Release(HoldCause::HostBusy)), ["resumed"]);
 }

@@ -48,7 +48,7 @@ fn behind_one_that_came_back_none_is_known() {
     script.on(Input::Connected);
     script.on(Input::Consuming);
     script.fresh(&task("c"));
-    script.fresh(&messages::returned_so_often(&task("d"), 1));
+    script.fresh(&messages::with_redeliveries(&task("d"), 1));
     assert_eq!(script.known(), "");
 }
 
@@ -56,7 +56,7 @@ fn behind_one_that_came_back_none_is_known() {
 fn a_slot_that_went_on_is_not_told_to_start() {
     let mut script = busy(many());
     script.fresh(&task("c"));
-    let went_on = || Input::WentOn(0, ExitStatus::Exit(0).into());
+    let went_on = || Input::FinishedAndContinued(0, ExitStatus::Exit(0).into());
     assert_eq!(script.on(went_on()), ["done a"]);
     assert_eq!(script.on(went_on()), ["done b"]);
     assert_eq!(script.waits(0.02), ["ack 1 2"]);
@@ -67,7 +67,7 @@ fn a_slot_that_went_on_is_not_told_to_start() {
 fn it_is_not_known_where_another_may_come_first_or_none() {
     // A task that came back comes first.
     let mut script = busy(many());
-    script.fresh(&messages::returned_so_often(&task("c"), 1));
+    script.fresh(&messages::with_redeliveries(&task("c"), 1));
     assert_eq!(script.known(), "");
     // A failed one that could not be moved does when its time has come.
     let mut script = busy(many());
@@ -82,11 +82,11 @@ fn it_is_not_known_where_another_may_come_first_or_none() {
     script.on(Input::Signal);
     assert_eq!(script.known(), "");
     let mut script = busy(many());
-    script.on(Input::Pause("busy".to_owned()));
+    script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
     assert_eq!(script.known(), "");
     for (most, known) in [(1, ""), (2, "b"), (3, "b c")] {
         let mut limited = many();
-        limited.ending.max_tasks = NonZeroU64::new(most);
+        limited.exit.max_tasks = NonZeroU64::new(most);
         let mut script = busy(limited);
         script.fresh(&task("c"));
         assert_eq!(script.known(), known);

@@ -18,7 +18,7 @@ fn three() -> Script {
 const UNCOUNTED: &str = "warning: tasks that come back cannot be counted";
 
 fn busy() -> Input {
-    Input::Pause("busy".to_owned())
+    Input::Hold(HoldCause::HostBusy, "busy".to_owned())
 }
 
 #[test]
@@ -35,8 +35,11 @@ fn what_has_not_begun_goes_to_others_as_uncounted_copies() {
     // Each copy is safe before its delivery is acknowledged.
     assert_eq!(script.confirmed(2), ["returned z", "ack 3"]);
     assert_eq!(script.confirmed(1), ["returned y", "ack 2"]);
-    assert_eq!(script.on(Input::Resume), ["resumed", "consume"]);
-    assert!(script.on(Input::Resume).is_empty());
+    assert_eq!(
+        script.on(Input::Release(HoldCause::HostBusy)),
+        ["resumed", "consume"]
+    );
+    assert!(script.on(Input::Release(HoldCause::HostBusy)).is_empty());
 }
 
 #[test]
@@ -44,7 +47,7 @@ fn where_returns_are_free_the_tasks_themselves_go_to_others() {
     let mut script = three();
     script.on(Input::Opened {
         has_unknown_arguments: false,
-        returns_are_free: true,
+        requeue_is_free: true,
     });
     script.on(busy());
     let follows = script.on(Input::ConsumerStopped);
@@ -100,7 +103,7 @@ fn where_no_copy_can_be_the_delivery_goes_back() {
 fn a_host_that_is_free_again_at_once_loses_nothing() {
     let mut script = three();
     script.on(busy());
-    assert_eq!(script.on(Input::Resume), ["resumed"]);
+    assert_eq!(script.on(Input::Release(HoldCause::HostBusy)), ["resumed"]);
     assert_eq!(script.on(Input::ConsumerStopped), ["consume"]);
     script.on(Input::Consuming);
     assert_eq!(script.ends(0, 0)[..2], ["done x", "start y in 0"]);
@@ -121,8 +124,8 @@ fn a_worker_that_reconnects_on_a_busy_host_takes_nothing() {
 #[test]
 fn a_worker_that_is_paused_is_not_idle_and_can_be_stopped() {
     let mut settings = settings();
-    settings.ending.idle_timeout = Some(Duration::from_secs(1));
-    settings.ending.exit_when_empty = true;
+    settings.exit.idle_timeout = Some(Duration::from_secs(1));
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     script.on(busy());
     script.on(Input::ConsumerStopped);
@@ -136,12 +139,15 @@ fn a_worker_that_is_paused_is_not_idle_and_can_be_stopped() {
 #[test]
 fn a_worker_that_was_paused_while_it_asked_consumes_again() {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     assert_eq!(script.on(busy()), ["paused: busy", "cancel"]);
     assert!(script.on(Input::ConsumerStopped).is_empty());
     assert!(script.on(ready(0)).is_empty(), "outdated");
-    assert_eq!(script.on(Input::Resume), ["resumed", "consume"]);
+    assert_eq!(
+        script.on(Input::Release(HoldCause::HostBusy)),
+        ["resumed", "consume"]
+    );
     assert!(script.on(Input::Consuming).is_empty(), "asked a moment ago");
     assert_eq!(script.waits(0.1), ["count"]);
 }
@@ -154,7 +160,10 @@ fn who_may_not_publish_keeps_what_has_not_begun() {
     script.on(Input::ConsumerStopped);
     assert_eq!(script.refused(1, no_permission()), [UNCOUNTED]);
     assert!(script.refused(2, no_permission()).is_empty());
-    assert_eq!(script.on(Input::Resume), ["resumed", "consume"]);
+    assert_eq!(
+        script.on(Input::Release(HoldCause::HostBusy)),
+        ["resumed", "consume"]
+    );
     script.on(Input::Consuming);
     assert_eq!(script.ends(0, 0), ["done x", "start y in 0", "ack 1"]);
 }

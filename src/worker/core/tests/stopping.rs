@@ -22,12 +22,26 @@ fn told_to_stop(settings: Settings) -> Script {
 #[test]
 fn the_first_signal_lets_short_tasks_finish() {
     let mut script = told_to_stop(settings());
-    script.passes(4.0);
+    script.passes(0.1);
     assert_eq!(script.ends(0, 0), ["done x", "start y in 0", "ack 1"]);
     assert_eq!(script.ends(0, 0), ["done y", "start z in 0", "ack 2"]);
     assert_eq!(script.ends(0, 0), ["done z", "start late in 0", "ack 3"]);
     assert_eq!(script.ends(0, 0), ["done late", "ack 4", "end signal"]);
     assert!(script.on(Input::Signal).is_empty());
+}
+
+#[test]
+fn after_a_long_task_a_draining_worker_starts_no_other() {
+    let mut script = told_to_stop(settings());
+    script.passes(0.5);
+    let released = [
+        "done x",
+        "publish 1 y to work",
+        "publish 2 z to work",
+        "publish 3 late to work",
+        "ack 1",
+    ];
+    assert_eq!(script.ends(0, 0), released);
 }
 
 #[test]
@@ -45,7 +59,7 @@ fn what_would_wait_for_long_goes_to_others_and_does_not_count_as_returned() {
 #[test]
 fn a_host_that_gets_busy_while_it_stops_begins_nothing_more() {
     let mut script = told_to_stop(settings());
-    let follows = script.on(Input::Pause("busy".to_owned()));
+    let follows = script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
     assert_eq!(
         follows,
         [
@@ -65,7 +79,7 @@ fn tasks_that_came_back_before_go_to_others_like_the_rest() {
     });
     script.fresh(&task("x"));
     for name in ["y", "z"] {
-        script.fresh(&messages::returned_so_often(&task(name), 1));
+        script.fresh(&messages::with_redeliveries(&task(name), 1));
     }
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
@@ -81,7 +95,7 @@ fn a_long_task_that_begins_late_is_settled_like_any_other() {
         ..settings()
     });
     script.again(&task("x"));
-    script.fresh(&messages::returned_so_often(&task("long"), 1));
+    script.fresh(&messages::with_redeliveries(&task("long"), 1));
     script.on(Input::Signal);
     assert!(script.on(Input::ConsumerStopped).is_empty());
     assert_eq!(script.confirmed(1), ["ack 1", "start long in 0"]);
@@ -111,7 +125,7 @@ fn the_second_signal_ends_commands_and_the_third_kills_them() {
 #[test]
 fn what_does_not_end_is_killed_and_then_left() {
     let mut settings = settings();
-    settings.ending.grace = Some(Duration::from_secs(3));
+    settings.exit.grace = Some(Duration::from_secs(3));
     let mut script = Script::new(settings);
     script.fresh(&task("x"));
     script.on(Input::Signal);
@@ -272,7 +286,7 @@ fn a_worker_that_has_no_connection_stops_when_its_tasks_are_done() {
 fn a_task_that_cannot_be_moved_is_not_counted_as_done() {
     let mut settings = settings();
     settings.policy.on_failure = OnFailure::DeadLetter;
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     script.fresh(&task("x"));
     // The answer to what was asked before.
@@ -304,13 +318,13 @@ fn where_returns_are_free_the_task_itself_goes_back() {
         if are_free {
             script.on(Input::Opened {
                 has_unknown_arguments: false,
-                returns_are_free: true,
+                requeue_is_free: true,
             });
         }
         script.fresh(&task("film"));
         assert_eq!(script.on(Input::Signal), ["draining 1", "cancel"]);
         let outcome = Outcome::from(ExitStatus::Signal(15));
-        let follows = script.on(Input::Ended(0, outcome));
+        let follows = script.on(Input::Finished(0, outcome));
         let goes_back = follows.iter().any(|action| action == "return 1");
         assert_eq!(goes_back, are_free, "{follows:?}");
     }

@@ -53,14 +53,14 @@ fn a_command_that_cannot_be_started_for_now_is_tried_again_and_has_not_failed() 
 #[test]
 fn a_worker_ends_when_nothing_is_left() {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     let counts = |ready, delayed| {
         Input::Counts(Counts {
             ready,
             delayed,
             consumers: 1,
-            cancelled_count: false,
+            includes_cancelled: false,
         })
     };
     // The worker has asked at once. A task was on its way.
@@ -83,7 +83,7 @@ fn a_worker_ends_when_nothing_is_left() {
 #[test]
 fn a_retry_is_not_waited_for_for_ever() {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     assert_eq!(script.fresh(&task("x")), ["start x in 0"]);
     assert!(script.on(ready(0)).is_empty());
@@ -94,7 +94,7 @@ fn a_retry_is_not_waited_for_for_ever() {
         ready: 0,
         delayed: 1,
         consumers: 1,
-        cancelled_count: false,
+        includes_cancelled: false,
     };
     assert!(script.on(Input::Counts(delayed)).is_empty());
     assert_eq!(script.waits(0.1), ["count"]);
@@ -103,7 +103,7 @@ fn a_retry_is_not_waited_for_for_ever() {
 #[test]
 fn a_task_at_the_last_moment_is_done_before_anything_else_is_taken() {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     assert_eq!(script.on(ready(0)), ["cancel"]);
     assert_eq!(script.fresh(&task("x")), ["start x in 0"]);
@@ -118,7 +118,7 @@ fn a_task_at_the_last_moment_is_done_before_anything_else_is_taken() {
 #[test]
 fn a_task_at_the_last_moment_leaves_the_other_slots_to_others() {
     let mut settings = slots(2);
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     assert_eq!(script.on(ready(0)), ["cancel"]);
     assert_eq!(script.fresh(&task("x")), ["start x in 0"]);
@@ -130,7 +130,7 @@ fn a_task_at_the_last_moment_leaves_the_other_slots_to_others() {
 #[test]
 fn a_task_at_the_last_moment_whose_dead_letter_is_refused_holds_up_nothing() {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     settings.policy.retries = 0;
     let mut script = Script::new(settings);
     assert_eq!(script.on(ready(0)), ["cancel"]);
@@ -148,7 +148,7 @@ fn a_task_at_the_last_moment_whose_dead_letter_is_refused_holds_up_nothing() {
 #[test]
 fn a_worker_ends_after_so_many_tasks_or_so_long_without_one() {
     let mut settings = slots(2);
-    settings.ending.max_tasks = std::num::NonZeroU64::new(1);
+    settings.exit.max_tasks = std::num::NonZeroU64::new(1);
     let mut script = Script::new(settings);
     script.fresh(&task("x"));
     assert!(script.fresh(&task("y")).is_empty(), "no second one begins");
@@ -165,7 +165,7 @@ fn a_worker_ends_after_so_many_tasks_or_so_long_without_one() {
     );
 
     let mut settings = super::settings();
-    settings.ending.idle_timeout = Some(Duration::from_secs(9));
+    settings.exit.idle_timeout = Some(Duration::from_secs(9));
     let mut script = Script::new(settings);
     script.passes(8.0);
     script.fresh(&task("x"));

@@ -6,7 +6,6 @@ use crate::ledger::{Ledger, Make};
 use crate::sabotage::Sabotage;
 use crate::world::{Happening, Mark, Rest, World};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;
 use work_queue::queues::Destination;
@@ -26,21 +25,11 @@ impl WorkerActor {
                 self.consuming.consume(world, on, prefetch);
             }
             Action::CancelConsumer => self.consuming.cancel(world),
-            // A command that could not be started is tried again all the same.
-            Action::Start(..) | Action::WriteAhead(..)
-                if self.host == Host::Busy && self.plan.scarcity == 0 =>
-            {
+            Action::Start(..) if self.host == Host::Busy => {
                 ledger.wrong(format!("{:?} begins a task on a busy host", self.port));
             }
-            Action::WriteAhead(slot, job) => self.ahead.entry(slot).or_default().push_back(job),
-            Action::Start(slot, job) => {
-                let before = self.put_off.remove(&slot);
-                if before.is_some_and(|before| !Arc::ptr_eq(&before, &job.task)) {
-                    // That one was given back, with all behind it.
-                    self.ahead.remove(&slot);
-                }
-                self.start(world, ledger, slot, &job);
-            }
+            Action::Start(slot, job) => self.start(world, ledger, slot, &job),
+            Action::CheckPeers | Action::RequestPermit => {}
             Action::Signal(urgency) => {
                 self.is_signalled = true;
                 world
@@ -55,12 +44,12 @@ impl WorkerActor {
             Action::Publish(outgoing) => self.publish(world, *outgoing),
             Action::Withdraw(number) => self.publishing.withdraw(world, number),
             Action::Acknowledge(tokens) => self.acknowledge(world, tokens),
-            Action::Return(token) => {
+            Action::Requeue(token) => {
                 self.consuming.give_back(world, token);
             }
             Action::Count(queues) => self.consuming.count(world, queues),
             Action::Report(event) => self.report(world, ledger, event),
-            Action::End(end) => {
+            Action::Exit(end) => {
                 // What it has not settled goes back with its connection.
                 self.consuming.end(world, Rest::All);
                 self.publishing.end(world, Rest::All);
@@ -108,18 +97,16 @@ impl WorkerActor {
         let task = &job.task;
         if world.sabotage == Some(Sabotage::TakesLineForAnswer) && self.plan.reads_lines {
             let outcome = Outcome::from(ExitStatus::Exit(0));
-            self.tell(world, Input::Ended(slot, outcome));
-            return self.read_line(world, ledger, slot);
+            self.tell(world, Input::Finished(slot, outcome));
+            return;
         }
         if world.random.chance(self.plan.scarcity) {
-            self.put_off.insert(slot, Arc::clone(task));
             let why = CannotRun::ForNow("out of descriptors".to_owned());
             self.tell(world, Input::NotStarted(slot, why));
             return;
         }
         let key = crate::ledger::key(task);
-        // Lines that were written ahead cannot be taken back.
-        if key.is_some_and(|key| ledger.is_cancelled(key)) && !self.plan.reads_lines {
+        if key.is_some_and(|key| ledger.is_cancelled(key)) {
             ledger.wrong(format!("a worker begins task {key:?}, which is cancelled"));
         }
         let attempt = messages::attempt(task);

@@ -10,15 +10,13 @@ use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
 use crate::world::{ActorId, Happening, Line, Mark, Port, Rest, Wakes, World};
 use settings::{config, settings};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::time::Duration;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::{Cancellation, QueueType};
-use work_queue::task::Task;
 use work_queue::worker::core::{
-    Action, Event, ExitStatus, Input, Job, Moment, OnFailure, Outcome, Prefetching, PublishOutcome,
-    Step, Worker,
+    Event, ExitStatus, HoldCause, Input, Moment, OnFailure, Outcome, PrefetchMode, PublishOutcome,
+    TaskEvent, Worker,
 };
 
 /// What a worker is started with.
@@ -27,7 +25,7 @@ pub struct WorkerPlan {
     pub slots: usize,
     /// 0: unlimited.
     pub prefetch: u16,
-    pub prefetching: Prefetching,
+    pub prefetch_mode: PrefetchMode,
     pub queue_type: Option<QueueType>,
     pub on_failure: OnFailure,
     pub retries: u32,
@@ -35,7 +33,7 @@ pub struct WorkerPlan {
     pub max_redeliveries: u32,
     pub exit_when_empty: bool,
     pub rate: Option<u64>,
-    /// Its commands read tasks as lines, which are written ahead where they are short.
+    /// The command is persistent, so its tasks are very short.
     pub reads_lines: bool,
     /// In how many of a hundred cases a command cannot be started because something is lacking.
     pub scarcity: u64,
@@ -46,7 +44,7 @@ impl WorkerPlan {
     pub fn with_auto_prefetch(self) -> Self {
         Self {
             prefetch: u16::try_from(self.slots).unwrap_or(1),
-            prefetching: Prefetching::Auto,
+            prefetch_mode: PrefetchMode::Auto,
             ..self
         }
     }
@@ -60,10 +58,6 @@ pub struct WorkerActor {
     port: Port,
     plan: WorkerPlan,
     runs: BTreeMap<usize, Run>,
-    /// The lines that were written ahead, by slot.
-    ahead: BTreeMap<usize, VecDeque<Job>>,
-    /// The tasks whose commands could not be started, by slot.
-    put_off: BTreeMap<usize, Arc<Task>>,
     /// All commands were told to end.
     is_signalled: bool,
     run: u64,
@@ -122,8 +116,6 @@ impl WorkerActor {
             port: port(Line::Consuming),
             plan,
             runs: BTreeMap::new(),
-            ahead: BTreeMap::new(),
-            put_off: BTreeMap::new(),
             is_signalled: false,
             run: 0,
             life: Life::Runs,
@@ -150,8 +142,8 @@ impl WorkerActor {
         if self.life == Life::Runs {
             self.host = host;
             let input = match host {
-                Host::Busy => Input::Pause("busy".to_owned()),
-                Host::Free => Input::Resume,
+                Host::Busy => Input::Hold(HoldCause::HostBusy, "busy".to_owned()),
+                Host::Free => Input::Release(HoldCause::HostBusy),
             };
             self.tell(world, input);
             self.go_on(world, ledger);
@@ -262,29 +254,11 @@ impl WorkerActor {
         // As on the belt: where there is a next task, the slot mostly begins it before the core knows.
         let next = self.core.next_tasks().next().cloned();
         if let Some(job) = next.filter(|_| !outcome.status.leaves_open() && number % 4 != 0) {
-            self.tell(world, Input::WentOn(slot, outcome));
+            self.tell(world, Input::FinishedAndContinued(slot, outcome));
             self.start(world, ledger, slot, &job);
             return self.tell(world, Input::Time);
         }
-        self.tell(world, Input::Ended(slot, outcome));
-        let actions: Vec<Action> = std::iter::from_fn(|| self.core.poll()).collect();
-        for action in actions {
-            if self.life == Life::Runs {
-                self.act(world, ledger, action);
-            }
-        }
-        self.read_line(world, ledger, slot);
-    }
-
-    /// The command in a slot reads its next line, if there is one.
-    fn read_line(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize) {
-        if self.runs.contains_key(&slot) || self.put_off.contains_key(&slot) {
-            return;
-        }
-        let next = self.ahead.get_mut(&slot).and_then(VecDeque::pop_front);
-        if let Some(job) = next.filter(|_| self.life == Life::Runs) {
-            self.start(world, ledger, slot, &job);
-        }
+        self.tell(world, Input::Finished(slot, outcome));
     }
 
     fn tell(&mut self, world: &World, input: Input) {
@@ -318,9 +292,9 @@ impl WorkerActor {
             format!("{:?} reports {event:.200?}", self.port)
         });
         match event {
-            Event::Task(of, Step::Skipped) => ledger.skipped(&of.task),
-            Event::Task(of, Step::Dropped) => ledger.dropped(&of.task),
-            Event::Task(of, Step::Cancelled) => ledger.cancelled(&of.task),
+            Event::Task(of, TaskEvent::Skipped) => ledger.skipped(&of.task),
+            Event::Task(of, TaskEvent::Dropped) => ledger.dropped(&of.task),
+            Event::Task(of, TaskEvent::Cancelled) => ledger.cancelled(&of.task),
             _ => {}
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use work_queue::amqp::Prefetch;
 use work_queue::publisher::core::{Config, Size, Upkeep};
 use work_queue::queues::{QueueType, ReplyPolicy};
-use work_queue::worker::core::{Ack, EndSettings, FailurePolicy, Settings};
+use work_queue::worker::core::{Ack, BreakerMode, ExitSettings, FailurePolicy, Settings};
 
 pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
     let queue = work_queue(queue, None).name;
@@ -20,7 +20,7 @@ pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
         host: "host".to_owned(),
         slots: plan.slots,
         prefetch: prefetch.map_or(Prefetch::Unlimited, Prefetch::AtMost),
-        prefetching: plan.prefetching,
+        prefetch_mode: plan.prefetch_mode,
         ack: Ack::After,
         policy: FailurePolicy {
             on_failure: plan.on_failure,
@@ -30,15 +30,17 @@ pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
             fatal_exit: vec![FATAL],
         },
         max_redeliveries: plan.max_redeliveries,
-        ending: EndSettings {
+        exit: ExitSettings {
             exit_when_empty: plan.exit_when_empty,
             idle_timeout: None,
             max_tasks: None,
             grace: None,
             kill_after: Some(Duration::from_secs(5)),
         },
-        unnoticed_loss: Duration::from_secs(40),
-        reads_lines: plan.reads_lines,
+        loss_detection_time: Duration::from_secs(40),
+        is_simulated: false,
+        breaker: BreakerMode::Off,
+        start_interval: None,
     }
 }
 

@@ -21,7 +21,7 @@ fn retries_double_their_pause_and_end_as_dead_letters() {
         decisions,
         [retry(1), retry(2), retry(3), Disposition::DeadLetter]
     );
-    assert_eq!(policy.pause(u64::MAX), policy.backoff_max);
+    assert_eq!(policy.delay_after(u64::MAX), policy.backoff_max);
 }
 
 #[test]

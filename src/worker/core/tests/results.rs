@@ -6,7 +6,7 @@ use super::*;
 fn ends_with_result(script: &mut Script) -> Vec<String> {
     let mut outcome = Outcome::from(ExitStatus::Exit(0));
     outcome.result = b"out".to_vec();
-    script.on(Input::Ended(0, outcome))
+    script.on(Input::Finished(0, outcome))
 }
 
 #[test]

@@ -15,7 +15,7 @@ const UNNOTICED: Duration = Duration::from_secs(60);
 fn known() -> (RecentlyFinished, Instant) {
     (
         RecentlyFinished {
-            unnoticed: UNNOTICED,
+            loss_detection_time: UNNOTICED,
             ..RecentlyFinished::default()
         },
         moment().instant,
@@ -26,7 +26,7 @@ fn known() -> (RecentlyFinished, Instant) {
 fn each_stands_for_one_redelivery() {
     let (mut known, now) = known();
     let done = task("x");
-    known.comes_back(now, &done);
+    known.expect_redelivery(now, &done);
     assert!(!known.take(now, &task("x")), "another id");
     assert!(known.take(now, &done));
     assert!(!known.take(now, &done));
@@ -36,7 +36,7 @@ fn each_stands_for_one_redelivery() {
 fn equal_tasks_by_other_programs_are_each_done() {
     let (mut known, now) = known();
     let equal = by_another_program("x");
-    known.comes_back(now, &equal);
+    known.expect_redelivery(now, &equal);
     known.acked(now, &equal);
     known.disconnected(now);
     assert!(!known.take(now, &equal));
@@ -46,7 +46,7 @@ fn equal_tasks_by_other_programs_are_each_done() {
 fn a_retry_or_replay_is_another_task() {
     let (mut known, now) = known();
     let done = task("x");
-    known.comes_back(now, &done);
+    known.expect_redelivery(now, &done);
     let with = |name: &str| {
         let mut other = done.clone();
         other.properties = other.properties.with_header(name, "1".into());
@@ -55,7 +55,7 @@ fn a_retry_or_replay_is_another_task() {
     assert!(!known.take(now, &with(messages::ATTEMPTS)));
     assert!(!known.take(now, &with(messages::REPLAYS)));
     assert!(known.take(now, &with("x-delivery-count")));
-    known.comes_back(now, &done);
+    known.expect_redelivery(now, &done);
     assert!(known.take(now, &with(messages::REDELIVERIES)), "a copy");
 }
 
@@ -80,24 +80,24 @@ fn all_is_forgotten_a_while_after_the_connection_is_back() {
     let (mut known, now) = known();
     let hour = Duration::from_secs(3600);
     known.disconnected(now);
-    known.comes_back(now, &task("gone"));
+    known.expect_redelivery(now, &task("gone"));
     let done = task("x");
-    known.comes_back(now, &done);
+    known.expect_redelivery(now, &done);
     let back = now + hour;
-    known.connected = Some(back);
+    known.connected_at = Some(back);
     assert!(known.take(back + UNNOTICED, &done));
-    known.comes_back(back, &done);
-    assert!(!known.take(back + UNNOTICED + IN_THE_QUEUE, &done));
+    known.expect_redelivery(back, &done);
+    assert!(!known.take(back + UNNOTICED + MAX_QUEUE_TIME, &done));
 }
 
 #[test]
 fn memory_is_bounded() {
     let (mut known, now) = known();
-    let tasks: Vec<Task> = (0..=REMEMBERED_MAX).map(|n| task(&n.to_string())).collect();
+    let tasks: Vec<Task> = (0..=MAX_EXPECTED).map(|n| task(&n.to_string())).collect();
     for (task, milliseconds) in tasks.iter().zip(0..) {
-        known.comes_back(now + Duration::from_millis(milliseconds), task);
+        known.expect_redelivery(now + Duration::from_millis(milliseconds), task);
     }
-    assert_eq!(known.done.len(), REMEMBERED_MAX);
+    assert_eq!(known.expected.len(), MAX_EXPECTED);
     assert!(!known.take(now, &tasks[0]), "the oldest");
     assert!(known.take(now, &tasks[1]));
 }

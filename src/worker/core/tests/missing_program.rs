@@ -17,7 +17,7 @@ fn a_task_of_another_program_fails_when_it_comes_again() {
     let failed = script.ends(0, LACKS);
     assert_eq!(failed, ["failed x", "publish 2 x to delay 1s"]);
     script.confirmed(2);
-    script.fresh(&messages::failed_once_more(&task));
+    script.fresh(&messages::with_failed_attempt(&task));
     assert_eq!(script.ends(0, LACKS).pop().unwrap(), "publish 3 x to dead");
 }
 

@@ -9,14 +9,14 @@ fn counts(consumers: u32) -> Input {
         ready: 0,
         delayed: 0,
         consumers,
-        cancelled_count: false,
+        includes_cancelled: false,
     })
 }
 
 /// A worker that has measured enough to take tasks ahead.
 fn ahead(settings: Settings) -> Script {
     let mut script = Script::new(Settings {
-        prefetching: Prefetching::Auto,
+        prefetch_mode: PrefetchMode::Auto,
         ..settings
     });
     // With `--exit-when-empty` it has asked.
@@ -69,7 +69,7 @@ fn what_waits_behind_a_long_task_goes_to_others_if_there_are_any() {
 /// moment. The first of them takes long.
 fn late() -> Script {
     let mut settings = settings();
-    settings.ending.exit_when_empty = true;
+    settings.exit.exit_when_empty = true;
     let mut script = ahead(settings);
     let follows = [script.ends(0, 0), script.waits(0.1)].concat();
     assert!(follows.contains(&"count".to_owned()), "{follows:?}");
@@ -157,46 +157,6 @@ fn a_user_who_may_not_publish_gives_back_once_and_takes_nothing_ahead() {
     }
 }
 
-/// A command that reads lines is given short tasks ahead, and none behind a long one.
-#[test]
-fn short_tasks_are_written_ahead_to_a_command_that_reads_lines() {
-    let mut script = ahead(Settings {
-        reads_lines: true,
-        ..settings()
-    });
-    assert_eq!(script.fresh(&task("b")), ["start b in 0"]);
-    assert_eq!(script.fresh(&task("c")), ["start c in 0"]);
-    assert_eq!(script.worker.running(), 1);
-    assert_eq!(script.worker.waiting(), 2);
-    // Answers come in order. Only the first is charged with the command's end.
-    script.ends(0, 0);
-    let follows = script.ends(0, 1);
-    assert!(follows.contains(&"failed b".to_owned()), "{follows:?}");
-    script.waits(1.1);
-    script.on(counts(2));
-    assert_eq!(script.fresh(&task("d")), [""; 0]);
-    assert!(script.ends(0, 0).contains(&"done c".to_owned()));
-}
-
-/// Nobody can be told of a task that is about to begin: those behind it go back, too, and none begins.
-#[test]
-fn what_went_back_is_not_written_to_a_command_that_reads_lines() {
-    let mut script = ahead(Settings {
-        reads_lines: true,
-        ..settings()
-    });
-    script.ends(0, 0);
-    for body in ["b", "c"] {
-        let delivery = script.next(&task(body), false);
-        script.worker.handle(script.now, delivery);
-    }
-    while !matches!(script.worker.poll(), Some(Action::Start(..))) {}
-    let why = CannotRun::Ever(Fault::new(Kind::ReaderGone, "gone"));
-    let follows = script.on(Input::NotStarted(0, why));
-    assert!(follows.contains(&"returned c".to_owned()), "{follows:?}");
-    assert!(!follows.contains(&"start c in 0".to_owned()), "{follows:?}");
-}
-
 #[test]
 fn where_no_task_can_be_done_a_stop_lets_none_begin() {
     let mut script = ahead(settings());
@@ -208,19 +168,4 @@ fn where_no_task_can_be_done_a_stop_lets_none_begin() {
         !follows.contains(&"start next in 0".to_owned()),
         "{follows:?}"
     );
-}
-
-#[test]
-fn a_line_that_was_written_ahead_can_be_cancelled_again_when_it_runs() {
-    let mut script = ahead(Settings {
-        reads_lines: true,
-        ..settings()
-    });
-    let behind = task("b");
-    let cancel = || super::cancelling::cancelled(&[&behind]);
-    script.fresh(&behind);
-    assert_eq!(script.on(cancel()), [""; 0]);
-    script.ends(0, 0);
-    assert_eq!(script.on(cancel()), ["end 0"]);
-    assert_eq!(script.on(cancel()), [""; 0], "once");
 }

@@ -1,0 +1,22 @@
+//! The configuration of a worker that runs tasks, independent of the command line.
+
+use super::core::Settings;
+use super::host::HostLimits;
+use crate::amqp::connector::Connector;
+use crate::http::ListenAddress;
+use crate::queues::WorkQueue;
+use std::time::Duration;
+
+pub struct Config {
+    pub queue: WorkQueue,
+    pub connector: Connector,
+    pub core: Settings,
+    /// The simulated work per dot, for a worker without a command.
+    pub dot: Duration,
+    /// Neither a command nor `--dot` was given, so the user may have forgotten the command.
+    pub may_lack_command: bool,
+    /// `--fail`: exit with 1 if a task was given up.
+    pub fail: bool,
+    pub metrics: Option<ListenAddress>,
+    pub host: HostLimits,
+}

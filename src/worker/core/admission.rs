@@ -1,0 +1,181 @@
+//! Decides whether a task may start. Every start goes through [`Worker::may_start`].
+
+use super::tasks::{IN_SLOT, STARTABLE};
+use super::{Ack, Action, Event, HoldCause, PeerHealth, Worker};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// How long a delivery may wait for a turn under `--rate` before it is released. By default the
+/// broker revokes a delivery after 30 minutes, and the task must also run in that time.
+const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
+
+/// Why no task may start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Blocker {
+    Draining,
+    Hold(HoldCause),
+    MaxTasks,
+    CircuitBreaker,
+    RateLimit,
+}
+
+/// The permission to start one task under `--rate`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Permit {
+    #[default]
+    None,
+    Requested,
+    Granted,
+}
+
+/// The external conditions that restrict starts.
+#[derive(Debug, Default)]
+pub(super) struct Admission {
+    /// The active holds, each with its explanation.
+    holds: BTreeMap<HoldCause, String>,
+    permit: Permit,
+}
+
+impl Admission {
+    pub fn reason(&self, cause: HoldCause) -> &str {
+        self.holds.get(&cause).map_or("", String::as_str)
+    }
+}
+
+impl Worker {
+    /// How many tasks may start as slots become free, or why none may.
+    pub(super) fn may_start(&self) -> Result<usize, Blocker> {
+        if !self.stop.allows_starts() {
+            return Err(Blocker::Draining);
+        }
+        let causes = [
+            HoldCause::Paused,
+            HoldCause::HostBusy,
+            HoldCause::Cancellations,
+        ];
+        if let Some(cause) = causes.into_iter().find(|cause| self.is_held(*cause)) {
+            return Err(Blocker::Hold(cause));
+        }
+        let remaining = self.max_tasks().saturating_sub(self.history.started);
+        if remaining == 0 {
+            return Err(Blocker::MaxTasks);
+        }
+        if self.breaker.blocks_starts() {
+            return Err(Blocker::CircuitBreaker);
+        }
+        let is_rate_limited = self.settings.start_interval.is_some();
+        if is_rate_limited && self.admission.permit != Permit::Granted {
+            return Err(Blocker::RateLimit);
+        }
+        if is_rate_limited || self.breaker.is_open() {
+            return Ok(1);
+        }
+        Ok(remaining)
+    }
+
+    pub fn is_held(&self, cause: HoldCause) -> bool {
+        self.admission.holds.contains_key(&cause)
+    }
+
+    /// Whether an operator or the host's load has paused the worker.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_held(HoldCause::Paused) || self.is_held(HoldCause::HostBusy)
+    }
+
+    /// Whether the worker must stop consuming and leave its prefetched tasks to others.
+    pub(super) fn is_suspended(&self) -> bool {
+        self.is_paused() || (self.breaker.is_open() && self.breaker.blocks_starts())
+    }
+
+    pub(super) fn on_hold(&mut self, cause: HoldCause, reason: String) {
+        let previous = self.admission.holds.insert(cause, reason.clone());
+        if previous.is_none() && cause != HoldCause::Cancellations && !self.is_stopping() {
+            self.idle.restart_check();
+            self.report(Event::Paused { reason });
+        }
+    }
+
+    pub(super) fn on_release(&mut self, cause: HoldCause) {
+        let was_paused = self.is_paused();
+        self.admission.holds.remove(&cause);
+        if was_paused && !self.is_paused() && !self.is_stopping() {
+            // Time spent paused is not idle time: there may have been work.
+            self.idle.reset_timer(self.now);
+            self.report(Event::Resumed);
+        }
+    }
+
+    pub(super) fn request_permit(&mut self) {
+        if self.admission.permit == Permit::None && !self.is_stopping() {
+            self.admission.permit = Permit::Requested;
+            self.act(Action::RequestPermit);
+        }
+    }
+
+    /// Uses a permit at once or not at all. Saving it would allow a burst later.
+    pub(super) fn on_permit(&mut self, expires: Instant) {
+        self.admission.permit = Permit::Granted;
+        if self.now <= expires && !self.is_stopping() {
+            self.start_tasks();
+        }
+        self.spend_permit();
+    }
+
+    pub(super) fn spend_permit(&mut self) {
+        if self.admission.permit == Permit::Granted {
+            self.admission.permit = Permit::None;
+        }
+    }
+
+    /// When the first waiting task has waited too long for a permit.
+    pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
+        let may_release = self.settings.ack == Ack::After && !self.history.cannot_copy;
+        if self.admission.permit != Permit::Requested || !may_release || self.is_suspended() {
+            return None;
+        }
+        Some(self.tasks.first(STARTABLE)?.delivered_at + MAX_PERMIT_WAIT)
+    }
+
+    pub(super) fn release_overdue_for_permit(&mut self) {
+        while self.permit_wait_deadline().is_some_and(|at| at <= self.now) {
+            if let Some(held) = self.tasks.take_first(STARTABLE) {
+                self.release(held);
+            }
+        }
+    }
+
+    pub(super) fn on_peers(&mut self, health: PeerHealth) {
+        if !self.is_stopping() {
+            let event = self.breaker.on_peers(health, self.now);
+            self.report_breaker(event);
+        }
+    }
+
+    /// Reports an event of the circuit breaker, and adapts the consumer to its new state.
+    pub(super) fn report_breaker(&mut self, event: Option<Event>) {
+        let Some(event) = event else {
+            return;
+        };
+        if matches!(
+            event,
+            Event::CircuitOpened { .. } | Event::CircuitClosed { .. }
+        ) {
+            // Run times of failing commands say nothing about real work.
+            self.estimator.forget_run_times();
+            self.consumer.request_resize();
+            self.idle.restart_check();
+        }
+        self.report(event);
+    }
+
+    /// Lets the circuit breaker start its next probe, if one is due.
+    pub(super) fn step_breaker(&mut self) {
+        if !self.breaker.is_open() || self.tasks.iter(IN_SLOT).any(|held| held.is_probe) {
+            return;
+        }
+        if self.breaker.allow_probe_if_due(self.now) {
+            self.idle.reset_timer(self.now);
+            self.idle.restart_check();
+        }
+    }
+}

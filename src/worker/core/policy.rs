@@ -1,0 +1,132 @@
+//! The user's failure policy, which maps an exit status to a disposition.
+
+use super::exit_status::ExitStatus;
+use std::time::Duration;
+
+/// What happens to a task when it leaves the worker.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Disposition {
+    #[default]
+    Done,
+    /// Retry after this delay.
+    Retry(Duration),
+    /// Retry at once, from the end of the queue.
+    Requeue,
+    DeadLetter,
+    Drop,
+    /// Discard the task, because a user cancelled it.
+    Cancel,
+    /// Replace a redelivered task by a copy whose header counts the redelivery.
+    CountRedelivery,
+    /// Replace a task by a copy at the end of the queue, for other workers. Nothing is counted.
+    Release,
+    /// Retry without counting the attempt, because it failed while the circuit breaker was open.
+    FreeRetry {
+        delay: Option<Duration>,
+    },
+}
+
+impl Disposition {
+    /// The value of the result header `task-outcome`; `None` if the task will run again.
+    pub(super) fn result_label(self) -> Option<&'static str> {
+        match self {
+            Self::Done => Some("done"),
+            Self::DeadLetter => Some("dead-lettered"),
+            Self::Drop => Some("dropped"),
+            Self::Cancel => Some("cancelled"),
+            Self::Retry(_)
+            | Self::Requeue
+            | Self::CountRedelivery
+            | Self::Release
+            | Self::FreeRetry { .. } => None,
+        }
+    }
+
+    /// Whether the attempt is over. Otherwise the published copy stands for the same attempt.
+    pub(super) fn ends_attempt(self) -> bool {
+        !matches!(
+            self,
+            Self::CountRedelivery | Self::Release | Self::FreeRetry { .. }
+        )
+    }
+
+    /// How long the copy waits in a delay queue.
+    pub fn delay(self) -> Option<Duration> {
+        match self {
+            Self::Retry(delay) => Some(delay),
+            Self::FreeRetry { delay } => delay,
+            _ => None,
+        }
+    }
+}
+
+/// The value of `--on-failure`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnFailure {
+    Retry,
+    Requeue,
+    DeadLetter,
+    Drop,
+}
+
+/// What to do with failed tasks.
+#[derive(Clone, Debug)]
+pub struct FailurePolicy {
+    pub on_failure: OnFailure,
+    pub retries: u32,
+    /// The delay before the first retry.
+    pub backoff: Duration,
+    pub backoff_max: Duration,
+    /// Exit codes that dead-letter a task at once.
+    pub fatal_exit: Vec<u8>,
+}
+
+impl FailurePolicy {
+    /// The disposition of a task whose `attempt`, counted from 1, ended with `status`.
+    pub fn decide(&self, status: &ExitStatus, attempt: u64) -> Disposition {
+        match self.on_failure {
+            _ if *status == ExitStatus::Exit(0) => Disposition::Done,
+            _ if self.blames_task(status) => Disposition::DeadLetter,
+            OnFailure::Retry if attempt <= u64::from(self.retries) => {
+                Disposition::Retry(self.delay_after(attempt))
+            }
+            OnFailure::Retry | OnFailure::DeadLetter => Disposition::DeadLetter,
+            OnFailure::Requeue => Disposition::Requeue,
+            OnFailure::Drop => Disposition::Drop,
+        }
+    }
+
+    /// Whether a failure with this status is certainly the task's fault, not the host's.
+    pub(super) fn blames_task(&self, status: &ExitStatus) -> bool {
+        match status {
+            ExitStatus::Exit(code) => {
+                u8::try_from(*code).is_ok_and(|code| self.fatal_exit.contains(&code))
+            }
+            ExitStatus::Impossible(_) => true,
+            _ => false,
+        }
+    }
+
+    /// The first few distinct delays of a task that fails every time.
+    pub fn retry_delays(&self) -> Vec<Duration> {
+        /// After this many retries the delays are minutes, or have reached their maximum.
+        const MAX_DELAYS: u64 = 8;
+        if self.on_failure != OnFailure::Retry {
+            return Vec::new();
+        }
+        let attempts = 1..=u64::from(self.retries).min(MAX_DELAYS);
+        let mut delays: Vec<Duration> = attempts.map(|attempt| self.delay_after(attempt)).collect();
+        delays.dedup();
+        delays
+    }
+
+    /// The exponential backoff after `attempt` has failed.
+    fn delay_after(&self, attempt: u64) -> Duration {
+        let doublings = u32::try_from(attempt.saturating_sub(1)).unwrap_or(u32::MAX);
+        let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
+        self.backoff.saturating_mul(factor).min(self.backoff_max)
+    }
+}
+
+#[cfg(test)]
+mod tests;

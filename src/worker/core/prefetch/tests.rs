@@ -1,0 +1,104 @@
+use super::super::testing::{moment, task};
+use super::*;
+
+const MS: Duration = Duration::from_millis(1);
+
+fn enabled() -> Estimator {
+    Estimator {
+        is_enabled: true,
+        ..Estimator::default()
+    }
+}
+
+/// One whose way and work are known.
+fn measured(slots: usize, round_trip: Duration, run: Duration) -> Estimator {
+    let mut estimator = enabled();
+    let now = moment().instant;
+    estimator.consumer_requested = Some(now);
+    estimator.on_consumer_started(now + 2 * round_trip);
+    for _ in 0..MIN_SAMPLES {
+        estimator.record_run(now + LONG_TASK, run, slots);
+    }
+    estimator
+}
+
+fn record_run(estimator: &mut Estimator, count: usize, run: Duration) {
+    for _ in 0..count {
+        estimator.record_run(moment().instant + LONG_TASK, run, 1);
+    }
+}
+
+#[test]
+fn as_many_are_held_as_run_in_the_way_and_a_short_wait() {
+    let held = |slots, round_trip, run| measured(slots, round_trip * MS, run * MS).target;
+    assert_eq!(held(1, 40, 1), 90);
+    assert_eq!(held(1, 400, 8), 68);
+    assert_eq!(held(4, 40, 1), MAX_TASKS);
+    assert_eq!(held(1, 1, 20), 0, "it hides the way by itself");
+    assert_eq!(held(1, 1, 19), 3);
+    let mut off = Estimator::default();
+    off.on_consumer_started(moment().instant);
+    record_run(&mut off, MAX_SAMPLES, Duration::ZERO);
+    assert_eq!(off.target, 0);
+}
+
+#[test]
+fn nothing_follows_from_a_few_runs_or_from_those_that_a_consumer_was_waited_for() {
+    let mut estimator = measured(1, MS, MS);
+    assert_eq!(estimator.target, 42);
+    estimator = enabled();
+    let began = moment().instant;
+    estimator.consumer_requested = Some(began);
+    estimator.on_consumer_started(began + 2 * MS);
+    for _ in 0..MAX_SAMPLES {
+        estimator.record_run(began, MS, 1);
+    }
+    record_run(&mut estimator, MIN_SAMPLES - 1, MS);
+    assert_eq!(estimator.target, 0);
+    record_run(&mut estimator, 1, MS);
+    assert_eq!(estimator.target, 42);
+    for _ in 0..MAX_SAMPLES {
+        estimator.record_run(began, 2 * LONG_TASK, 1);
+    }
+    assert!(
+        !estimator.tasks_are_short(),
+        "a long one is long in any case"
+    );
+}
+
+#[test]
+fn work_that_gets_longer_is_followed_at_once() {
+    let mut estimator = measured(1, 40 * MS, MS);
+    record_run(&mut estimator, MAX_SAMPLES, MS);
+    // The 90th percentile: a tenth may be long.
+    record_run(&mut estimator, 6, 100 * MS);
+    assert_eq!(estimator.target, 90);
+    record_run(&mut estimator, 4, 100 * MS);
+    assert_eq!(estimator.target, 2);
+    record_run(&mut estimator, MAX_SAMPLES, 60 * LONG_TASK);
+    assert_eq!(estimator.target, 0);
+}
+
+#[test]
+fn what_is_long_follows_from_the_way() {
+    assert_eq!(enabled().long_task_threshold(), LONG_TASK);
+    assert_eq!(
+        measured(1, 200 * MS, MS).long_task_threshold(),
+        2 * LONG_TASK
+    );
+}
+
+#[test]
+fn large_bodies_are_held_in_small_numbers() {
+    let held = |size, count| {
+        let mut estimator = measured(4, 40 * MS, MS);
+        for _ in 0..count {
+            estimator.record_delivery(&task(&"x".repeat(size)));
+            estimator.record_run(moment().instant + LONG_TASK, MS, 4);
+        }
+        estimator.target
+    };
+    assert_eq!(held(5 << 20, 1), 4);
+    assert_eq!(held(40 << 20, 1), 0);
+    assert_eq!(held(1000, 99), MAX_TASKS);
+}

@@ -1,0 +1,109 @@
+//! Read-only views of the worker's state, for the event loop, monitoring and `worker status`.
+
+use super::admission::Blocker;
+use super::consumer::Phase;
+use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, Stage, WAITING};
+use super::{ConsumeOn, HoldCause, Worker, messages};
+use crate::base::milliseconds;
+use crate::control::{RunningTask, WorkerState, WorkerStatus};
+use std::cmp::Reverse;
+use std::time::Instant;
+
+/// How many bytes of a running task's body a status contains.
+const BODY_PREVIEW: usize = 256;
+
+impl Worker {
+    pub fn is_connected(&self) -> bool {
+        self.phase() != Phase::Disconnected
+    }
+
+    /// Whether a consumer has been started at least once.
+    pub fn has_consumed(&self) -> bool {
+        self.history.has_consumed
+    }
+
+    pub fn slots(&self) -> usize {
+        self.settings.slots
+    }
+
+    /// Whether no slot is free.
+    pub(super) fn is_full(&self) -> bool {
+        self.running() >= self.settings.slots
+    }
+
+    /// The number of tasks that occupy a slot.
+    pub fn running(&self) -> usize {
+        self.tasks.count(IN_SLOT)
+    }
+
+    /// The number of delivered tasks that have not started.
+    pub fn prefetched(&self) -> usize {
+        self.tasks.count(WAITING)
+    }
+
+    /// Whether the worker takes tasks, or why it does not.
+    pub fn state(&self) -> WorkerState {
+        let has_channel = self.is_connected() && self.phase() != Phase::Starting(ConsumeOn::New);
+        let wants_to_start = !self.is_full() && self.tasks.has(STARTABLE);
+        match self.may_start() {
+            _ if self.is_stopping() => WorkerState::Draining,
+            _ if !self.has_consumed() => WorkerState::Starting,
+            _ if !has_channel => WorkerState::Disconnected,
+            Err(Blocker::Hold(HoldCause::Paused)) => WorkerState::Paused,
+            Err(Blocker::Hold(HoldCause::HostBusy)) => WorkerState::HostBusy,
+            _ if self.breaker.is_open() => WorkerState::BackingOff,
+            Err(Blocker::RateLimit) if wants_to_start => WorkerState::RateLimited,
+            _ => WorkerState::Active,
+        }
+    }
+
+    /// The explanation of [`Self::state`]; empty if there is none.
+    pub fn state_reason(&self) -> &str {
+        match self.may_start() {
+            Err(Blocker::Hold(cause)) => self.admission.reason(cause),
+            _ if self.breaker.is_open() => self.breaker.last_error(),
+            _ => "",
+        }
+    }
+
+    /// The number of this worker's consumers that the broker counts.
+    ///
+    /// See [`super::Counts::includes_cancelled`] for the parameter.
+    pub fn own_consumers(&self, includes_cancelled: bool) -> usize {
+        self.consumer.counted_by_broker(includes_cancelled)
+    }
+
+    /// The core's part of the worker's status. Identity and counters are left at their defaults.
+    pub fn status(&self, now: Instant) -> WorkerStatus {
+        let running = self.tasks.iter(IN_SLOT);
+        let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
+        tasks.sort_by_key(|task| Reverse(task.age_ms));
+        let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
+        WorkerStatus {
+            host: self.settings.host.clone(),
+            state: self.state(),
+            reason: self.state_reason().to_owned(),
+            simulated: self.settings.is_simulated,
+            slots: self.slots() as u64,
+            failures_in_a_row: self.breaker.failed_tasks() as u64,
+            prefetched: self.prefetched() as u64,
+            running: self.running() as u64,
+            settling: settling as u64,
+            tasks,
+            ..WorkerStatus::default()
+        }
+    }
+}
+
+fn running_task(held: &Held, now: Instant) -> RunningTask {
+    let task = &held.job.task;
+    let preview = &task.body[..task.body.len().min(BODY_PREVIEW)];
+    let started = held.unstarted_since.unwrap_or(held.since);
+    RunningTask {
+        id: task.id().to_owned(),
+        body: String::from_utf8_lossy(preview).into_owned(),
+        attempt: messages::attempt(task),
+        age_ms: milliseconds(now.saturating_duration_since(started)),
+        cancelled: held.is_terminated,
+    }
+}

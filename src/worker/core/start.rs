@@ -1,0 +1,162 @@
+//! Assigns waiting tasks to slots. Cancelled tasks are discarded or terminated instead.
+
+use super::admission::Blocker;
+use super::consumer::Phase;
+use super::settlement::AttemptReport;
+use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
+use super::{Ack, Action, CannotRun, Disposition, Job, TaskEvent, Worker};
+use crate::queues::Cancellation;
+use std::time::Duration;
+
+/// How long the executable may be busy or missing, as during a deployment.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Worker {
+    /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
+    pub(super) fn start_tasks(&mut self) {
+        while !self.is_full() {
+            // A redelivered task may kill this worker too, which would duplicate every task whose
+            // copy is being published.
+            let stages = if self.tasks.has(COPYING) {
+                &[Stage::Ready]
+            } else {
+                STARTABLE
+            };
+            let Some(next) = self.tasks.first(stages) else {
+                return;
+            };
+            let is_cancelled = self.cancelled.has(&next.job.task);
+            match self.may_start() {
+                Ok(_) => {}
+                // Discarding a task needs no permit.
+                Err(Blocker::RateLimit) if is_cancelled => {}
+                Err(Blocker::RateLimit) => return self.request_permit(),
+                Err(_) => return,
+            }
+            match self.tasks.take_first(stages) {
+                Some(held) if is_cancelled => self.skip_cancelled(held),
+                Some(held) => {
+                    let slot = self.tasks.free_slot();
+                    let job = self.mark_running(held, slot);
+                    self.act(Action::Start(slot, job));
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// The tasks that slots may start by themselves, in order. Valid until the next input.
+    pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
+        let is_order_certain = self.phase() == Phase::Consuming
+            && self.settings.ack == Ack::After
+            && self.is_full()
+            && !self.tasks.occupies_beyond(self.settings.slots)
+            && self.prefetched() == self.tasks.count(&[Stage::Ready]);
+        let count = match self.may_start() {
+            Ok(count) if is_order_certain => count,
+            _ => 0,
+        };
+        self.tasks
+            .iter(&[Stage::Ready])
+            .map(|held| &held.job)
+            .take(count)
+            .take_while(|job| !self.cancelled.has(&job.task))
+    }
+
+    /// Records that `slot` has started the first of [`Self::next_tasks`] by itself.
+    pub(super) fn on_continued(&mut self, slot: usize) {
+        if let Some(next) = self.tasks.take_first(&[Stage::Ready]) {
+            self.mark_running(next, slot);
+        }
+    }
+
+    fn mark_running(&mut self, mut held: Held, slot: usize) -> Job {
+        self.history.started += 1;
+        self.spend_permit();
+        self.stop.on_task_start(self.now);
+        held.job.slot = Some(slot);
+        held.unstarted_since = None;
+        held.is_probe = self.breaker.on_start();
+        let job = held.job.clone();
+        self.report_task(&held, TaskEvent::Received);
+        self.put(Stage::Running, held);
+        job
+    }
+
+    /// Handles a command that could not be started. The task keeps its slot for another try.
+    pub(super) fn on_not_started(&mut self, slot: usize, cause: CannotRun) {
+        let is_first = self
+            .tasks
+            .iter(IN_SLOT)
+            .all(|held| held.unstarted_since.is_none());
+        let Some(mut held) = self.tasks.take_from_slot(slot) else {
+            return;
+        };
+        let since = *held.unstarted_since.get_or_insert(self.now);
+        self.put(Stage::Unstarted, held);
+        let reason = match cause {
+            CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
+            CannotRun::Missing(fault) if self.now < since + REPLACEMENT_TIMEOUT => {
+                fault.to_string()
+            }
+            CannotRun::Missing(fault) | CannotRun::Ever(fault) => {
+                self.stop.forbid_starts();
+                self.fail(fault);
+                return;
+            }
+        };
+        if is_first && !self.is_stopping() {
+            self.warn(format!("{reason}; its task is waiting, retrying"));
+        }
+    }
+
+    /// Tries again to start the command for a task that has a slot.
+    pub(super) fn retry_start(&mut self, held: Held) {
+        if self.cancelled.has(&held.job.task) {
+            self.history.started -= 1;
+            self.cancel(held);
+            return;
+        }
+        let slot = held.job.slot.unwrap_or_default();
+        self.act(Action::Start(slot, held.job.clone()));
+        self.put(Stage::Running, held);
+    }
+
+    /// Takes tasks whose command could not be started out of their slots, to wait like the others.
+    pub(super) fn release_unstarted(&mut self) {
+        for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
+            self.history.started -= 1;
+            held.job.slot = None;
+            if held.token.is_some() {
+                self.put(Stage::Ready, held);
+            }
+        }
+    }
+
+    /// Records a cancellation, and terminates the running tasks that it matches.
+    pub(super) fn on_cancellation(&mut self, cancellation: Cancellation) {
+        self.cancelled.add(cancellation);
+        for held in self.tasks.running() {
+            if !held.is_terminated && self.cancelled.has(&held.job.task) {
+                held.is_terminated = true;
+                let terminate = |slot| Action::TerminateTask(slot, held.job.task.clone());
+                self.actions.extend(held.job.slot.map(terminate));
+            }
+        }
+    }
+
+    /// Discards a waiting task. Counting it as an instant run raises the prefetch for a long series
+    /// of cancelled tasks, which would otherwise cost a round trip each.
+    fn skip_cancelled(&mut self, held: Held) {
+        self.estimator
+            .record_run(self.now, Duration::ZERO, self.settings.slots);
+        self.cancel(held);
+    }
+
+    /// Settles a task as cancelled.
+    pub(super) fn cancel(&mut self, held: Held) {
+        self.report_task(&held, TaskEvent::Cancelled);
+        let report = AttemptReport::not_run("a user has cancelled it".to_owned());
+        self.settle(held, Disposition::Cancel, report);
+    }
+}

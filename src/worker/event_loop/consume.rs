@@ -1,0 +1,241 @@
+//! The nested loops: over connections, over the channels of a connection, over the consumers of a
+//! channel, and over the events of a consumer.
+
+use super::EventLoop;
+use super::actions::Transition;
+use crate::amqp::connector::Connecting;
+use crate::amqp::{Channel, Connection, ConsumerEvent, Delivery};
+use crate::base::{Backoff, Fault};
+use crate::worker::cancelled::Listening;
+use crate::worker::connection::{QueueConnection, Subscription};
+use crate::worker::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
+use crate::worker::inbox::Incoming;
+use crossbeam_channel::{after, never, select};
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::time::Duration;
+
+/// How many deliveries are handled before the loop attends to anything else.
+const MAX_DELIVERY_BATCH: usize = 1000;
+
+impl EventLoop<'_> {
+    /// Works over one connection after another.
+    pub(super) fn run_connections(&mut self) -> Exit {
+        loop {
+            let mut connection = match self.connect() {
+                Continue(connection) => connection,
+                Break(exit) => return exit,
+            };
+            match self.run_channels(&mut connection) {
+                Ok(exit) => {
+                    self.close(connection, exit.reason);
+                    return exit;
+                }
+                Err(fault) => {
+                    let fault = connection.diagnose(fault);
+                    self.reconnector.disconnected(fault.clone());
+                    self.statistics.forget_queue_length();
+                    self.input(Input::ConnectionLost(fault));
+                }
+            }
+        }
+    }
+
+    /// Waits for a connection while running tasks continue.
+    fn connect(&mut self) -> ControlFlow<Exit, Connection> {
+        let mut attempt_timer = never();
+        let mut progress = never();
+        loop {
+            while let Some(transition) = self.execute_without_consumer() {
+                match transition {
+                    Transition::Connect => match self.reconnector.exhausted() {
+                        Some(fault) => self.input(Input::Failed(fault)),
+                        None => attempt_timer = after(Duration::ZERO),
+                    },
+                    Transition::Exit(exit) => return Break(exit),
+                    // This action was meant for the lost connection.
+                    Transition::Consume(_) => {}
+                }
+            }
+            self.refresh();
+            select! {
+                recv(attempt_timer) -> _ => match self.reconnector.start() {
+                    Ok(receiver) => progress = receiver,
+                    Err(fault) => {
+                        self.reporter.warn(&format!("{fault}; retrying"));
+                        attempt_timer = after(Backoff::MAX);
+                    }
+                },
+                recv(progress) -> step => match step {
+                    Ok(Connecting::Retrying(fault)) => {
+                        self.reporter.warn(&self.reconnector.retry_warning(&fault));
+                    }
+                    Ok(Connecting::Done(connection)) if !self.core.is_stopping() => {
+                        return Continue(connection);
+                    }
+                    // A stopping worker waits only for its running tasks.
+                    Ok(Connecting::Done(_)) | Err(_) => progress = never(),
+                    Ok(Connecting::Failed(fault)) => self.input(Input::Failed(fault)),
+                },
+                recv(self.inbox) -> incoming => if let Ok(incoming) = incoming {
+                    self.receive(incoming);
+                },
+                default(self.timeout()) => self.input(Input::Time),
+            }
+        }
+    }
+
+    /// Works over one connection until the worker exits or the connection fails.
+    fn run_channels(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
+        self.reconnector.connected(connection);
+        if !self.core.has_consumed() {
+            self.preflight(connection)?;
+        }
+        self.input(Input::Connected);
+        if let Some(Transition::Exit(exit)) = self.execute_without_consumer() {
+            return Ok(exit);
+        }
+        let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
+        let mut channel = self.open_channel(&mut connection)?;
+        let before = self.listening.take();
+        self.listening = Listening::begin(self.config, &self.outbox, connection.amqp(), before)?;
+        self.awaited_listener = self.listening.as_ref().map(|new| new.number);
+        loop {
+            match self.run_consumer(&mut connection, &channel)? {
+                Transition::Exit(exit) => return Ok(exit),
+                Transition::Consume(ConsumeOn::Same) => {}
+                Transition::Consume(ConsumeOn::New) | Transition::Connect => {
+                    connection.retire(channel);
+                    channel = self.open_channel(&mut connection)?;
+                }
+            }
+        }
+    }
+
+    fn open_channel(&mut self, connection: &mut QueueConnection) -> Result<Channel, Fault> {
+        let (channel, known) = connection.open_channel()?;
+        self.queue_type = connection.queue_type();
+        self.input(connection.opened(known));
+        Ok(channel)
+    }
+
+    /// Starts a consumer, and works until the core wants another one or exits.
+    fn run_consumer(
+        &mut self,
+        connection: &mut QueueConnection,
+        channel: &Channel,
+    ) -> Result<Transition, Fault> {
+        let subscription =
+            connection.subscribe(channel, self.core.prefetch(), self.config.core.ack)?;
+        let Some(mut subscription) = subscription else {
+            return Ok(Transition::Consume(ConsumeOn::New));
+        };
+        self.input(Input::Consuming);
+        loop {
+            if let Some(transition) = self.execute_actions(Some(&mut subscription))? {
+                return Ok(transition);
+            }
+            self.update_queue_length(&mut subscription)?;
+            self.refresh();
+            self.offer_ready_tasks();
+            let event = subscription.wait(self.inbox, self.timeout());
+            // This must come first: any other input may change which tasks are next.
+            self.collect_continued_tasks();
+            self.on_consumer_event(&mut subscription, event)?;
+            self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
+            self.drain_inbox();
+        }
+    }
+
+    /// Lets slots start their next tasks by themselves, and sleeps briefly while they do.
+    fn offer_ready_tasks(&self) {
+        if let Some(slots) = self.executor.slots() {
+            if slots.offer(self.core.next_tasks()) {
+                slots.rest(self.timeout());
+            }
+        }
+    }
+
+    /// Withdraws the offered tasks, and informs the core of those that slots have started.
+    fn collect_continued_tasks(&mut self) {
+        let Some(slots) = self.executor.slots() else {
+            return;
+        };
+        for (slot, at, output) in slots.take_back() {
+            let outcome = self.forward_output(slot, output);
+            self.core
+                .handle(at, Input::FinishedAndContinued(slot, outcome));
+        }
+        self.report_pending_events();
+        self.reporter.flush();
+        if let Some(slots) = self.executor.slots() {
+            slots.told();
+        }
+    }
+
+    /// Handles up to `limit` events of the consumer that have already arrived.
+    pub(super) fn receive_deliveries(
+        &mut self,
+        subscription: &mut Subscription,
+        limit: usize,
+    ) -> Result<(), Fault> {
+        for _ in 0..limit {
+            let Some(event) = subscription.try_receive() else {
+                break;
+            };
+            self.on_consumer_event(subscription, event)?;
+        }
+        Ok(())
+    }
+
+    fn on_consumer_event(
+        &mut self,
+        subscription: &mut Subscription,
+        event: ConsumerEvent<Incoming>,
+    ) -> Result<(), Fault> {
+        match event {
+            ConsumerEvent::Delivery(delivery) => {
+                self.await_cancellations();
+                self.on_delivery(delivery);
+            }
+            ConsumerEvent::Inbox(incoming) => self.receive(incoming),
+            ConsumerEvent::Timeout => self.input(Input::Time),
+            ConsumerEvent::Ended(fault) => return Err(fault),
+            ConsumerEvent::Cancelled => self.input(Input::ConsumerCancelled(
+                subscription.explain_cancellation()?,
+            )),
+        }
+        Ok(())
+    }
+
+    /// Delays the first task until earlier cancellations are known.
+    fn await_cancellations(&mut self) {
+        let is_known = |this: &Self| this.awaited_listener.is_none() || this.core.is_stopping();
+        if !is_known(self) && !self.wait_until(Duration::from_secs(10), is_known) {
+            self.awaited_listener = None;
+            let text = "the broker does not say which tasks are cancelled; some may run";
+            self.reporter.warn(text);
+        }
+    }
+
+    pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+        let Delivery {
+            token, redelivered, ..
+        } = delivery;
+        let job = Job::new(delivery.into(), redelivered);
+        self.count_delivery(&job);
+        self.input(Input::Delivery(job, token));
+    }
+
+    /// Closes the connection. The broker's reply proves that it has read all acknowledgements.
+    fn close(&self, mut connection: Connection, reason: StopReason) {
+        let Err(fault) = connection.close() else {
+            return;
+        };
+        if reason != StopReason::Interrupted && self.config.core.ack == Ack::After {
+            self.reporter.warn(&format!(
+                "{fault}; the last acknowledgements may not have arrived, and those tasks would be \
+                 done again"
+            ));
+        }
+    }
+}

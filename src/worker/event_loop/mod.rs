@@ -1,0 +1,201 @@
+//! The event loop: passes inputs to the core and executes its actions.
+//!
+//! One thread owns the consuming connection and all components, and only it acknowledges. Other
+//! threads write to its inbox.
+//!
+//! - `consume` holds the nested loops over connections, channels and consumers.
+//! - `actions` executes what the core decides.
+//! - `observe` feeds the reporter, monitoring and `worker status`.
+//! - `preflight` and `shutdown` run before the first task and after the last.
+
+mod actions;
+mod consume;
+mod observe;
+mod preflight;
+mod shutdown;
+
+use super::cancelled::Listening;
+use super::config::Config;
+use super::core::{HoldCause, Input, Moment, Worker};
+use super::executor::Executor;
+use super::host;
+use super::inbox::{Incoming, Outbox};
+use super::monitoring::Monitoring;
+use super::paused_mark::PausedMark;
+use super::peers::Peers;
+use super::publishing::Publishing;
+use super::rate_limit::RateLimiter;
+use super::reconnect::Reconnector;
+use super::reporter::{self, Reporter};
+use crate::base::{ExitCode, Fault};
+use crate::output::Report;
+use crate::queues::QueueType;
+use crossbeam_channel::Receiver;
+use observe::Statistics;
+use std::num::NonZeroU16;
+use std::time::{Duration, Instant};
+
+pub struct EventLoop<'a> {
+    config: &'a Config,
+    inbox: &'a Receiver<Incoming>,
+    core: Worker,
+    executor: Executor,
+    reconnector: Reconnector,
+    /// The work queue's actual type, as far as it is known.
+    queue_type: Option<QueueType>,
+    publishing: Publishing,
+    peers: Peers,
+    rate_limiter: Option<RateLimiter>,
+    reporter: Reporter<'a>,
+    monitoring: Monitoring,
+    statistics: Statistics,
+    outbox: Outbox,
+    paused_mark: Option<PausedMark>,
+    listening: Option<Listening>,
+    awaited_listener: Option<u64>,
+}
+
+impl<'a> EventLoop<'a> {
+    /// Starts the components.
+    pub fn new(
+        config: &'a Config,
+        executor: Executor,
+        report: &'a mut Report,
+        outbox: Outbox,
+        inbox: &'a Receiver<Incoming>,
+    ) -> Result<Self, Fault> {
+        let Config {
+            queue, connector, ..
+        } = config;
+        let monitoring = Monitoring::start(
+            config.metrics.as_ref(),
+            &queue.name,
+            config.core.slots,
+            report,
+        )?;
+        let mut core = Worker::new(config.core.clone(), Moment::now());
+        if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
+            core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
+        }
+        let rate_limiter = config
+            .core
+            .start_interval
+            .map(|interval| RateLimiter::start(interval, queue, connector, outbox.clone()));
+        let reporter_settings = reporter::Settings {
+            queue: queue.name.clone(),
+            slots: config.core.slots,
+            ack: config.core.ack,
+            dot: config.core.is_simulated.then_some(config.dot),
+        };
+        let statistics = Statistics::new();
+        Ok(Self {
+            config,
+            inbox,
+            core,
+            executor,
+            reconnector: Reconnector::new(connector.clone()),
+            queue_type: queue.queue_type,
+            publishing: Publishing::new(queue.clone(), connector, outbox.clone()),
+            peers: Peers::new(
+                statistics.worker_id(),
+                &queue.name,
+                connector,
+                outbox.clone(),
+            ),
+            rate_limiter: rate_limiter.transpose()?,
+            reporter: Reporter::new(reporter_settings, report),
+            monitoring,
+            statistics,
+            outbox,
+            paused_mark: None,
+            listening: None,
+            awaited_listener: None,
+        })
+    }
+
+    /// Runs tasks until the core decides to exit.
+    pub fn run(mut self) -> Result<ExitCode, Fault> {
+        let exit = self.run_connections();
+        self.shut_down(exit)
+    }
+
+    fn input(&mut self, input: Input) {
+        self.core.handle(Moment::now(), input);
+    }
+
+    fn receive(&mut self, incoming: Incoming) {
+        match incoming {
+            Incoming::Input(Input::Concurrency(slots)) => self.set_concurrency(slots),
+            Incoming::Input(input) => self.input(input),
+            Incoming::Warning(text) => self.reporter.warn(&text),
+            Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
+            Incoming::Ended(slot, at, Ok(output)) => {
+                let at = at.unwrap_or_else(Moment::now);
+                let outcome = self.forward_output(slot, output);
+                self.core.handle(at, Input::Finished(slot, outcome));
+            }
+            Incoming::Ended(slot, _, Err(cause)) => self.input(Input::NotStarted(slot, cause)),
+            Incoming::AddSlots(change) => {
+                let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
+                let slots = NonZeroU16::new(current.saturating_add_signed(change));
+                self.set_concurrency(slots.unwrap_or(NonZeroU16::MIN));
+            }
+            Incoming::StatusRequest(reply) => {
+                // The requester may have given up waiting.
+                let _ = reply.send(self.status());
+            }
+            Incoming::CaughtUp(by) => {
+                self.awaited_listener.take_if(|number| *number == by);
+            }
+            Incoming::Finished(_) => {}
+        }
+    }
+
+    fn set_concurrency(&mut self, slots: NonZeroU16) {
+        match self.executor.resize(slots.get().into()) {
+            Ok(()) => self.input(Input::Concurrency(slots)),
+            Err(fault) => {
+                let current = self.core.slots();
+                self.reporter
+                    .warn(&format!("{fault}; the concurrency stays {current}"));
+            }
+        }
+    }
+
+    /// Handles the messages that are in the inbox now.
+    fn drain_inbox(&mut self) {
+        for incoming in self.inbox.try_iter().take(self.inbox.len()) {
+            self.receive(incoming);
+        }
+    }
+
+    /// Handles messages until `condition` holds or `timeout` expires. Returns whether it holds.
+    fn wait_until(&mut self, timeout: Duration, condition: fn(&Self) -> bool) -> bool {
+        let deadline = Instant::now() + timeout;
+        while !condition(self) {
+            match self.inbox.recv_deadline(deadline) {
+                Ok(incoming) => self.receive(incoming),
+                Err(_) => return false,
+            }
+        }
+        true
+    }
+
+    /// The time until the earliest timer of any component.
+    fn timeout(&self) -> Duration {
+        let timers = [
+            self.core.wakes_at(),
+            self.executor.wakes_at(),
+            self.monitoring.wakes_at(),
+            self.next_redraw(),
+        ];
+        let earliest = timers.into_iter().flatten().min();
+        earliest.map_or(Duration::MAX, |at| {
+            at.saturating_duration_since(Instant::now())
+        })
+    }
+
+    fn is_quorum(&self) -> bool {
+        self.queue_type == Some(QueueType::Quorum)
+    }
+}

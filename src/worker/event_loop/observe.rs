@@ -1,0 +1,213 @@
+//! Counts the core's events and passes them to the reporter, monitoring and `worker status`.
+
+use super::EventLoop;
+use crate::base::{Fault, milliseconds};
+use crate::control::WorkerStatus;
+use crate::output::progress::TICK;
+use crate::worker::connection::Subscription;
+use crate::worker::core::{Event, Job, Outcome, TaskEvent, messages};
+use crate::worker::counters::{Counters, Throughput};
+use crate::worker::monitoring::Snapshot;
+use crate::worker::paused_mark;
+use crate::worker::reporter::Progress;
+use crate::worker::slots::RunOutput;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// How often the queue length on the terminal is updated. One request costs the broker about 0.1 ms.
+const QUEUE_LENGTH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Facts about the worker that are only displayed. No task depends on them.
+pub(super) struct Statistics {
+    worker_id: String,
+    started_at: Instant,
+    counters: Counters,
+    throughput: Throughput,
+    /// The delays for which this worker has put tasks in delay queues.
+    used_delays: BTreeSet<Duration>,
+    queue_length: Option<QueueLength>,
+}
+
+#[derive(Clone, Copy)]
+struct QueueLength {
+    tasks: u32,
+    counted_at: Instant,
+}
+
+impl Statistics {
+    pub fn new() -> Self {
+        Self {
+            worker_id: uuid::Uuid::now_v7().to_string(),
+            started_at: Instant::now(),
+            counters: Counters::default(),
+            throughput: Throughput::default(),
+            used_delays: BTreeSet::new(),
+            queue_length: None,
+        }
+    }
+
+    pub fn worker_id(&self) -> &str {
+        &self.worker_id
+    }
+
+    pub fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    pub fn forget_queue_length(&mut self) {
+        self.queue_length = None;
+    }
+
+    fn record(&mut self, event: &TaskEvent) {
+        self.counters.record(event);
+        match event {
+            TaskEvent::Received => self.throughput.sample(self.counters.done, Instant::now()),
+            TaskEvent::Failed { disposition, .. } => self.used_delays.extend(disposition.delay()),
+            _ => {}
+        }
+    }
+}
+
+impl EventLoop<'_> {
+    pub(super) fn report(&mut self, event: Event) {
+        match &event {
+            Event::Task(job, event) => {
+                self.statistics.record(event);
+                self.monitoring.record(&job.task, event);
+            }
+            Event::Consuming { is_first } => {
+                let outage = self.reconnector.consuming();
+                self.statistics.counters.reconnects += u64::from(outage.is_some());
+                let broker = self.reconnector.address().unwrap_or_default();
+                if *is_first {
+                    self.reporter.waiting(broker);
+                } else {
+                    self.reporter.reconnected(broker, outage);
+                }
+            }
+            Event::Paused { .. } => self.paused_mark = paused_mark::set(self.config),
+            Event::Draining { .. } => self.paused_mark = None,
+            Event::Resumed => {
+                self.paused_mark = None;
+                self.statistics.throughput.reset();
+            }
+            Event::CircuitClosed { .. } => self.statistics.throughput.reset(),
+            _ => {}
+        }
+        self.reporter.event(event);
+    }
+
+    pub(super) fn report_pending_events(&mut self) {
+        for event in self.core.take_events() {
+            self.report(event);
+        }
+    }
+
+    /// Prints a command's output, after the events that preceded its exit.
+    pub(super) fn forward_output(&mut self, slot: usize, output: RunOutput) -> Outcome {
+        self.report_pending_events();
+        self.reporter.command_output(slot, output)
+    }
+
+    pub(super) fn count_delivery(&mut self, job: &Job) {
+        // A quorum queue also flags deliberate requeues, but does not count them.
+        let is_redelivery = if self.is_quorum() {
+            messages::count(&job.task, messages::DELIVERY_COUNT) > 0
+        } else {
+            job.redelivered
+        };
+        self.statistics.counters.deliveries += 1;
+        self.statistics.counters.redeliveries += u64::from(is_redelivery);
+    }
+
+    /// Shows the current state on the terminal and to monitoring.
+    pub(super) fn refresh(&mut self) {
+        let snapshot = Snapshot {
+            state: self.core.state(),
+            reason: self.core.state_reason().to_owned(),
+            connected: self.core.is_connected(),
+            slots: self.core.slots(),
+            running: self.core.running(),
+            prefetched: self.core.prefetched(),
+            counters: self.statistics.counters,
+        };
+        self.reporter.draw(&Progress {
+            state: snapshot.state,
+            done: snapshot.counters.done,
+            failed: snapshot.counters.failed,
+            running: snapshot.running,
+            prefetched: snapshot.prefetched,
+            queue_length: self.statistics.queue_length.map(|length| length.tasks),
+            disconnected_for: self
+                .disconnected_since()
+                .map(|at| at.elapsed())
+                .unwrap_or_default(),
+        });
+        if let Err(error) = self.monitoring.update(snapshot) {
+            self.reporter.warn(&format!(
+                "cannot tell the service manager (NOTIFY_SOCKET): {error}"
+            ));
+        }
+    }
+
+    /// When to redraw the progress. While the broker is unreachable, it may have to appear.
+    pub(super) fn next_redraw(&self) -> Option<Instant> {
+        let is_needed = self.reporter.shows_progress() || self.disconnected_since().is_some();
+        is_needed.then(|| Instant::now() + TICK)
+    }
+
+    fn disconnected_since(&self) -> Option<Instant> {
+        if self.core.has_consumed() {
+            self.reconnector
+                .lost_at()
+                .filter(|_| !self.core.is_stopping())
+        } else {
+            Some(self.statistics.started_at)
+        }
+    }
+
+    /// Counts the queue for the terminal. A stopping worker does not: after the second signal, any
+    /// request would close the connection.
+    pub(super) fn update_queue_length(
+        &mut self,
+        subscription: &mut Subscription,
+    ) -> Result<(), Fault> {
+        let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
+        let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
+        if is_shown && self.statistics.queue_length.is_none_or(is_stale) {
+            self.statistics.queue_length = Some(QueueLength {
+                tasks: subscription.count(&[])?.ready,
+                counted_at: Instant::now(),
+            });
+        }
+        Ok(())
+    }
+
+    /// The reply to a status request.
+    pub(super) fn status(&mut self) -> WorkerStatus {
+        // The counters must include every task that has left the core's table.
+        self.report_pending_events();
+        let now = Instant::now();
+        let statistics = &self.statistics;
+        let counters = &statistics.counters;
+        let recent = statistics.throughput.recent(counters.done, now);
+        let mut delays = statistics.used_delays.clone();
+        delays.extend(self.config.core.policy.retry_delays());
+        WorkerStatus {
+            id: statistics.worker_id.clone(),
+            pid: std::process::id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime_ms: milliseconds(statistics.started_at.elapsed()),
+            consumers: self.core.own_consumers(self.is_quorum()) as u64,
+            deliveries: counters.deliveries,
+            done: counters.done,
+            failed: counters.failed,
+            dead: counters.dead_lettered,
+            recent_done: recent.done,
+            recent_ms: milliseconds(recent.period),
+            delays_ms: delays.into_iter().map(milliseconds).collect(),
+            dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
+            ..self.core.status(now)
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Warnings about likely mistakes, before the worker consumes its first task.
+
+use super::EventLoop;
+use crate::amqp::Connection;
+use crate::base::{Fault, Kind};
+use crate::queues::{Declare, Destination, inspect};
+use crate::worker::config::Config;
+use crate::worker::core::{Ack, OnFailure};
+use crate::worker::publishing::missing;
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+
+/// A queue with more tasks than this probably holds a real job rather than the tutorial's examples.
+const MAX_TUTORIAL_TASKS: u32 = 100;
+
+const COUNTDOWN_SECONDS: u32 = 5;
+
+impl EventLoop<'_> {
+    pub(super) fn preflight(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let Config {
+            queue,
+            core,
+            may_lack_command,
+            ..
+        } = self.config;
+        if *may_lack_command && core.ack != Ack::Never {
+            self.warn_about_forgotten_command(connection)?;
+        }
+        if queue.declare == Declare::No && !core.is_simulated {
+            self.warn_about_missing_queues(connection)?;
+        }
+        Ok(())
+    }
+
+    /// Warns before simulated work empties a long queue, and gives a person time to interrupt.
+    fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let queue = &self.config.queue.name;
+        let waiting = match inspect(connection, queue.as_str()) {
+            Ok(found) => found.map_or(0, |found| found.ready),
+            // A user may be allowed to consume from a queue but not to inspect it.
+            Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => 0,
+            Err(fault) => return Err(fault),
+        };
+        if waiting <= MAX_TUTORIAL_TASKS {
+            return Ok(());
+        }
+        self.reporter.warn_always(&format!(
+            "no COMMAND: the {waiting} tasks in queue `{queue}` will be removed without being run; \
+             add `-- COMMAND`, or `--dot 1s` if you mean to simulate work"
+        ));
+        if io::stderr().is_terminal() {
+            for seconds in (1..=COUNTDOWN_SECONDS).rev() {
+                self.reporter
+                    .warn_always(&format!("starting in {seconds}s; Ctrl+C keeps the tasks"));
+                if self.wait_until(Duration::from_secs(1), |this| this.core.is_stopping()) {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// With `--no-declare`, warns if a queue for failed tasks is missing. This is not an error,
+    /// since no task may ever fail.
+    fn warn_about_missing_queues(&self, connection: &mut Connection) -> Result<(), Fault> {
+        let Config { queue, core, .. } = self.config;
+        let policy = &core.policy;
+        let may_dead_letter = matches!(policy.on_failure, OnFailure::Retry | OnFailure::DeadLetter)
+            || core.max_redeliveries > 0
+            || !policy.fatal_exit.is_empty();
+        let dead = may_dead_letter.then(|| Destination::Dead(core.dead_letters.clone()));
+        let delays = policy.retry_delays().into_iter().map(Destination::Delay);
+        for name in delays.chain(dead).map(|to| to.queue(&queue.name)) {
+            if inspect(connection, &name)?.is_none() {
+                self.reporter.warn(&missing(&name).to_string());
+                break;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! The steps after the last task: closing persistent commands, the summary and the exit code.
+
+use super::EventLoop;
+use crate::base::{ExitCode, Fault, Kind};
+use crate::worker::core::{Exit, Input, StopReason, StopSignal};
+use crate::worker::inbox::Incoming;
+use crossbeam_channel::{after, select};
+use std::time::{Duration, Instant};
+
+/// How long a slot may take to report that its command was killed.
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A longer wait for the end of the rate interval is explained to the user.
+const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
+
+impl EventLoop<'_> {
+    pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
+        self.refresh();
+        self.reporter.hide_progress();
+        let mut fault = exit.fault;
+        let mut was_command_killed = false;
+        for problem in self.close_persistent_commands() {
+            match problem.kind {
+                Kind::Other => self.reporter.warn(&problem.to_string()),
+                Kind::NotTaken => {
+                    self.reporter.warn_always(&problem.to_string());
+                    was_command_killed = true;
+                }
+                _ => fault = fault.or(Some(problem)),
+            }
+        }
+        if matches!(
+            exit.reason,
+            StopReason::MaxTasks | StopReason::Empty | StopReason::Idle
+        ) && !self.core.was_signalled()
+        {
+            self.wait_for_rate_interval();
+        }
+        if self.core.was_signalled() && self.reporter.write_error().is_some() {
+            self.reporter
+                .warn("stdout could not be written any more; finished tasks count all the same");
+        }
+        let counters = self.statistics.counters();
+        self.reporter.stopped(exit.reason, counters);
+        if self.core.has_consumed() {
+            self.reporter.summary(counters, exit.requeued_done);
+        }
+
+        if fault.is_none() && exit.reason == StopReason::Interrupted {
+            return Ok(ExitCode::INTERRUPTED);
+        }
+        if let Some(fault) = fault.or(self.reporter.write_error()) {
+            return Err(fault);
+        }
+        if self.config.fail && counters.has_given_up(self.config.core.ack) {
+            self.reporter.explain_failure(counters);
+            return Ok(ExitCode::FAILURE);
+        }
+        if self.config.fail && was_command_killed {
+            return Ok(ExitCode::FAILURE);
+        }
+        Ok(ExitCode::DONE)
+    }
+
+    /// Waits for persistent commands to exit, and returns their problems.
+    fn close_persistent_commands(&mut self) -> Vec<Fault> {
+        let mut remaining = self.executor.close_persistent();
+        let kill_after = self.config.core.exit.kill_after.unwrap_or_default();
+        let deadline = Instant::now() + kill_after + KILL_TIMEOUT;
+        let mut problems = Vec::new();
+        while remaining > 0 {
+            match self.inbox.recv_deadline(deadline) {
+                Ok(Incoming::Finished(result)) => {
+                    remaining -= 1;
+                    problems.extend(result.err());
+                }
+                Ok(Incoming::Input(Input::Signal)) => self.executor.signal(StopSignal::Term),
+                Ok(Incoming::Warning(text)) => self.reporter.warn(&text),
+                Ok(Incoming::UrgentWarning(text)) => self.reporter.warn_always(&text),
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+        problems
+    }
+
+    /// Keeps the turn under `--rate` until the interval after the last start is over. Otherwise a
+    /// series of short-lived workers would exceed the rate.
+    fn wait_for_rate_interval(&mut self) {
+        let Some(limiter) = self.rate_limiter.take() else {
+            return;
+        };
+        let timeout = after(limiter.max_time_to_close());
+        let closed = limiter.close();
+        let noticeable = after(NOTICEABLE_WAIT);
+        loop {
+            select! {
+                recv(closed) -> _ => return,
+                recv(timeout) -> _ => return,
+                recv(noticeable) -> _ => {
+                    self.reporter.note("waiting for the end of the --rate interval before exiting");
+                }
+                recv(self.inbox) -> incoming => {
+                    if matches!(incoming, Ok(Incoming::Input(Input::Signal)) | Err(_)) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+}

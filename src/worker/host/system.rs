@@ -1,0 +1,102 @@
+//! Reads the host's CPUs, load and memory.
+//!
+//! Cgroup limits count, so a container sees what it was given. Only the load average is the whole
+//! machine's, since Linux keeps none per cgroup. Tests pass their own `root` directory.
+
+use crate::base::{Fault, Kind};
+use std::path::Path;
+
+/// How many CPUs this process may use, given its affinity and cgroup quota.
+pub fn cpus() -> usize {
+    std::thread::available_parallelism().map_or(1, Into::into)
+}
+
+/// The load average of the last minute.
+pub fn load(root: &Path) -> Result<f64, Fault> {
+    let path = root.join("proc/loadavg");
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let load = text.split(' ').next().and_then(|load| load.parse().ok());
+    load.ok_or_else(|| unreadable("the load", "--max-load", &path))
+}
+
+/// Amounts of memory in bytes.
+#[derive(Clone, Copy, Debug)]
+pub struct Memory {
+    pub total: u64,
+    pub available: u64,
+}
+
+/// Where one version of cgroups keeps its memory statistics.
+struct CgroupFiles {
+    mount: &'static str,
+    limit: &'static str,
+    usage: &'static str,
+    /// The key in `memory.stat` for reclaimable page cache. Like the usage, it includes subgroups.
+    cache_key: &'static str,
+}
+
+const CGROUP_V2: CgroupFiles = CgroupFiles {
+    mount: "sys/fs/cgroup",
+    limit: "memory.max",
+    usage: "memory.current",
+    cache_key: "inactive_file",
+};
+const CGROUP_V1: CgroupFiles = CgroupFiles {
+    mount: "sys/fs/cgroup/memory",
+    limit: "memory.limit_in_bytes",
+    usage: "memory.usage_in_bytes",
+    cache_key: "total_inactive_file",
+};
+
+/// The memory that this process may use.
+pub fn memory(root: &Path) -> Result<Memory, Fault> {
+    let path = root.join("proc/meminfo");
+    let machine = std::fs::read_to_string(&path).ok().and_then(|text| {
+        Some(Memory {
+            total: field(&text, "MemTotal:")?.checked_mul(1024)?,
+            available: field(&text, "MemAvailable:")?.checked_mul(1024)?,
+        })
+    });
+    let mut all = machine.ok_or_else(|| unreadable("the memory", "--min-memory", &path))?;
+    let groups = std::fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+    for line in groups.lines() {
+        let mut parts = line.splitn(3, ':').skip(1);
+        let (files, path) = match (parts.next(), parts.next()) {
+            (Some(""), Some(path)) => (&CGROUP_V2, path),
+            (Some("memory"), Some(path)) => (&CGROUP_V1, path),
+            _ => continue,
+        };
+        // A container may see the host's path while its own files are at the mount's root, which
+        // is the last ancestor.
+        for part in Path::new(path.trim_start_matches('/')).ancestors() {
+            if let Some(group) = cgroup_memory(&root.join(files.mount).join(part), files) {
+                all.total = all.total.min(group.total);
+                all.available = all.available.min(group.available);
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// The limit of the cgroup in this directory and what is left of it, if it has one.
+fn cgroup_memory(directory: &Path, files: &CgroupFiles) -> Option<Memory> {
+    let read = |name: &str| std::fs::read_to_string(directory.join(name)).ok();
+    // A cgroup without a limit has `max` here, which does not parse.
+    let total: u64 = read(files.limit)?.trim().parse().ok()?;
+    let usage: u64 = read(files.usage)?.trim().parse().ok()?;
+    let cache = field(&read("memory.stat").unwrap_or_default(), files.cache_key).unwrap_or(0);
+    let available = total.saturating_sub(usage.saturating_sub(cache));
+    Some(Memory { total, available })
+}
+
+/// The number in the line that starts with `name`.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name))?;
+    line.split_whitespace().next()?.parse().ok()
+}
+
+fn unreadable(what: &str, option: &str, path: &Path) -> Fault {
+    let path = path.display();
+    let text = format!("{what} of this host is not known: cannot read {path} ({option})");
+    Fault::new(Kind::SetUp, text)
+}

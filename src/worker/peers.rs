@@ -1,0 +1,70 @@
+//! Checks the health of the queue's other workers, for the circuit breaker.
+
+use super::core::{Input, PeerHealth, is_healthy};
+use super::inbox::Outbox;
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::base::{Fault, spawn, within};
+use crate::control::{Client, Request};
+use crate::queues::QueueName;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+/// How long to wait for consumers that do not reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The limit for a whole check, including connecting. No task starts during the first check.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub struct Peers {
+    own_id: String,
+    queue: QueueName,
+    connector: Connector,
+    outbox: Outbox,
+}
+
+impl Peers {
+    pub fn new(own_id: &str, queue: &QueueName, connector: &Connector, outbox: Outbox) -> Self {
+        Self {
+            own_id: own_id.to_owned(),
+            queue: queue.clone(),
+            connector: Connector {
+                retry_for: RetryFor::AtMost(Duration::ZERO),
+                ..connector.clone()
+            },
+            outbox,
+        }
+    }
+
+    /// Starts a check that always ends with one [`Input::Peers`]. If the peers cannot be reached,
+    /// the worker counts as alone.
+    pub fn check(&self) {
+        let peers = self.clone();
+        let started = spawn("peer check", move || {
+            let outbox = peers.outbox.clone();
+            let interrupt = peers.connector.options.when_cancelled.clone();
+            let health = within(CHECK_TIMEOUT, &interrupt, move || peers.survey());
+            outbox.input(Input::Peers(
+                health.and_then(Result::ok).unwrap_or_default(),
+            ));
+        });
+        if started.is_err() {
+            self.outbox.input(Input::Peers(PeerHealth::default()));
+        }
+    }
+
+    /// Collects replies until one comes from a healthy peer.
+    fn survey(self) -> Result<PeerHealth, Fault> {
+        let mut health = PeerHealth::default();
+        let mut client = Client::new(self.connector, self.queue);
+        client.broadcast_with(&Request::Status, REPLY_TIMEOUT, |reply| {
+            health.replies += 1;
+            if reply.status.id != self.own_id && is_healthy(&reply.status) {
+                health.any_healthy = true;
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(health)
+    }
+}

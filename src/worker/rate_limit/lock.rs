@@ -1,0 +1,168 @@
+//! A fair lock among the workers of a queue, built on a queue with a single active consumer.
+//!
+//! The broker activates consumers in the order in which they started, so the active consumer holds
+//! the lock. It learns this by receiving a token. Tokens are only ever requeued, so a worker that
+//! dies loses none, and a memory or disk alarm does not block the lock.
+
+use crate::amqp::{
+    AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Prefetch, Properties,
+    QueueArguments,
+};
+use crate::base::{Fault, Kind};
+use crate::queues::{QueueName, WorkQueue};
+use crossbeam_channel::{Receiver, TryRecvError, never};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// With spare tokens, the next holder need not wait until the last one has requeued its own.
+const TOKENS: u32 = 3;
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often a waiting worker checks that the tokens have not been purged or expired.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a holder exchanges its token, to stay below the broker's acknowledgement timeout.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How many recent round trips the estimate is based on.
+const ROUND_TRIP_SAMPLES: usize = 9;
+
+pub fn queue_name(work: &QueueName) -> String {
+    format!("{}.rate", work.as_str())
+}
+
+/// The arguments of the lock queue. They can never change: existing queues could not be redeclared.
+pub fn queue_arguments() -> QueueArguments {
+    QueueArguments::default()
+        .with_text("x-queue-type", "classic")
+        .with_flag("x-single-active-consumer")
+        .with_number("x-max-length", TOKENS.into())
+}
+
+pub struct Lock<'a> {
+    connection: &'a Connection,
+    channel: Channel,
+    queue: String,
+    round_trips: RefCell<VecDeque<Duration>>,
+}
+
+impl<'a> Lock<'a> {
+    /// Declares the lock queue and supplies it with tokens.
+    pub fn open(connection: &'a mut Connection, work: &WorkQueue) -> Result<Self, Fault> {
+        let queue = queue_name(&work.name);
+        // Only a declaration proves that the queue has a single active consumer. Without that,
+        // every worker would hold the lock at once.
+        let channel = connection.channel()?;
+        let found = channel.declare(&queue, &queue_arguments())?;
+        connection.spare = Some(channel);
+        if found.ready == 0 {
+            for _ in 0..TOKENS {
+                connection.publish(&queue, Properties::persistent(), b"", PUBLISH_TIMEOUT)?;
+            }
+        }
+        let channel = connection.channel()?;
+        Ok(Self {
+            connection,
+            channel,
+            queue,
+            round_trips: RefCell::default(),
+        })
+    }
+
+    /// Joins the line of workers that wait for the lock.
+    pub fn join(&self) -> Result<Ticket<'_>, Fault> {
+        let options = ConsumeOptions::new(Prefetch::from(1));
+        let consumer = self
+            .channel
+            .consume(self.connection, &self.queue, options)?;
+        Ok(Ticket {
+            lock: self,
+            consumer,
+            token: None,
+            renewal: Instant::now(),
+        })
+    }
+
+    /// A cautious estimate of the time from one worker's release to the next one's token: the lower
+    /// quartile of recent round trips.
+    pub fn round_trip(&self) -> Duration {
+        let mut samples = Vec::from(self.round_trips.borrow().clone());
+        samples.sort_unstable();
+        samples.get(samples.len() / 4).copied().unwrap_or_default()
+    }
+
+    fn record_round_trip(&self, time: Duration) {
+        let mut samples = self.round_trips.borrow_mut();
+        samples.truncate(ROUND_TRIP_SAMPLES - 1);
+        samples.push_front(time);
+    }
+
+    fn lost(&self, what: &str) -> Fault {
+        Fault::new(Kind::Lost, format!("queue `{}` was {what}", self.queue))
+    }
+}
+
+/// A place in the line and, once acquired, the lock itself.
+pub struct Ticket<'a> {
+    lock: &'a Lock<'a>,
+    consumer: Consuming<'a>,
+    token: Option<AckToken>,
+    renewal: Instant,
+}
+
+impl Ticket<'_> {
+    /// Waits for the lock. Returns `false` if `stop` disconnects first.
+    pub fn acquire(&mut self, stop: &Receiver<Infallible>) -> Result<bool, Fault> {
+        loop {
+            match self.consumer.wait(stop, TOKEN_CHECK_INTERVAL) {
+                ConsumerEvent::Ended(fault) => return Err(fault),
+                ConsumerEvent::Cancelled => return Err(self.lock.lost("deleted or moved")),
+                _ if stop.try_recv() == Err(TryRecvError::Disconnected) => return Ok(false),
+                ConsumerEvent::Delivery(delivery) => {
+                    self.token = Some(delivery.token);
+                    self.renewal = Instant::now() + RENEWAL_INTERVAL;
+                    return Ok(true);
+                }
+                ConsumerEvent::Timeout | ConsumerEvent::Inbox(_) => {
+                    if self.lock.channel.inspect(&self.lock.queue)?.ready == 0 {
+                        return Err(self.lock.lost("emptied"));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The latest time to call [`Self::hold_until`] or [`Self::release`].
+    pub fn renewal(&self) -> Instant {
+        self.renewal
+    }
+
+    /// Sleeps until `deadline` without losing the lock.
+    pub fn hold_until(&mut self, deadline: Instant) -> Result<(), Fault> {
+        while self.renewal < deadline {
+            thread::sleep(self.renewal.saturating_duration_since(Instant::now()));
+            self.requeue_token()?;
+            self.acquire(&never())?;
+        }
+        thread::sleep(deadline.saturating_duration_since(Instant::now()));
+        Ok(())
+    }
+
+    /// Passes the lock to the next worker in line.
+    pub fn release(mut self) -> Result<(), Fault> {
+        let started = Instant::now();
+        self.consumer.cancel()?;
+        self.lock.record_round_trip(started.elapsed());
+        self.requeue_token()
+    }
+
+    fn requeue_token(&mut self) -> Result<(), Fault> {
+        self.token
+            .take()
+            .map_or(Ok(()), |token| self.lock.channel.requeue(token))
+    }
+}

@@ -1,0 +1,77 @@
+//! Formats the events of a task as text and as JSON.
+
+use super::Settings;
+use crate::base::milliseconds;
+use crate::output::{Fields, insert_body};
+use crate::worker::core::{Ack, Disposition, ExitStatus, Job, TaskEvent, messages};
+use anstyle::Style;
+use humantime::format_duration;
+use serde_json::json;
+
+/// The event's line on stdout, if it has one.
+pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
+    let prefix = match event {
+        TaskEvent::Received => " [x] Received",
+        // With one slot it is clear which task is meant.
+        TaskEvent::Done { .. } if settings.slots == 1 => return Some(" [x] Done".to_owned()),
+        TaskEvent::Done { .. } => " [x] Done",
+        TaskEvent::Cancelled => " [x] Cancelled",
+        TaskEvent::Failed {
+            status,
+            disposition,
+            ..
+        } => &format!(
+            "{highlight} [!] Failed{highlight:#} (attempt {}: {}; {})",
+            messages::attempt(&job.task),
+            status.describe(),
+            consequence(settings.ack, *disposition)
+        ),
+        // For a task that ran here, the line about its failure says this already.
+        TaskEvent::DeadLettered { reason } if job.slot.is_none() => {
+            &format!("{highlight} [!] Dead letter{highlight:#} ({reason})")
+        }
+        _ => return None,
+    };
+    Some(format!("{prefix} {}", job.task.line()))
+}
+
+/// Describes what happens to a failed task.
+fn consequence(ack: Ack, disposition: Disposition) -> String {
+    let text = match (ack, disposition) {
+        (Ack::Auto, _) => "lost, by --ack auto",
+        (Ack::Never, _) => "returns when this worker ends",
+        (_, Disposition::Retry(delay)) => return format!("retry in {}", format_duration(delay)),
+        (_, Disposition::Requeue | Disposition::FreeRetry { .. }) => "back to the queue",
+        (_, Disposition::DeadLetter) => "dead letter",
+        _ => "dropped",
+    };
+    text.to_owned()
+}
+
+/// The fields of the JSON event.
+pub fn fields(job: &Job, event: &TaskEvent) -> Fields {
+    let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
+    let mut fields = slot.unwrap_or_default();
+    fields["id"] = json!(job.task.id());
+    fields["attempt"] = json!(messages::attempt(&job.task));
+    fields["redelivered"] = json!(job.redelivered);
+    insert_body(&mut fields, &job.task.body);
+    match event {
+        TaskEvent::Done { elapsed } => fields["duration_ms"] = json!(milliseconds(*elapsed)),
+        TaskEvent::Failed {
+            elapsed, status, ..
+        } => {
+            fields["duration_ms"] = json!(milliseconds(*elapsed));
+            match status {
+                ExitStatus::Exit(code) => fields["exit_code"] = json!(code),
+                ExitStatus::Signal(signal) => fields["signal"] = json!(signal),
+                _ => {}
+            }
+            fields["error"] = json!(status.describe());
+        }
+        TaskEvent::Retried { delay } => fields["delay_ms"] = json!(milliseconds(*delay)),
+        TaskEvent::DeadLettered { reason } => fields["error"] = json!(reason),
+        _ => {}
+    }
+    fields
+}
