@@ -1,229 +1,186 @@
-//! Sending the tasks of a list, and the file of what was not confirmed (`--unsent`).
+//! Sends a list of tasks.
 
-use super::args::NewTaskArgs;
-use super::halt::{Halt, How};
-use super::input::{Batch, Pending, TaskFile};
+use super::config::{BulkConfig, Config, MakeConnector};
+use super::counts::{ResultCounts, SendCounts};
+use super::halt::{Halt, HaltMode};
+use super::input::{Pending, Selection, TaskList};
 use super::metrics_file;
-use super::option_files::unwritten;
-use super::publish::{self, connector};
-use super::reporter::{Counts, Reporter};
-use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal};
+use super::recorder::Recorder;
+use super::reporter::{Reporter, Summary};
+use super::results::Printer;
+use super::send::{self, Components};
+use super::sent_log::SentLog;
+use super::unsent::Unsent;
+use crate::base::{EndsAt, ExitCode, Fault, Kind, WhenCancelled, interruptible, on_signal};
 use crate::output::Report;
-use crate::output::progress::SendBar;
 use crossbeam_channel::{Receiver, select};
-use std::fs::File;
-use std::io::{self, IsTerminal as _, Seek as _, SeekFrom, Write as _};
-use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-/// Sends all tasks of a list. The numbers of the run are written however it ends.
-pub(super) fn send(args: &NewTaskArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let mut counts = Counts::default();
-    let Some(file) = &args.metrics_file else {
-        return send_tasks(args, report, &mut counts);
+/// Sends the list, and writes the metrics file whether or not that succeeds.
+pub fn run(
+    config: &Config,
+    files: &BulkConfig,
+    make_connector: MakeConnector<'_>,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let mut counts = SendCounts::default();
+    let Some(path) = &files.metrics_file else {
+        return send_list(config, files, make_connector, report, &mut counts);
     };
-    metrics_file::check(file)?;
-    let began = Instant::now();
-    let ended = send_tasks(args, report, &mut counts);
-    let queue = args.common.work_queue().name;
-    let is_success = matches!(ended, Ok(ExitCode::DONE));
-    match metrics_file::write(file, queue.as_str(), counts, began.elapsed(), is_success) {
-        Err(fault) if ended.is_ok() => return Err(fault.into()),
+    metrics_file::check(path)?;
+    let started = Instant::now();
+    let outcome = send_list(config, files, make_connector, report, &mut counts);
+    let queue = config.send.queue.name.as_str();
+    let is_success = matches!(outcome, Ok(ExitCode::DONE));
+    match metrics_file::write(path, queue, counts, started.elapsed(), is_success) {
+        Err(fault) if outcome.is_ok() => return Err(fault),
         Err(fault) => report.warn(&fault.to_string()),
         Ok(()) => {}
     }
-    ended
+    outcome
 }
 
-fn send_tasks(
-    args: &NewTaskArgs,
+/// Sends the list and prints the summary. Sets `counts` even if sending fails.
+fn send_list(
+    config: &Config,
+    files: &BulkConfig,
+    make_connector: MakeConnector<'_>,
     report: &mut Report,
-    counts: &mut Counts,
-) -> anyhow::Result<ExitCode> {
-    let began = Instant::now();
+    counts: &mut SendCounts,
+) -> Result<ExitCode, Fault> {
+    let started = Instant::now();
     let (signal, signals) = crossbeam_channel::unbounded();
     let when_cancelled = on_signal(EndsAt::BULK, move || {
         let _ = signal.send(());
     })?;
-    let connector = connector(args, when_cancelled, report)?;
-    let mut file = TaskFile::open(args, &connector.options.when_cancelled)?;
-    // Last, as they empty their files.
-    let mut reporter = Reporter::open(args, report)?;
-    if let Some(unsent) = &args.unsent {
-        reporter.unsent = Some(Unsent::create(unsent)?);
+    let connector = make_connector(when_cancelled.clone())?;
+    let mut parts = open(config, files, &when_cancelled, report)?;
+    let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
+    let outcome = save_unsent(outcome, &mut parts, &signals);
+    for warning in parts.pending.take_warnings() {
+        parts.reporter.warn(&warning);
     }
-    let log = reporter.printer.log.as_mut();
-    file.logged = log.and_then(|log| log.logged.take());
-    reporter.size = file.size;
-    let is_stdin = args.file.as_deref() == Some(Path::new("-"));
-    if is_stdin && io::stdin().is_terminal() {
-        // No bar: it would stand between the lines that are typed.
-        let each = match args.separator() {
-            b'\0' => "each ended by NUL",
-            _ => "one per line",
-        };
-        let text = format!("reading tasks from the terminal, {each}; Ctrl+D ends them");
-        reporter.report.note(&text);
-    } else {
-        reporter.bar = SendBar::new(reporter.report.is_quiet());
-    }
-    let input = (Some(file.read()?), Batch::default());
-    let (fault, mut rest) = publish::send(args, &connector, input, &mut reporter);
-    let fault = keep_unsent(fault, &mut rest, &mut reporter, &signals);
-    for warning in &rest.read.warnings {
-        reporter.warn(warning);
-    }
-    reporter.counts.failed += rest.read.too_large;
-    reporter.summarize(rest.read.skipped, began.elapsed());
-    *counts = reporter.counts;
-    match fault.or(reporter.report.result().err()) {
-        Some(fault) => Err(fault.into()),
-        None => Ok(ending(*counts, rest.is_halted.then_some(args.halt))),
-    }
+    *counts = parts.recorder.counts();
+    counts.failed += parts.pending.too_large();
+    counts.skipped = parts.pending.skipped();
+    let results = parts.recorder.results();
+    parts.reporter.send_summary(&Summary {
+        counts: *counts,
+        results,
+        unsent: parts.recorder.unsent().and_then(Unsent::summary),
+        batch: parts.pending.batch(),
+        elapsed: started.elapsed(),
+    });
+    outcome?;
+    parts.pending.check()?;
+    let halt = parts.pending.is_halted().then_some(config.results.halt);
+    report.result()?;
+    Ok(exit_code(*counts, results, halt))
 }
 
-/// How a bulk send ends in which nothing went wrong as a whole. `halted`: what was enough to stop.
-fn ending(counts: Counts, halted: Option<Halt>) -> ExitCode {
-    let is_as_meant = |halt: &Halt| halt.how == How::Now || counts.unanswered == 0;
-    if let Some(halt) = halted.filter(is_as_meant).filter(|_| counts.failed == 0) {
-        halt.exit_code(counts)
+/// Opens all files and starts reading the list.
+fn open<'a>(
+    config: &'a Config,
+    files: &BulkConfig,
+    when_cancelled: &WhenCancelled,
+    report: &'a mut Report,
+) -> Result<Components<'a>, Fault> {
+    let source = files.source.clone();
+    let list = interruptible(when_cancelled, move || TaskList::open(&source))?;
+    let open_sent_log = |path| SentLog::open(path, when_cancelled, report);
+    let (sent_log, sent) = files
+        .skip_sent
+        .as_deref()
+        .map(open_sent_log)
+        .transpose()?
+        .unzip();
+    // The job log and the unsent file come last, because opening empties them.
+    let mut printer = Printer::open(&config.printer, report)?;
+    let unsent = files.unsent.as_deref().map(Unsent::create).transpose()?;
+    let mut reporter = Reporter::new(&config.reporter, report);
+    match files.source.terminal_prompt() {
+        // A progress bar would get in the way of typing.
+        Some(prompt) => reporter.note(&prompt),
+        None => reporter.show_bar(),
+    }
+    let size = list.size();
+    let chunks = list.read_in_background(Selection {
+        logged: printer.take_logged(),
+        sent,
+        needs_total: config.results.halt.is_percentage,
+    })?;
+    Ok(Components {
+        pending: Pending::list(chunks, size, &config.task),
+        recorder: Recorder::new(unsent, sent_log),
+        printer,
+        reporter,
+    })
+}
+
+/// The exit code of a run without a fatal error. `halt` is the policy that stopped it, if any.
+fn exit_code(counts: SendCounts, results: ResultCounts, halt: Option<Halt>) -> ExitCode {
+    let is_clean =
+        |halt: &Halt| counts.failed == 0 && (halt.mode == HaltMode::Now || counts.unanswered == 0);
+    if let Some(halt) = halt.filter(is_clean) {
+        halt.exit_code(results)
     } else if counts.failed > 0 || counts.not_sent > 0 || counts.unanswered > 0 {
         ExitCode::NOT_TAKEN
-    } else if counts.undone > 0 {
+    } else if results.failed > 0 {
         ExitCode::FAILURE
     } else {
         ExitCode::DONE
     }
 }
 
-/// Puts aside what was not sent, and finds the fault to end with.
-fn keep_unsent(
-    mut fault: Option<Fault>,
-    rest: &mut Pending,
-    reporter: &mut Reporter<'_>,
+/// Completes the `--unsent` file after an early stop, and adds any write error to `outcome`.
+fn save_unsent(
+    outcome: Result<(), Fault>,
+    parts: &mut Components<'_>,
     signals: &Receiver<()>,
-) -> Option<Fault> {
-    if let Some(mut unsent) = reporter.unsent.take() {
-        let halted = rest
-            .is_halted
-            .then(|| Fault::new(Kind::Other, "halted (--halt)"));
-        if let Some(why) = fault.as_ref().or(halted.as_ref()) {
-            copy_rest(rest, &mut unsent, reporter, why, signals);
+) -> Result<(), Fault> {
+    let Some(file) = parts.recorder.unsent().map(Unsent::file) else {
+        return outcome;
+    };
+    if let Err(fault) = &outcome {
+        if fault.kind == Kind::Interrupted {
+            // The signal that stopped the sending must not stop the copying too.
+            let _ = signals.try_recv();
         }
-        fault = match (fault, unsent.fault()) {
-            (Some(fault), Some(unwritten)) => {
-                let text = format!("{fault}; {unwritten}");
-                Some(Fault::new(fault.kind, text))
-            }
-            (fault, unwritten) => fault.or(unwritten),
-        };
-        reporter.unsent = Some(unsent);
+        copy_remaining(parts, &file, &fault.to_string(), signals);
+    } else if parts.pending.is_halted() {
+        copy_remaining(parts, &file, "halted (--halt)", signals);
     }
-    fault.or(rest.fault.take())
+    let Some(write_error) = parts.recorder.unsent().and_then(Unsent::fault) else {
+        return outcome;
+    };
+    Err(match outcome {
+        Ok(()) => write_error,
+        Err(fault) => Fault::new(fault.kind, format!("{fault}; {write_error}")),
+    })
 }
 
-/// Copies the rest of the input to the file of what was not sent.
-fn copy_rest(
-    rest: &mut Pending,
-    unsent: &mut Unsent,
-    reporter: &mut Reporter<'_>,
-    fault: &Fault,
-    signals: &Receiver<()>,
-) {
-    // Of the signals, one may be what has ended the sending.
-    if fault.kind == Kind::Interrupted {
-        let _ = signals.try_recv();
-    }
-    let file = unsent.file();
-    let mut is_told = false;
+/// Copies the input to the `--unsent` file until it ends or a signal arrives.
+fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals: &Receiver<()>) {
+    let mut has_warned = false;
     loop {
-        for record in std::mem::take(&mut rest.read.records) {
-            unsent.add(&record.body, record.end);
-            reporter.counts.not_sent += 1;
+        while let Some(record) = parts.pending.next_record() {
+            parts.recorder.not_sent(&record);
         }
-        let Some(input) = &rest.input else {
+        let Some(chunks) = parts.pending.chunks() else {
             return;
         };
-        if input.is_empty() && !is_told {
-            // A file is copied in a moment; stdin may go on for long.
-            reporter.warn(&format!(
-                "{fault}; copying the rest of the input to {file}. Press Ctrl+C to skip this"
+        if chunks.is_empty() && !has_warned {
+            // A file is copied in a moment, but stdin may stay open for long.
+            parts.reporter.warn(&format!(
+                "{reason}; copying the rest of the input to {file}. Press Ctrl+C to skip this"
             ));
-            is_told = true;
+            has_warned = true;
         }
         select! {
-            recv(input) -> came => rest.accept(came.ok()),
+            recv(chunks) -> chunk => parts.pending.accept(chunk.ok()),
             recv(signals) -> _ => {
-                return reporter.warn(&format!("the rest of the input is not in {file}"));
+                return parts.reporter.warn(&format!("the rest of the input is not in {file}"));
             }
         }
-    }
-}
-
-/// Takes the records that were not confirmed, byte for byte, so that `--file` resumes with them.
-pub(super) struct Unsent {
-    path: PathBuf,
-    file: File,
-    /// How many records are in the file, and their size in bytes.
-    written: u64,
-    size: u64,
-    /// How many could not be written, and why not.
-    lost: Option<(u64, io::Error)>,
-}
-
-impl Unsent {
-    /// Creates the file, or empties it.
-    ///
-    /// # Errors
-    /// [`Kind::InputOutput`].
-    pub(super) fn create(path: &Path) -> Result<Self, Fault> {
-        let file = File::create(path).map_err(|error| unwritten("--unsent", path, &error))?;
-        Ok(Self {
-            path: path.to_owned(),
-            file,
-            written: 0,
-            size: 0,
-            lost: None,
-        })
-    }
-
-    /// Adds a record, at once: what follows may take for ever.
-    pub(super) fn add(&mut self, body: &[u8], end: &[u8]) {
-        let record = [body, end].concat();
-        if let Err(error) = self.file.write_all(&record) {
-            self.lost.get_or_insert((0, error)).0 += 1;
-            // `--file` would send half a record. Only a regular file keeps anything.
-            let _ = self.file.set_len(self.size);
-            let _ = self.file.seek(SeekFrom::Start(self.size));
-        } else {
-            self.written += 1;
-            self.size += record.len() as u64;
-        }
-    }
-
-    /// The name of the file.
-    pub(super) fn file(&self) -> String {
-        self.path.display().to_string()
-    }
-
-    /// How many records are in the file; `None`: it has none.
-    pub(super) fn summary(&self) -> Option<String> {
-        let (written, file) = (self.written, self.file());
-        let all = match &self.lost {
-            _ if written == 0 => return None,
-            Some((lost, _)) => format!("{written} of the {}", written + lost),
-            None => format!("the {written}"),
-        };
-        Some(format!("{all} unconfirmed are in {file}"))
-    }
-
-    /// Why records are missing, if any are.
-    pub(super) fn fault(&self) -> Option<Fault> {
-        let (lost, error) = self.lost.as_ref()?;
-        let text = format!(
-            "{lost} unconfirmed tasks could not be written to {}: {error}",
-            self.file()
-        );
-        Some(Fault::new(Kind::InputOutput, text))
     }
 }

@@ -1,53 +1,34 @@
-//! When sending pauses, or stops before its end: while the work queue is long (`--max-backlog`), far ahead of the results
-//! (`--ahead`), after enough of them (`--halt`). And whether there is a worker at all.
+//! The `--halt` policy: when to stop sending before the end of the list.
 
-use super::input::PendingTask;
-use super::reporter::Counts;
-use super::sender::Sender;
-use crate::amqp::Declared;
-use crate::base::{ExitCode, Fault, Kind, counted};
-use crate::publisher::core::Core;
-use crate::queues::{Declare, WorkQueue};
-use clap::ValueEnum;
-use humantime::format_duration;
-use std::num::NonZeroU32;
+use super::counts::ResultCounts;
+use crate::base::{ExitCode, counted};
 use std::str::FromStr;
-use std::time::{Duration, Instant};
 
-/// How far a run that may halt is ahead of its results: enough for some dozens of slots.
-const AHEAD: usize = 100;
-
-/// How far a run that prints in order is ahead of its output. Results wait in the broker for their turn, and
-/// it searches all of them for each that is acknowledged out of turn. A worker's short tasks, a thousand a
-/// second, go on for ten seconds beside a long one.
-const AHEAD_OF_OUTPUT: usize = 10_000;
-
-/// When a run stops before its end.
+/// A parsed `--halt` value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Halt {
-    pub(super) how: How,
-    what: What,
+pub struct Halt {
+    pub mode: HaltMode,
+    trigger: Trigger,
     count: u64,
-    /// The count is that many hundredths of all tasks.
-    pub(super) is_percentage: bool,
+    /// Whether `count` is a percentage of all tasks.
+    pub is_percentage: bool,
 }
 
-/// What becomes of the tasks that are sent and have no result.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub(super) enum How {
-    /// It does not stop before its end.
+/// How a halt treats outstanding results.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum HaltMode {
+    /// Never halt.
     #[default]
-    #[value(skip)]
     Never,
-    /// Their results are waited for.
+    /// Wait for outstanding results.
     Soon,
-    /// They are left alone.
+    /// Exit without waiting.
     Now,
 }
 
-/// What is counted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-enum What {
+/// Which results count towards the threshold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Trigger {
     Fail,
     Success,
     #[default]
@@ -55,10 +36,10 @@ enum What {
 }
 
 impl Halt {
-    /// Whether these results are enough, of `total` tasks.
-    pub(super) fn is_due(self, counts: Counts, total: Option<u64>) -> bool {
+    /// Whether the threshold is reached, in a list of `total` tasks.
+    pub fn is_due(self, counts: ResultCounts, total: Option<u64>) -> bool {
         let enough = match total {
-            _ if self.how == How::Never => return false,
+            _ if self.mode == HaltMode::Never => return false,
             _ if !self.is_percentage => self.count,
             Some(total) => {
                 let hundredths = u128::from(total) * u128::from(self.count);
@@ -66,24 +47,33 @@ impl Halt {
             }
             None => return false,
         };
-        self.counted(counts).0 >= enough
+        self.matching(counts) >= enough
     }
 
-    /// How the command ends. To have enough successes is what was wanted, whatever failed before.
-    pub(super) fn exit_code(self, counts: Counts) -> ExitCode {
-        if self.what == What::Success || counts.undone == 0 {
+    /// The exit code after a halt. Reaching a success threshold outweighs earlier failures.
+    pub fn exit_code(self, counts: ResultCounts) -> ExitCode {
+        if self.trigger == Trigger::Success || counts.failed == 0 {
             ExitCode::DONE
         } else {
             ExitCode::FAILURE
         }
     }
 
-    /// How many tasks count, and what they have done.
-    fn counted(self, counts: Counts) -> (u64, &'static str) {
-        match self.what {
-            What::Fail => (counts.undone, "failed"),
-            What::Success => (counts.done, "succeeded"),
-            What::Done => (counts.done + counts.undone, "ended"),
+    /// The reason for halting, as in `3 tasks failed`.
+    pub fn reason(self, counts: ResultCounts) -> String {
+        let verb = match self.trigger {
+            Trigger::Fail => "failed",
+            Trigger::Success => "succeeded",
+            Trigger::Done => "ended",
+        };
+        format!("{} {verb}", counted(self.matching(counts), "task"))
+    }
+
+    fn matching(self, counts: ResultCounts) -> u64 {
+        match self.trigger {
+            Trigger::Fail => counts.failed,
+            Trigger::Success => counts.done,
+            Trigger::Done => counts.total(),
         }
     }
 }
@@ -96,12 +86,21 @@ impl FromStr for Halt {
             return Ok(Self::default());
         }
         let halt = || {
-            let (how, rest) = text.split_once(',')?;
-            let (what, count) = rest.split_once('=')?;
+            let (mode, rest) = text.split_once(',')?;
+            let (trigger, count) = rest.split_once('=')?;
             let number = count.strip_suffix('%').unwrap_or(count);
             Some(Self {
-                how: How::from_str(how, false).ok()?,
-                what: What::from_str(what, false).ok()?,
+                mode: match mode {
+                    "soon" => HaltMode::Soon,
+                    "now" => HaltMode::Now,
+                    _ => return None,
+                },
+                trigger: match trigger {
+                    "fail" => Trigger::Fail,
+                    "success" => Trigger::Success,
+                    "done" => Trigger::Done,
+                    _ => return None,
+                },
                 count: number.parse().ok().filter(|_| !number.starts_with('+'))?,
                 is_percentage: number != count,
             })
@@ -116,151 +115,6 @@ impl FromStr for Halt {
                 "it should look like `soon,fail=1`, `now,success=3` or `soon,done=10%`".to_owned(),
             ),
         }
-    }
-}
-
-impl Sender<'_, '_> {
-    /// Whether no task is sent because as many results are missing as --ahead allows. What is sent cannot be
-    /// called back, and the results behind a missing one fill the broker.
-    pub(super) fn is_far_ahead(&self) -> bool {
-        let (awaited, printer) = (self.results.awaited.len(), &self.reporter.printer);
-        let may_halt = self.reporter.args.halt.how != How::Never;
-        let given = self.reporter.args.ahead.map(|most| most.get() as usize);
-        let most = given.or(may_halt.then_some(AHEAD));
-        let most_printed = AHEAD_OF_OUTPUT.max(most.unwrap_or(0));
-        most.is_some_and(|most| awaited >= most)
-            || printer.ordered.is_some() && awaited + printer.held() >= most_printed
-    }
-
-    /// Whether there is nothing to do but to wait for results.
-    pub(super) fn only_waits(&self, core: &mut Core<PendingTask>) -> bool {
-        let may_send = !self.pending.is_over() && !self.is_far_ahead();
-        self.reporter.args.wait && !may_send && core.is_idle()
-    }
-
-    /// Stops sending if there are enough results by now.
-    pub(super) fn halt_if_due(&mut self) {
-        let (halt, counts) = (self.reporter.args.halt, self.reporter.counts);
-        if self.pending.is_halted || !halt.is_due(counts, self.pending.read.total) {
-            return;
-        }
-        let left = self.results.awaited.len() as u64;
-        let is_early = !self.pending.is_over() || left > 0;
-        self.pending.is_halted = true;
-        let then = match halt.how {
-            How::Now => "not waiting for results".to_owned(),
-            _ => format!("waiting for {}", counted(left, "result")),
-        };
-        if is_early {
-            let (count, what) = halt.counted(counts);
-            let tasks = counted(count, "task");
-            let text = format!("{tasks} {what} (--halt); sending no more tasks, {then}");
-            self.reporter.warn(&text);
-        }
-    }
-}
-
-/// How often the queue is looked at at most. Each look costs the broker one request.
-const POLL: Duration = Duration::from_millis(100);
-
-/// Lets as many tasks pass as the queue has room for, and then wants to know its length again.
-#[derive(Debug)]
-pub(super) struct Backlog {
-    max: u32,
-    /// How long to wait for the queue to become shorter.
-    timeout: Duration,
-    /// How many tasks may pass before the queue is looked at again.
-    pub(super) room: u32,
-    pub(super) next_look: Instant,
-    /// Since when the queue has been too long.
-    full_since: Option<Instant>,
-}
-
-impl Backlog {
-    pub(super) fn new(max: NonZeroU32, timeout: Duration, now: Instant) -> Self {
-        Self {
-            max: max.get(),
-            timeout,
-            room: 0,
-            next_look: now,
-            full_since: None,
-        }
-    }
-
-    /// The queue was looked at. How many tasks are ready there, if that is too many for the first time since a
-    /// task passed.
-    ///
-    /// # Errors
-    /// It has been too long for too long, or may not be looked at.
-    pub(super) fn looked(
-        &mut self,
-        found: Result<Declared, Fault>,
-        queue: &WorkQueue,
-        now: Instant,
-    ) -> Result<Option<u32>, Fault> {
-        self.next_look = now + POLL;
-        let is_missing = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
-        let ready = match found {
-            Ok(found) => found.ready,
-            Err(fault) if fault.is_transient() => return Ok(None),
-            // It is declared with the next task.
-            Err(fault) if queue.declare == Declare::Yes && is_missing(&fault) => 0,
-            Err(fault) => return Err(fault),
-        };
-        self.room = self.max.saturating_sub(ready);
-        if self.room > 0 {
-            self.full_since = None;
-            return Ok(None);
-        }
-        let is_news = self.full_since.is_none();
-        let waited = now - *self.full_since.get_or_insert(now);
-        let left = self.timeout.saturating_sub(waited);
-        self.next_look = now + left.min(POLL);
-        if !left.is_zero() {
-            return Ok(is_news.then_some(ready));
-        }
-        let (max, queue) = (self.max, &queue.name);
-        let waited = match self.timeout {
-            Duration::ZERO => "use --backlog-timeout to wait".to_owned(),
-            timeout => format!(
-                "waited for {} (--backlog-timeout)",
-                format_duration(timeout)
-            ),
-        };
-        let text = format!(
-            "{ready} tasks are waiting in queue `{queue}`, and --max-backlog is {max}; {waited}"
-        );
-        Err(Fault::new(Kind::NotTaken, text))
-    }
-}
-
-/// How long to wait for a result before looking for workers: to start one takes a moment.
-const FIRST_LOOK: Duration = Duration::from_secs(2);
-
-/// How often they are looked for, as long as there are some. It costs two round trips.
-const NEXT_LOOK: Duration = Duration::from_secs(10);
-
-/// What is known of the workers.
-#[derive(Debug, Default)]
-pub(super) struct Workers {
-    looked: Option<Instant>,
-    /// That there are none has been told.
-    are_missed: bool,
-}
-
-impl Workers {
-    /// When they are looked for, where nothing has come since `progress`.
-    pub(super) fn next_look(&self, progress: Instant) -> Option<Instant> {
-        let again = self.looked.map(|at| at + NEXT_LOOK);
-        (!self.are_missed).then(|| again.into_iter().fold(progress + FIRST_LOOK, Instant::max))
-    }
-
-    /// The queue was looked at. Whether it is to be told that there are none.
-    pub(super) fn looked(&mut self, found: Result<Declared, Fault>, now: Instant) -> bool {
-        self.looked = Some(now);
-        // Nobody looks again after that.
-        self.are_missed = found.is_ok_and(|found| found.consumers == 0);
-        self.are_missed
     }
 }
 

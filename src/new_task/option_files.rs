@@ -1,28 +1,28 @@
-//! Files that options name. None may be emptied or replaced that another option reads or writes, whatever it is
-//! called there.
+//! Files named by options. No option may overwrite a file that another one uses.
 
-use super::args::NewTaskArgs;
 use crate::base::{Fault, Kind};
 use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Refuses options that name the same file, if one of them writes it.
-///
-/// # Errors
-/// [`Kind::SetUp`].
-pub(super) fn refuse_same(args: &NewTaskArgs) -> Result<(), Fault> {
-    let read = [("--file", &args.file), ("--body-file", &args.body_file)];
-    let written = [
-        ("--unsent", &args.unsent),
-        ("--joblog", &args.joblog),
-        ("--metrics-file", &args.metrics_file),
-    ];
-    let found = |(option, path): (_, &Option<PathBuf>)| Some((option, id(path.as_deref()?)?));
-    let read = read.into_iter().chain(args.common.files());
-    let mut others: Vec<_> = read.filter_map(found).collect();
-    for (option, id) in written.into_iter().filter_map(found) {
+/// An option's name, and its path if it was given.
+pub type FileOption<'a> = (&'static str, &'a Option<PathBuf>);
+
+/// Identifies a regular file, whatever path leads to it.
+#[derive(PartialEq, Eq)]
+struct FileId {
+    device: u64,
+    inode: u64,
+    /// The name of a file that does not exist yet. `inode` is then that of its directory.
+    new_name: Option<OsString>,
+}
+
+/// Fails with [`Kind::SetUp`] if a `written` file is also named by another option.
+pub fn check_distinct(read: &[FileOption<'_>], written: &[FileOption<'_>]) -> Result<(), Fault> {
+    let identify = |(option, path): &FileOption<'_>| Some((*option, id(path.as_deref()?)?));
+    let mut others: Vec<_> = read.iter().filter_map(identify).collect();
+    for (option, id) in written.iter().filter_map(identify) {
         if let Some((other, _)) = others.iter().find(|(_, other)| *other == id) {
             let text = format!("{option} names the file of {other}; use another one");
             return Err(Fault::new(Kind::SetUp, text));
@@ -32,9 +32,8 @@ pub(super) fn refuse_same(args: &NewTaskArgs) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Tells a regular file from every other one: device and inode, or those of the directory that it will be made in
-/// and its name there. `None`: it is no regular file, so nothing in it can be lost.
-fn id(path: &Path) -> Option<(u64, u64, Option<OsString>)> {
+/// Identifies a file. Returns `None` for pipes and devices, which have no content to lose.
+fn id(path: &Path) -> Option<FileId> {
     let is_stdin = path == Path::new("-");
     let path = if is_stdin {
         Path::new("/dev/stdin")
@@ -42,28 +41,36 @@ fn id(path: &Path) -> Option<(u64, u64, Option<OsString>)> {
         path
     };
     match fs::metadata(path) {
-        Ok(found) => (found.is_file()).then(|| (found.dev(), found.ino(), None)),
+        Ok(found) => (found.is_file()).then(|| FileId {
+            device: found.dev(),
+            inode: found.ino(),
+            new_name: None,
+        }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let directory = directory_of(path);
-            // What a link that leads nowhere names is made there.
+            // Writing to a dangling symlink creates its target.
             if let Ok(to) = fs::read_link(path) {
                 return id(&directory.join(to));
             }
             let found = fs::metadata(directory).ok()?;
-            Some((found.dev(), found.ino(), Some(path.file_name()?.to_owned())))
+            Some(FileId {
+                device: found.dev(),
+                inode: found.ino(),
+                new_name: Some(path.file_name()?.to_owned()),
+            })
         }
         Err(_) => None,
     }
 }
 
-/// The file of this option cannot be written.
-pub(super) fn unwritten(option: &str, path: &Path, error: &io::Error) -> Fault {
+/// The error for a failed write to the file of `option`.
+pub fn write_error(option: &str, path: &Path, error: &io::Error) -> Fault {
     let text = format!("cannot write to {}: {error} ({option})", path.display());
     Fault::new(Kind::InputOutput, text)
 }
 
 /// The directory that a file is in.
-pub(super) fn directory_of(path: &Path) -> &Path {
+pub fn directory_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

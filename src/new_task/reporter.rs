@@ -1,140 +1,115 @@
-//! Tells what becomes of the tasks, and keeps count.
+//! Renders the sender's messages, events and progress bar. Holds no control state.
 
-use super::args::NewTaskArgs;
-use super::awaited::TaskResult;
-use super::bulk::Unsent;
-use super::collect::ResultKey;
-use super::input::{Pending, PendingTask};
-use super::printer::Printer;
+use super::counts::{ResultCounts, SendCounts};
+use super::results::{Progress, ResultFormat, Stall, TaskResult};
 use crate::base::{Fault, counted, milliseconds, quoted};
 use crate::output::progress::SendBar;
 use crate::output::{Fields, Report, insert_body};
 use crate::publisher::core::{Notice, describe};
 use crate::queues::{DEFAULT_QUEUE, ResultsName, WorkQueue};
+use crate::task::Task;
 use serde_json::json;
 use std::fmt::Write as _;
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
 use std::time::Duration;
 
-/// What became of the tasks, in numbers.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
-    /// Tasks that were read and tried.
-    pub(super) sent: u64,
-    /// How many the broker has taken responsibility for.
-    pub(super) confirmed: u64,
-    /// How many were tried and not confirmed.
-    pub(super) failed: u64,
-    /// How many were never tried.
-    pub(super) not_sent: u64,
-    /// Results: done.
-    pub(super) done: u64,
-    /// Results: anything else.
-    pub(super) undone: u64,
-    /// How many results did not come.
-    pub(super) unanswered: u64,
+/// The settings that appear in messages.
+#[derive(Clone, Debug)]
+pub struct ReporterConfig {
+    pub queue: WorkQueue,
+    /// Whether `--wait` was given, which reserves stdout for the tasks' output.
+    pub waits: bool,
+    pub output_dir: Option<PathBuf>,
+    pub joblog: Option<PathBuf>,
 }
 
-/// Tells what becomes of the tasks.
-pub(super) struct Reporter<'a> {
-    pub(super) args: &'a NewTaskArgs,
-    pub(super) report: &'a mut Report,
-    pub(super) queue: WorkQueue,
-    /// What the ids of the tasks end with, where the user gives none.
-    pub(super) batch: Option<String>,
-    pub(super) printer: Printer<'a>,
-    /// Takes what was not confirmed.
-    pub(super) unsent: Option<Unsent>,
-    pub(super) bar: SendBar,
-    /// How large the input is, in bytes, where that is known.
-    pub(super) size: Option<u64>,
-    pub(super) counts: Counts,
-    /// How the last task that was waited for ended, as an exit code.
-    pub(super) exit_code: Option<u8>,
+/// The totals of a bulk send.
+pub struct Summary {
+    pub counts: SendCounts,
+    pub results: ResultCounts,
+    /// A description of the `--unsent` file, unless it is empty.
+    pub unsent: Option<String>,
+    pub batch: Option<String>,
+    pub elapsed: Duration,
+}
+
+/// Writes to stdout and stderr without disturbing the progress bar.
+pub struct Reporter<'a> {
+    config: &'a ReporterConfig,
+    report: &'a mut Report,
+    bar: SendBar,
 }
 
 impl<'a> Reporter<'a> {
-    /// As the options want it.
-    ///
-    /// # Errors
-    /// A file of results cannot be used.
-    pub(super) fn open(args: &'a NewTaskArgs, report: &'a mut Report) -> Result<Self, Fault> {
-        Ok(Self {
-            args,
-            queue: args.common.work_queue(),
-            batch: None,
-            printer: Printer::open(args, report)?,
+    pub fn new(config: &'a ReporterConfig, report: &'a mut Report) -> Self {
+        Self {
+            config,
             report,
-            unsent: None,
             bar: SendBar::default(),
-            size: None,
-            counts: Counts::default(),
-            exit_code: None,
-        })
+        }
     }
 
-    /// The broker has taken responsibility for the task.
-    pub(super) fn confirmed(&mut self, pending: &PendingTask) {
-        self.counts.confirmed += 1;
-        if self.args.is_list() {
-            return;
-        }
-        let line = format!(" [x] Sent {}", pending.task.line());
-        if self.args.wait && !self.report.is_json() {
+    /// Enables the progress bar, if stderr is a terminal.
+    pub fn show_bar(&mut self) {
+        self.bar = SendBar::new(self.report.is_quiet());
+    }
+
+    pub fn clear_bar(&mut self) {
+        self.bar.clear();
+    }
+
+    pub fn has_bar(&self) -> bool {
+        self.bar.is_visible()
+    }
+
+    /// Draws the progress of sending. `bytes` is the input's position and size, if known.
+    pub fn draw_sending(&mut self, bytes: Option<(u64, u64)>, counts: SendCounts) {
+        self.bar.sending(bytes, counts.sent, counts.confirmed);
+    }
+
+    pub fn draw_waiting_for_one(&mut self) {
+        self.bar.one_result();
+    }
+
+    pub fn draw_waiting(&mut self, results: ResultCounts, counts: SendCounts) {
+        let tasks = counts.sent.saturating_sub(counts.failed);
+        self.bar.results(results.done, results.failed, tasks);
+    }
+
+    pub fn draw_collecting(&mut self, progress: Progress) {
+        self.bar
+            .results(progress.done, progress.failed, progress.sent);
+    }
+
+    /// Reports the confirm of a single task.
+    pub fn sent(&mut self, task: &Task) {
+        let line = format!(" [x] Sent {}", task.line());
+        if self.config.waits && !self.report.is_json() {
             self.bar.suspend(|| self.report.line_on_stderr(&line));
         } else {
-            self.report.event("sent", || Some(line), || fields(pending));
+            self.report
+                .event("sent", || Some(line), || task_fields(task));
             self.report.flush();
         }
     }
 
-    /// A task was not confirmed, and will not be.
-    pub(super) fn failed(&mut self, pending: &PendingTask, fault: &Fault) {
-        self.counts.failed += 1;
-        if let Some(unsent) = &mut self.unsent {
-            unsent.add(&pending.task.body, pending.end);
-        }
+    /// Reports a task that will not be confirmed.
+    pub fn failed(&mut self, task: &Task, fault: &Fault) {
         self.report.silent("failed", || {
-            let mut fields = fields(pending);
+            let mut fields = task_fields(task);
             fields["error"] = json!(fault.to_string());
             fields
         });
         self.report.flush();
     }
 
-    /// A result came. It is printed, unless it has to wait for its turn.
-    pub(super) fn result(&mut self, mut result: TaskResult) -> Result<(), Fault> {
-        let is_success = result.is_success();
-        self.counts.done += u64::from(is_success);
-        self.counts.undone += u64::from(!is_success);
-        self.exit_code = Some(result.status());
-        if is_success && !self.printer.shows_tasks() {
-            result.body = None;
-        }
-        match &mut self.printer.ordered {
-            Some(ordered) => ordered.hold(result),
-            None => self.print(&result),
-        }
+    pub fn result(&mut self, result: &TaskResult, format: &ResultFormat) -> Result<(), Fault> {
+        self.bar.suspend(|| format.write(result, self.report))
     }
 
-    /// Prints the results that wait for their turn, up to that of the task `last`.
-    pub(super) fn print_until(&mut self, last: ResultKey) -> Result<(), Fault> {
-        while let Some(ordered) = &mut self.printer.ordered {
-            let Some(result) = ordered.next_until(last)? else {
-                break;
-            };
-            self.print(&result)?;
-        }
-        Ok(())
-    }
-
-    fn print(&mut self, result: &TaskResult) -> Result<(), Fault> {
-        self.bar.suspend(|| self.printer.print(result, self.report))
-    }
-
-    /// These tasks are in the queue, and their results will not come.
-    pub(super) fn unanswered(&mut self, ids: &[String]) {
-        self.counts.unanswered += ids.len() as u64;
+    /// Reports confirmed tasks whose results can no longer arrive.
+    pub fn unanswered(&mut self, ids: &[String]) {
         match ids {
             [] => {}
             [id] => self.warn(&format!(
@@ -152,67 +127,52 @@ impl<'a> Reporter<'a> {
         self.report.flush();
     }
 
-    /// `left` results can be collected by another command.
-    pub(super) fn still_to_collect(&self, name: &ResultsName, left: u64) {
-        let results = counted(left, "result");
-        let are = if left == 1 { "is" } else { "are" };
-        let mut command = format!("new_task{}", self.queue_option());
-        let mut add = |option: &str, value: &[u8]| {
-            let _ = write!(command, " {option} {}", quoted(value));
-        };
-        add("--collect", name.as_str().as_bytes());
-        let (directory, log) = (&self.args.output_dir, &self.args.joblog);
-        for (option, path) in [("--output-dir", directory), ("--joblog", log)] {
+    /// Prints the command that collects the `remaining` results.
+    pub fn collect_hint(&self, name: &ResultsName, remaining: u64) {
+        let results = counted(remaining, "result");
+        let are = if remaining == 1 { "is" } else { "are" };
+        let name = quoted(name.as_str().as_bytes());
+        let mut command = format!("new_task{} --collect {name}", self.queue_option());
+        for (option, path) in [
+            ("--output-dir", &self.config.output_dir),
+            ("--joblog", &self.config.joblog),
+        ] {
             if let Some(path) = path {
-                add(option, path.as_os_str().as_bytes());
+                let _ = write!(command, " {option} {}", quoted(path.as_os_str().as_bytes()));
             }
         }
-        if self.args.wait && log.is_some() {
+        if self.config.waits && self.config.joblog.is_some() {
             command += "; after that, --resume sends the rest of the list";
         }
         self.warn(&format!("{results} {are} still to be collected: {command}"));
-        if !self.args.is_list() {
-            self.tell_batch();
-        }
     }
 
-    /// The queue's option, for a command line that is told.
+    /// Prints the command that cancels `batch`, which the line calls `subject`.
+    pub fn cancel_hint(&self, subject: &str, batch: &str) {
+        let queue = self.queue_option();
+        let line = format!("to cancel {subject}: worker{queue} --cancel-batch {batch}");
+        self.bar.suspend(|| self.report.line_on_stderr(&line));
+    }
+
+    /// The `-q` option for a suggested command, unless the queue is the default one.
     fn queue_option(&self) -> String {
-        match self.queue.name.as_str() {
+        match self.config.queue.name.as_str() {
             DEFAULT_QUEUE => String::new(),
             name => format!(" -q {}", quoted(name.as_bytes())),
         }
     }
 
-    /// How the tasks can be cancelled, if any may still be to be done.
-    fn tell_batch(&self) {
-        let counts = self.counts;
-        let are_done = self.args.wait && counts.done + counts.undone == counts.confirmed;
-        let batch = self.batch.as_ref().filter(|_| !are_done);
-        let these = match counts.confirmed {
-            0 => return,
-            1 => "this task",
-            _ => "these tasks",
-        };
-        if let Some(batch) = batch {
-            let queue = self.queue_option();
-            let line = format!("to cancel {these}: worker{queue} --cancel-batch {batch}");
-            self.report.line_on_stderr(&line);
-        }
+    pub fn connected(&self, address: &str) {
+        self.bar
+            .suspend(|| self.report.detail(&format!("connected to {address}")));
     }
 
-    /// A connection stands, to this address.
-    pub(super) fn connected(&mut self, address: &str) {
-        self.detail(&format!("connected to {address}"));
-    }
-
-    /// The broker cannot be reached, and is tried again.
-    pub(super) fn retrying(&self, fault: &Fault) {
+    pub fn retrying(&self, fault: &Fault) {
         self.warn(&format!("{fault}; retrying (--retry-for)"));
     }
 
-    /// Tells what happens while tasks are still tried.
-    pub(super) fn notice(&mut self, notice: Notice) {
+    /// Reports a problem that the publisher is still retrying.
+    pub fn notice(&self, notice: Notice) {
         match notice {
             Notice::Lost { fault, again } => self.warn(&match again {
                 0 => fault.to_string(),
@@ -224,7 +184,7 @@ impl<'a> Reporter<'a> {
                 waiting,
                 refusal,
             } => {
-                let why = describe(&refusal, &queue, self.queue.declare);
+                let why = describe(&refusal, &queue, self.config.queue.declare);
                 let what = match waiting {
                     1 => "it".to_owned(),
                     count => format!("{count} tasks"),
@@ -238,26 +198,34 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Shows the progress.
-    pub(super) fn progress(&mut self, pending: &Pending) {
-        let counts = self.counts;
-        if !self.args.is_list() {
-            self.bar.one_result();
-        } else if self.args.wait && pending.is_over() {
-            let tasks = counts.sent.saturating_sub(counts.failed);
-            self.bar.results(counts.done, counts.undone, tasks);
-        } else {
-            let bytes = self.size.map(|size| (pending.read.bytes, size));
-            self.bar.sending(bytes, counts.sent, counts.confirmed);
+    /// Explains why no result is arriving.
+    pub fn stall(&self, stall: Stall) {
+        const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker --empty), and \
+                                   only Ctrl+C or --wait-timeout ends this wait";
+        let name = &self.config.queue.name;
+        match stall {
+            Stall::NoWorker => self.note(&format!("no worker is on queue `{name}`; waiting")),
+            Stall::QueueEmpty { has_workers: false } => self.warn(&format!(
+                "no worker is on queue `{name}`, and it is empty; unless the remaining tasks are \
+                 delayed or on a paused or stopping worker, {CONSEQUENCE}"
+            )),
+            Stall::QueueEmpty { has_workers: true } => self.note(&format!(
+                "queue `{name}` is empty; unless the remaining tasks are running or delayed, \
+                 {CONSEQUENCE}"
+            )),
         }
     }
 
-    /// Tells how a bulk send went, as a whole.
-    pub(super) fn summarize(&mut self, skipped: u64, took: Duration) {
-        let counts = self.counts;
-        let (sent, confirmed, failed) = (counts.sent, counts.confirmed, counts.failed);
-        let (done, undone, unanswered) = (counts.done, counts.undone, counts.unanswered);
-        let not_sent = counts.not_sent;
+    /// Prints the summary of a bulk send.
+    pub fn send_summary(&mut self, summary: &Summary) {
+        let SendCounts {
+            sent,
+            confirmed,
+            failed,
+            not_sent,
+            skipped,
+            unanswered,
+        } = summary.counts;
         let mut line = format!("sent {sent}, confirmed {confirmed}, failed {failed}");
         let mut fields = json!({
             "sent": sent,
@@ -272,44 +240,52 @@ impl<'a> Reporter<'a> {
             let _ = write!(line, ", skipped {skipped}");
             fields["skipped"] = json!(skipped);
         }
-        if self.args.wait {
+        if self.config.waits {
+            let ResultCounts { done, failed } = summary.results;
             let _ = write!(
                 line,
-                "; outcomes: done {done}, failed {undone}, unanswered {unanswered}"
+                "; outcomes: done {done}, failed {failed}, unanswered {unanswered}"
             );
             fields["outcomes_done"] = json!(done);
-            fields["outcomes_failed"] = json!(undone);
+            fields["outcomes_failed"] = json!(failed);
             fields["outcomes_unanswered"] = json!(unanswered);
         }
-        if let Some(unsent) = self.unsent.as_ref().and_then(Unsent::summary) {
+        if let Some(unsent) = &summary.unsent {
             let _ = write!(line, "; {unsent}");
         }
-        fields["duration_ms"] = json!(milliseconds(took));
-        self.report.line_on_stderr(&line);
-        self.tell_batch();
-        if let Some(batch) = &self.batch {
+        fields["duration_ms"] = json!(milliseconds(summary.elapsed));
+        if let Some(batch) = &summary.batch {
             fields["batch"] = json!(batch);
         }
+        self.summary(&line, fields);
+    }
+
+    /// Prints the summary of `--collect`.
+    pub fn collect_summary(&mut self, results: ResultCounts) {
+        let ResultCounts { done, failed } = results;
+        let collected = results.total();
+        let line = format!("collected {collected}: done {done}, failed {failed}");
+        let fields = json!({ "collected": collected, "done": done, "failed": failed });
+        self.summary(&line, fields);
+    }
+
+    fn summary(&mut self, line: &str, fields: Fields) {
+        self.report.line_on_stderr(line);
         self.report.silent("summary", || fields);
         self.report.flush();
     }
 
-    /// Something that may need the user's attention.
-    pub(super) fn warn(&self, text: &str) {
+    pub fn warn(&self, text: &str) {
         self.bar.suspend(|| self.report.warn(text));
     }
 
-    pub(super) fn note(&self, text: &str) {
+    pub fn note(&self, text: &str) {
         self.bar.suspend(|| self.report.note(text));
-    }
-
-    pub(super) fn detail(&self, text: &str) {
-        self.bar.suspend(|| self.report.detail(text));
     }
 }
 
-fn fields(pending: &PendingTask) -> Fields {
-    let mut fields = json!({ "id": pending.task.id() });
-    insert_body(&mut fields, &pending.task.body);
+fn task_fields(task: &Task) -> Fields {
+    let mut fields = json!({ "id": task.id() });
+    insert_body(&mut fields, &task.body);
     fields
 }

@@ -1,46 +1,47 @@
-//! Messages on a task's behalf - retries, dead letters, counted copies, results - published on a
-//! thread of their own.
+//! Publishes the worker's retries, dead letters, counted copies and results on a separate thread.
 //!
-//! It has a connection of its own, made when it is first needed: a broker that is low on memory or
-//! disk blocks a connection that publishes, and acknowledgements must still pass. A message's
-//! verdict comes when the broker has confirmed it, however long that takes; what the worker
-//! acknowledges after that is safe elsewhere.
+//! The thread opens its own connection on first use: during a memory or disk alarm the broker
+//! blocks connections that publish, and acks must still get through. A message's outcome is
+//! reported only after its confirm, so the worker can then safely acknowledge the original task.
 
 use super::core::{Outgoing, PublishOutcome};
 use super::inbox::Outbox;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, refusal, spawn};
 use crate::publisher::core::{Config, Core, Input, Notice, Scope, Sent, Size, Upkeep};
-use crate::publisher::{Driver, PublisherHooks, WINDOW_BYTES, core as publishing};
+use crate::publisher::{
+    Client, ConfirmHandler, ConnectionEvent, Driver, MessageSource, WINDOW_BYTES,
+    core as publishing,
+};
 use crate::queues::{Declare, QueueType, WorkQueue};
 use crate::task::Task;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::time::{Duration, Instant};
 
-/// What the messages are, as the user is told where they wait.
-const WHAT: &str = "retries and dead letters";
+/// How warnings refer to the published messages.
+const SUBJECT: &str = "retries and dead letters";
 
 /// How many messages to one destination may be unconfirmed.
 const WINDOW: usize = 256;
 
-/// How many groups of requests are taken in before anything else is looked at.
-const AT_ONCE: usize = 16;
+/// Maximum number of request groups taken before the driver checks for other events.
+const MAX_GROUPS_PER_TURN: usize = 16;
 
-/// A lost connection is told by the worker; this many in a row are told too.
+/// Consecutive lost connections before a warning. The worker already reports an ordinary outage.
 const LOSSES_BEFORE_WARNING: u32 = 5;
 
 type Requests = Vec<Input<Task>>;
 
-/// The way to the publisher. Its verdicts come to the inbox.
+/// The handle to the publisher thread, whose outcomes arrive in the worker's inbox.
 pub struct Publishing {
     queue: WorkQueue,
     connector: Connector,
     outbox: Outbox,
-    /// It is started when it is first needed.
+    /// The channel to the thread, which starts on first use.
     requests: Option<Sender<Requests>>,
-    /// What is to be passed on, together: messages that come one by one leave one by one, too, which
-    /// costs the broker several times as much.
-    waiting: Requests,
+    /// Requests to send as one group. Publishing messages one by one costs the broker several times
+    /// as much.
+    buffered: Requests,
 }
 
 impl Publishing {
@@ -54,15 +55,14 @@ impl Publishing {
             connector,
             outbox,
             requests: None,
-            waiting: Vec::new(),
+            buffered: Vec::new(),
         }
     }
 
-    /// Publishes a message, with the next [`Publishing::pass_on`]. The work queue's real
-    /// type as far as it is known counts the first time.
+    /// Buffers a message until [`Publishing::pass_on`]. `queue_type`, the work queue's type if
+    /// known, is only used by the first call.
     ///
-    /// # Errors
-    /// Where no thread can be started for it.
+    /// Fails if the thread cannot be started.
     pub(super) fn publish(
         &mut self,
         mut outgoing: Outgoing,
@@ -76,20 +76,20 @@ impl Publishing {
         if self.requests.is_none() {
             self.requests = Some(self.start(queue_type)?);
         }
-        self.waiting.push(Input::Message(outgoing));
+        self.buffered.push(Input::Message(outgoing));
         Ok(())
     }
 
-    /// Has this message not sent any more, if it still can be.
+    /// Withdraws a message, unless it has already been published.
     pub(super) fn withdraw(&mut self, number: u64) {
-        self.waiting.push(Input::Withdraw(number));
+        self.buffered.push(Input::Withdraw(number));
     }
 
-    /// Passes on what was asked for.
+    /// Sends the buffered requests to the thread.
     pub(super) fn pass_on(&mut self) {
-        if let (Some(requests), false) = (&self.requests, self.waiting.is_empty()) {
+        if let (Some(requests), false) = (&self.requests, self.buffered.is_empty()) {
             // The thread ends only when this sender is dropped, or the user wants to stop at once.
-            let _ = requests.send(std::mem::take(&mut self.waiting));
+            let _ = requests.send(std::mem::take(&mut self.buffered));
         }
     }
 
@@ -97,10 +97,11 @@ impl Publishing {
         let (sender, requests) = unbounded();
         let mut relay = Relay {
             requests,
-            is_over: false,
+            is_closed: false,
             outbox: self.outbox.clone(),
             declare: self.queue.declare,
             losses: 0,
+            has_reported_limit: false,
         };
         let connector = self.connector.clone();
         let config = Config {
@@ -119,65 +120,84 @@ impl Publishing {
         spawn("publisher", move || {
             let (mut core, ended) = Driver::new(connector, core, &mut relay).run();
             if let Err(fault) = ended {
-                relay.leave(&mut core, &PublishOutcome::Undecided(fault));
+                relay.abandon(&mut core, &PublishOutcome::Undecided(fault));
             }
         })?;
         Ok(sender)
     }
 }
 
-/// Passes on what the worker wants, and the verdicts.
+/// The publisher's client, which relays the worker's requests and their outcomes.
 struct Relay {
     requests: Receiver<Requests>,
-    /// The worker wants nothing more.
-    is_over: bool,
+    /// Whether the worker has dropped its handle.
+    is_closed: bool,
     outbox: Outbox,
     declare: Declare,
     /// Connections lost since something was confirmed.
     losses: u32,
+    /// Whether a broker limit has been reported since the last confirm.
+    has_reported_limit: bool,
 }
 
 impl Relay {
-    fn tell(&self, number: u64, verdict: PublishOutcome) {
+    fn report(&self, number: u64, outcome: PublishOutcome) {
         self.outbox
-            .input(super::core::Input::PublishOutcome(number, verdict));
+            .input(super::core::Input::PublishOutcome(number, outcome));
     }
 
-    /// Gives up all that has no verdict.
-    fn leave(&self, core: &mut Core<Task>, verdict: &PublishOutcome) {
+    fn limit_reached(&mut self, fault: &Fault) {
+        if !self.has_reported_limit {
+            self.has_reported_limit = true;
+            self.outbox
+                .warn(format!("{SUBJECT} are waiting: {fault}; retrying"));
+        }
+    }
+
+    /// Reports `outcome` for every unfinished message.
+    fn abandon(&self, core: &mut Core<Task>, outcome: &PublishOutcome) {
         for (number, ..) in core.take_unfinished() {
-            self.tell(number, verdict.clone());
+            self.report(number, outcome.clone());
         }
     }
 }
 
-impl PublisherHooks for Relay {
+impl Client for Relay {}
+
+impl MessageSource for Relay {
     type Payload = Task;
-    type Arrival = Requests;
+    type Item = Requests;
 
     fn inbox(&self) -> Option<&Receiver<Requests>> {
-        (!self.is_over).then_some(&self.requests)
+        (!self.is_closed).then_some(&self.requests)
     }
 
-    fn accept(&mut self, came: Option<Requests>, core: &mut Core<Task>, now: Instant) {
-        match came {
+    fn accept(&mut self, item: Option<Requests>, core: &mut Core<Task>, now: Instant) {
+        match item {
             Some(inputs) => inputs.into_iter().for_each(|input| core.handle(input, now)),
-            None => self.is_over = true,
+            None => self.is_closed = true,
         }
     }
 
     fn feed(&mut self, core: &mut Core<Task>, now: Instant) {
-        for input in self.requests.try_iter().take(AT_ONCE).flatten() {
+        for input in self.requests.try_iter().take(MAX_GROUPS_PER_TURN).flatten() {
             core.handle(input, now);
         }
     }
 
-    fn verdict(&mut self, verdict: publishing::PublishOutcome<Task>) -> Result<(), Fault> {
+    fn is_done(&self, core: &mut Core<Task>) -> bool {
+        self.is_closed && core.is_idle()
+    }
+}
+
+impl ConfirmHandler<Task> for Relay {
+    fn on_outcome(&mut self, outcome: publishing::PublishOutcome<Task>) -> Result<(), Fault> {
         use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
-        match verdict {
+        match outcome {
             Confirmed { number, queue, .. } => {
                 self.losses = 0;
-                self.tell(number, PublishOutcome::Confirmed(queue.to_string()));
+                self.has_reported_limit = false;
+                self.report(number, PublishOutcome::Confirmed(queue.to_string()));
             }
             Refused {
                 number,
@@ -188,52 +208,55 @@ impl PublisherHooks for Relay {
                 let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
                 let queue = fault.reply().and_then(refusal::missing_queue);
                 let missing = queue.filter(|_| is_not_declared).map(missing);
-                self.tell(number, PublishOutcome::Refused(missing.unwrap_or(fault)));
+                self.report(number, PublishOutcome::Refused(missing.unwrap_or(fault)));
             }
             Withdrawn {
                 number,
                 sent: Sent::No,
-            } => self.tell(number, PublishOutcome::Withdrawn),
+            } => self.report(number, PublishOutcome::Withdrawn),
             Withdrawn { number, .. } => {
                 let fault = Fault::new(Kind::Lost, "the broker has not confirmed it");
-                self.tell(number, PublishOutcome::Undecided(fault));
+                self.report(number, PublishOutcome::Undecided(fault));
             }
         }
         Ok(())
     }
 
-    fn notice(&mut self, notice: Notice) {
+    fn on_connection(&mut self, event: ConnectionEvent<'_>) {
+        if let ConnectionEvent::LimitReached(fault) = event {
+            self.limit_reached(fault);
+        }
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
         self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
         self.outbox.warn(match notice {
             Notice::Lost { fault, again: 1.. } if self.losses == LOSSES_BEFORE_WARNING => {
-                format!("{WHAT} are waiting: {fault}; retrying")
+                format!("{SUBJECT} are waiting: {fault}; retrying")
             }
             Notice::Refused { queue, refusal, .. } => {
                 let why = publishing::describe(&refusal, &queue, self.declare);
-                format!("{WHAT} are waiting: {why}; retrying")
+                format!("{SUBJECT} are waiting: {why}; retrying")
             }
             Notice::Blocked(why) => {
-                format!("the broker accepts no messages for now ({why}); {WHAT} are waiting")
+                format!("the broker accepts no messages for now ({why}); {SUBJECT} are waiting")
             }
             Notice::Lost { .. } | Notice::Unblocked => return,
         });
     }
 
-    /// Nobody lets us in. Another message is another try.
-    fn give_up(&mut self, fault: Fault, core: &mut Core<Task>) -> Result<(), Fault> {
+    /// Refuses the waiting messages after a permanent error. The next message triggers a new
+    /// attempt.
+    fn on_give_up(&mut self, fault: Fault, core: &mut Core<Task>) -> Result<(), Fault> {
         if fault.kind == Kind::Interrupted {
             return Err(fault);
         }
-        self.leave(core, &PublishOutcome::Refused(fault));
+        self.abandon(core, &PublishOutcome::Refused(fault));
         Ok(())
-    }
-
-    fn is_done(&self, core: &mut Core<Task>) -> bool {
-        self.is_over && core.is_idle()
     }
 }
 
-/// A queue next to the work queue that is neither there nor to be declared.
+/// The error for an auxiliary queue that is missing under `--no-declare`.
 pub(super) fn missing(queue: &str) -> Fault {
     let text = format!(
         "there is no queue `{queue}`, where failed tasks go; with --no-declare it must be made \

@@ -95,7 +95,7 @@ fn a_list_is_cancelled_by_the_line_that_sending_it_has_told() {
     let list = Scratch::file("list", env::numbered(3000));
     let ended = env::new_task(broker, queue, &["-f", list.as_str()]).expect(0);
     sent(broker, queue, &["another"]);
-    let told = ended.stderr.lines().last().unwrap();
+    let told = ended.stderr.lines().next().unwrap();
     let (_, told) = told.split_once("worker ").unwrap();
     let told: Vec<&str> = told.split(' ').collect();
     assert_eq!(told[..3], ["-q", queue, "--cancel-batch"]);

@@ -15,7 +15,9 @@ fn each_line_stands_behind_its_task() {
     let expected = format!("a\tone\na\t\na\ttwo\n{other}\tone\n{other}\t\n{other}\ttwo\n");
     assert_eq!(ended.stdout, expected);
     let expected = format!("a\toops\na\tagain\n{other}\toops\n{other}\tagain\n");
-    assert!(ended.stderr.starts_with(&expected), "{ended}");
+    let (batch, output) = ended.stderr.split_once('\n').unwrap();
+    assert!(batch.starts_with("to cancel these tasks: "), "{ended}");
+    assert!(output.starts_with(&expected), "{ended}");
     let ended = asking(broker, &admin.queue, &["--tag", "alone"]).ended();
     assert_eq!(ended.expect(0).stdout, "alone\tone\nalone\t\nalone\ttwo\n");
 }

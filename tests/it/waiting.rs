@@ -219,6 +219,7 @@ fn a_reader_that_goes_away_ends_the_wait() {
     running.message("gone");
     // stdin stays open: it is not the end of the input that ends the command.
     writeln!(stdin, "1").unwrap();
+    assert!(running.message("").starts_with("to cancel these tasks: "));
     // Quietly, as `head` wants it.
     let said = running.message("");
     let (_, name) = said.split_once(" --collect ").unwrap();

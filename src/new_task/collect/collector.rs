@@ -1,67 +1,158 @@
-//! Receives results, prints them, and notes in the broker that they were collected, before it
-//! forgets them.
+//! The event loop of `--collect`. Each result is printed, then journalled, then acknowledged.
 
-use super::journal;
-use super::state::{ResultKey, State};
+use crate::amqp::connector::Connector;
 use crate::amqp::{
     AckMode, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Prefetch,
 };
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
-use crate::new_task::awaited::{TaskResult, no_result_since};
+use crate::new_task::counts::ResultCounts;
 use crate::new_task::reporter::Reporter;
+use crate::new_task::results::{
+    Printer, ResultKey, StallWatch, State, TaskResult, journal, wait_deadline,
+};
 use crate::output::progress::TICK;
-use crate::queues::{ResultsQueue, consumer_timeout};
+use crate::queues::{QueueName, ResultsQueue, consumer_timeout};
+use std::cell::RefCell;
 use std::collections::HashSet;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// How many results are delivered that are not acknowledged: a slow reader is to hold up the broker, not to
-/// fill the memory. More come only when all of these wait for their turn.
+/// The initial prefetch, which keeps results in the broker when stdout is slow. It doubles whenever
+/// held results fill it.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
-/// How often the state is read while nothing comes: others may send, or collect as well.
-const LOOK: Duration = Duration::from_secs(2);
+/// How often an idle collector reads the journal, which other senders and collectors may update.
+const JOURNAL_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Collects results.
-pub(super) struct Collector<'a> {
-    pub(super) queue: ResultsQueue,
-    /// What is noted in the broker, and all that was printed here.
-    pub(super) state: State,
-    /// Those that came here and are of failures.
-    pub(super) failed: HashSet<ResultKey>,
-    pub(super) reporter: Reporter<'a>,
-    /// When something came last.
-    pub(super) last: Instant,
+/// A connection that is lost sooner than this counts as a failed attempt for `--retry-for`.
+const MIN_UPTIME: Duration = Duration::from_secs(1);
+
+/// The settings of a [`Collector`].
+pub struct CollectorConfig {
+    pub queue: ResultsQueue,
+    pub work_queue: QueueName,
+    pub wait_timeout: Option<Duration>,
 }
 
-impl Collector<'_> {
-    /// Collects over this connection.
-    pub(super) fn collect(
+/// Consumes one result set.
+pub struct Collector<'a, 'r> {
+    config: CollectorConfig,
+    /// The journal's state, merged with the results printed here.
+    state: State,
+    /// The number of successful results received here.
+    done: u64,
+    /// The failed results received here, each of which a later success may replace.
+    failed: HashSet<ResultKey>,
+    printer: Printer,
+    reporter: &'a mut Reporter<'r>,
+    stall_watch: StallWatch,
+    last_delivery: Instant,
+}
+
+impl<'a, 'r> Collector<'a, 'r> {
+    pub fn new(
+        config: CollectorConfig,
+        state: State,
+        printer: Printer,
+        reporter: &'a mut Reporter<'r>,
+    ) -> Self {
+        Self {
+            config,
+            state,
+            done: 0,
+            failed: HashSet::new(),
+            printer,
+            reporter,
+            stall_watch: StallWatch::default(),
+            last_delivery: Instant::now(),
+        }
+    }
+
+    pub fn counts(&self) -> ResultCounts {
+        ResultCounts {
+            done: self.done,
+            failed: self.failed.len() as u64,
+        }
+    }
+
+    /// The number of results that nobody has collected yet.
+    pub fn remaining(&self) -> u64 {
+        self.state.progress().waiting
+    }
+
+    /// Collects until the set is complete, including tasks that are added meanwhile.
+    pub fn run(&mut self, connector: &Connector) -> Result<(), Fault> {
+        let outcome = self.run_connections(connector);
+        if self.printer.printed().is_empty() {
+            return outcome;
+        }
+        // Keep the next collector from printing these results again.
+        let append = |mut connection: Connection| {
+            journal::append(&mut connection, &self.config.queue, self.printer.printed())?;
+            let _ = connection.close();
+            Ok(())
+        };
+        let appended = journal::for_cleanup(connector).begin(None, append, |_| {});
+        outcome.and(appended)
+    }
+
+    fn run_connections(&mut self, connector: &Connector) -> Result<(), Fault> {
+        let when_cancelled = &connector.options.when_cancelled;
+        let this = RefCell::new(self);
+        let retrying = |fault: &Fault| this.borrow().reporter.retrying(fault);
+        let collect = |connection| this.borrow_mut().run_connection(connection, when_cancelled);
+        while let Some(lost) = connector.begin(None, collect, retrying)? {
+            retrying(&lost);
+        }
+        Ok(())
+    }
+
+    /// Collects over one connection. Returns the cause if a working connection was lost.
+    fn run_connection(
+        &mut self,
+        mut connection: Connection,
+        when_cancelled: &WhenCancelled,
+    ) -> Result<Option<Fault>, Fault> {
+        let started = Instant::now();
+        self.reporter.connected(connection.address());
+        let Err(fault) = self.collect(&mut connection, when_cancelled) else {
+            let _ = connection.close();
+            return Ok(None);
+        };
+        let fault = connection.diagnose(fault);
+        let has_worked = self.last_delivery > started || started.elapsed() > MIN_UPTIME;
+        if fault.is_transient() && has_worked {
+            return Ok(Some(fault));
+        }
+        Err(fault)
+    }
+
+    fn collect(
         &mut self,
         connection: &mut Connection,
         when_cancelled: &WhenCancelled,
     ) -> Result<(), Fault> {
         let channel = connection.channel()?;
-        // They come again.
-        self.reporter.printer.written.clear();
+        // Unacknowledged results of the previous connection will be redelivered.
+        drop(self.printer.take_acks());
         let mut prefetch = PREFETCH;
         let mut consuming = self.consume(connection, &channel, prefetch)?;
-        let mut came = 0;
-        let mut looked = Instant::now();
-        // All was there at the last look, but for what may have been on its way here.
-        let mut is_over = false;
+        let mut delivered = 0;
+        let mut last_read = Instant::now();
+        // Whether the last journal read found the set complete. Deliveries may still be in transit.
+        let mut is_finished = false;
         loop {
             let is_complete = self.state.is_complete();
             let is_idle = self.is_settled() && !is_complete;
             let limit = if is_idle { TICK } else { Duration::ZERO };
             match consuming.wait(when_cancelled, limit) {
                 ConsumerEvent::Delivery(delivery) => {
-                    is_over = false;
-                    came += 1;
-                    self.take(delivery)?;
-                    // Those that are here already are noted together.
-                    if self.reporter.printer.written.len() < usize::from(PREFETCH.get()) {
+                    is_finished = false;
+                    delivered += 1;
+                    self.receive(delivery)?;
+                    // Journal all available results in one update.
+                    if self.printer.pending_acks() < usize::from(PREFETCH.get()) {
                         continue;
                     }
                 }
@@ -80,40 +171,38 @@ impl Collector<'_> {
             if is_cancelled(when_cancelled) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
             }
-            if is_over {
+            if is_finished {
                 break;
             }
-            no_result_since(self.last, self.reporter.args.wait_timeout, now)?;
-            if self.reporter.bar.is_visible() {
-                let counts = self.state.counts();
-                let bar = &mut self.reporter.bar;
-                bar.results(counts.done, counts.failed, counts.sent);
+            wait_deadline(self.last_delivery, self.config.wait_timeout, now)?;
+            if self.reporter.has_bar() {
+                self.reporter.draw_collecting(self.state.progress());
             }
-            if is_complete || looked + LOOK <= now {
-                let (ready, state) = journal::read(connection, &self.queue)?;
-                looked = Instant::now();
+            if is_complete || last_read + JOURNAL_POLL_INTERVAL <= now {
+                let (ready, state) = journal::read(connection, &self.config.queue)?;
+                last_read = Instant::now();
                 self.state.merge(&state);
                 self.drop_collected();
                 self.print_due()?;
-                is_over = ready == 0 && self.state.is_complete() && self.is_settled();
+                is_finished = ready == 0 && self.state.is_complete() && self.is_settled();
+                self.check_for_stall(connection, now);
             }
-            let most = usize::from(prefetch.get());
-            if came >= most && self.reporter.printer.held() >= most {
-                // All that may be delivered wait for their turn. What came before does not count for another
-                // consumer.
+            let capacity = usize::from(prefetch.get());
+            if delivered >= capacity && self.printer.held() >= capacity {
+                // Held results fill the prefetch. They do not count against a new consumer.
                 for delivery in consuming.cancel()? {
-                    self.take(delivery)?;
+                    self.receive(delivery)?;
                 }
                 drop(consuming);
                 prefetch = prefetch.saturating_add(prefetch.get());
                 consuming = self.consume(connection, &channel, prefetch)?;
-                came = 0;
+                delivered = 0;
             }
         }
         drop(consuming);
-        // Another collector that has not noticed yet keeps them. If not, they expire.
-        let deleted = channel.delete_unused(&self.queue.name);
-        let _ = deleted.and_then(|()| channel.delete_unused(&self.queue.state().name));
+        // Deletion fails while another collector is consuming. Queues that remain will expire.
+        let deleted = channel.delete_unused(&self.config.queue.name);
+        let _ = deleted.and_then(|()| channel.delete_unused(&self.config.queue.state().name));
         Ok(())
     }
 
@@ -123,7 +212,7 @@ impl Collector<'_> {
         channel: &'c Channel,
         prefetch: NonZeroU16,
     ) -> Result<Consuming<'c>, Fault> {
-        let queue = &self.queue;
+        let queue = &self.config.queue;
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
             settlement: AckMode::ByUs,
@@ -139,92 +228,90 @@ impl Collector<'_> {
         })
     }
 
-    fn is_settled(&self) -> bool {
-        let printer = &self.reporter.printer;
-        printer.written.is_empty() && printer.printed.is_empty()
-    }
-
-    /// Notes what was printed. Then the broker may forget it.
-    fn settle(&mut self, connection: &mut Connection, channel: &Channel) -> Result<(), Fault> {
-        let printer = &mut self.reporter.printer;
-        if !printer.printed.is_empty() {
-            journal::add(connection, &self.queue, &printer.printed)?;
-            printer.printed = State::default();
+    /// Polls the work queue when results have stopped, and reports a likely cause.
+    fn check_for_stall(&mut self, connection: &mut Connection, now: Instant) {
+        let due = self.stall_watch.next_poll(self.last_delivery);
+        if due.is_none_or(|due| due > now) || self.remaining() == 0 {
+            return;
         }
-        channel.ack_all(std::mem::take(&mut printer.written))
+        let queue = self.config.work_queue.as_str();
+        let reply = connection
+            .channel()
+            .and_then(|channel| channel.inspect(queue));
+        if let Some(stall) = self.stall_watch.on_poll(reply, self.last_delivery, now) {
+            self.reporter.stall(stall);
+        }
     }
 
-    /// Prints a result, in its turn.
-    fn take(&mut self, delivery: Delivery) -> Result<(), Fault> {
-        self.last = Instant::now();
+    fn is_settled(&self) -> bool {
+        self.printer.pending_acks() == 0 && self.printer.printed().is_empty()
+    }
+
+    /// Journals the printed results, then acknowledges them.
+    fn settle(&mut self, connection: &mut Connection, channel: &Channel) -> Result<(), Fault> {
+        if !self.printer.printed().is_empty() {
+            journal::append(connection, &self.config.queue, self.printer.printed())?;
+            self.printer.clear_printed();
+        }
+        channel.ack_all(self.printer.take_acks())
+    }
+
+    /// Passes a result to the printer, unless it is a duplicate.
+    fn receive(&mut self, delivery: Delivery) -> Result<(), Fault> {
+        self.last_delivery = Instant::now();
         let token = delivery.token;
         let key = delivery.properties.correlation_id();
         let Some(key) = key.and_then(ResultKey::parse) else {
             self.reporter
                 .warn("a message that is no result was removed from the results queue");
-            self.reporter.printer.written.push(token);
+            self.printer.discard(token);
             return Ok(());
         };
         let mut result = TaskResult::new(key, delivery);
         result.number = self.state.number(key);
         result.body.get_or_insert_default();
         let is_done = result.is_success();
-        let printer = &mut self.reporter.printer;
-        let ordered = printer.ordered.as_mut();
-        let needless = if self.state.has(key, is_done) {
-            Some(token)
-        } else if is_done && self.failed.remove(&key) {
-            // The task had failed, and was sent again: its last result counts.
-            self.reporter.counts.undone -= 1;
-            printer
-                .written
-                .extend(ordered.and_then(|ordered| ordered.drop_out(key)));
-            None
-        } else {
-            ordered.and_then(|ordered| ordered.renew(key, token))
-        };
-        if let Some(needless) = needless {
-            printer.written.push(needless);
+        if self.state.has(key, is_done) {
+            self.printer.discard(token);
             return Ok(());
         }
-        if !is_done {
+        if is_done && self.failed.remove(&key) {
+            // The task was replayed, and its success replaces the failure.
+            self.printer.discard_held(key);
+        } else if self.printer.merge_duplicate(key, token) {
+            return Ok(());
+        }
+        if is_done {
+            self.done += 1;
+        } else {
             self.failed.insert(key);
         }
-        self.reporter.result(result)?;
+        self.printer.accept(result, self.reporter)?;
         self.print_due()
     }
 
-    /// What waits here came to another collector as well, if a connection broke.
+    /// Drops held results that another collector printed after a lost connection requeued them.
     fn drop_collected(&mut self) {
-        let printer = &mut self.reporter.printer;
-        let Some(ordered) = &mut printer.ordered else {
-            return;
-        };
-        for (key, token) in ordered.drop_collected(|key, is_done| self.state.has(key, is_done)) {
-            let counts = &mut self.reporter.counts;
-            let has_failed = self.failed.remove(&key);
-            *(if has_failed {
-                &mut counts.undone
-            } else {
-                &mut counts.done
-            }) -= 1;
-            printer.written.extend(token);
+        for key in self.printer.discard_collected(&self.state) {
+            if !self.failed.remove(&key) {
+                self.done -= 1;
+            }
         }
     }
 
-    /// Prints those whose turn has come, where results are kept in order.
+    /// Prints the held results that no longer wait for an earlier one.
     fn print_due(&mut self) -> Result<(), Fault> {
         loop {
-            self.state.merge(&self.reporter.printer.printed);
+            self.state.merge(self.printer.printed());
             let due = match self.state.next() {
                 Some(next) => next,
-                // All had their turn: these are of tasks that had failed before.
+                // Any results still held are successes of tasks that had failed before.
                 None if self.state.is_complete() => ResultKey::LAST,
                 None => return Ok(()),
             };
-            let held = self.reporter.printer.held();
-            self.reporter.print_until(due)?;
-            if self.reporter.printer.held() == held {
+            let held = self.printer.held();
+            self.printer.print_until(due, self.reporter)?;
+            if self.printer.held() == held {
                 return Ok(());
             }
         }

@@ -4,19 +4,15 @@ fn enough(text: &str) -> Halt {
     text.parse().unwrap()
 }
 
-fn counts(done: u64, undone: u64) -> Counts {
-    Counts {
-        done,
-        undone,
-        ..Counts::default()
-    }
+fn counts(done: u64, failed: u64) -> ResultCounts {
+    ResultCounts { done, failed }
 }
 
 #[test]
-fn what_it_looks_like() {
-    assert_eq!(enough("never").how, How::Never);
-    assert_eq!(enough("soon,fail=1").how, How::Soon);
-    assert_eq!(enough("now,fail=1").how, How::Now);
+fn syntax_is_checked() {
+    assert_eq!(enough("never").mode, HaltMode::Never);
+    assert_eq!(enough("soon,fail=1").mode, HaltMode::Soon);
+    assert_eq!(enough("now,fail=1").mode, HaltMode::Now);
     for text in [
         "",
         "soon",
@@ -82,45 +78,5 @@ fn enough_successes_are_a_success() {
     assert_eq!(
         enough("now,fail=1").exit_code(counts(1, 1)),
         ExitCode::FAILURE
-    );
-}
-
-fn queue() -> WorkQueue {
-    WorkQueue {
-        name: "q".parse().unwrap(),
-        queue_type: None,
-        max_priority: None,
-        declare: Declare::Yes,
-    }
-}
-
-fn ready(ready: u32) -> Declared {
-    let consumers = 0;
-    Declared { ready, consumers }
-}
-
-#[test]
-fn as_many_pass_as_there_is_room_for() {
-    let queue = queue();
-    let now = Instant::now();
-    let mut backlog = Backlog::new(NonZeroU32::new(3).unwrap(), Duration::ZERO, now);
-    assert_eq!((backlog.room, backlog.next_look), (0, now));
-    assert_eq!(backlog.looked(Ok(ready(1)), &queue, now).unwrap(), None);
-    assert_eq!((backlog.room, backlog.next_look), (2, now + POLL));
-}
-
-#[test]
-fn a_full_queue_is_waited_for_and_then_given_up() {
-    let queue = queue();
-    let now = Instant::now();
-    let mut backlog = Backlog::new(NonZeroU32::new(3).unwrap(), 2 * POLL, now);
-    let just_full = backlog.looked(Ok(ready(3)), &queue, now);
-    assert_eq!(just_full.unwrap(), Some(3));
-    let still = backlog.looked(Ok(ready(9)), &queue, now + POLL);
-    assert_eq!(still.unwrap(), None);
-    assert!(
-        backlog
-            .looked(Ok(ready(3)), &queue, now + 2 * POLL)
-            .is_err()
     );
 }

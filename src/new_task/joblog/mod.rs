@@ -1,132 +1,144 @@
-//! The log of results (`--joblog`), in the format of GNU parallel, and what it says of an earlier run
-//! (`--resume`).
+//! The job log (`--joblog`), and resuming from it (`--resume`).
 
-use super::args::NewTaskArgs;
-use super::awaited::TaskResult;
-use super::input::Batch;
-use crate::base::{Fault, Kind, MARK, escape, without_mark};
+mod format;
+
+use super::bounded_line::{self, LineEnd, MAX_LINE};
+use super::input::Chunk;
+use super::results::TaskResult;
+use crate::base::{Fault, Kind, MARK, without_mark};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
-use std::borrow::Cow;
+use format::{HEADER, command, format_line, parse_line};
 use std::collections::HashMap;
-use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufRead, BufReader, Read as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
-use std::time::UNIX_EPOCH;
+
+/// How to treat the existing content of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LogMode {
+    Overwrite,
+    /// Keep the lines of earlier `--collect` runs.
+    Append,
+    Resume(Resend),
+}
 
 /// Which of the logged tasks are sent again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Again {
-    /// None (`--resume`).
+pub enum Resend {
+    /// No logged task (`--resume`).
     Nothing,
-    /// Those that failed (`--resume-failed`).
+    /// The failed tasks (`--resume-failed`).
     Failed,
 }
 
-/// The tasks that a log has.
+/// The tasks in the log of an earlier run.
 #[derive(Debug, Default)]
-pub(super) struct LoggedTasks {
-    /// By their numbers: a hash of the command, as there may be millions, and whether the task is left out.
-    tasks: HashMap<u64, (u64, bool)>,
+pub struct LoggedTasks {
+    /// The tasks by sequence number.
+    tasks: HashMap<u64, LoggedTask>,
     hasher: RandomState,
 }
 
+#[derive(Debug)]
+struct LoggedTask {
+    /// A hash of the `Command` column, since a log may have millions of lines.
+    command_hash: u64,
+    is_skipped: bool,
+}
+
 impl LoggedTasks {
-    /// The highest number, 0 where there is no task.
-    pub(super) fn last(&self) -> u64 {
+    /// The highest sequence number, or 0 for an empty log.
+    pub fn last(&self) -> u64 {
         self.tasks.keys().max().copied().unwrap_or(0)
     }
 
-    /// Leaves out what is not to be sent again.
+    /// Removes the records that need not be sent again.
     ///
-    /// # Errors
-    /// The log is of another list ([`Kind::SetUp`]).
-    pub(super) fn leave_out(&self, batch: &mut Batch) -> io::Result<()> {
-        let before = batch.records.len();
+    /// Fails with [`Kind::SetUp`] if the log belongs to another list.
+    pub fn skip_logged(&self, chunk: &mut Chunk) -> io::Result<()> {
+        let before = chunk.records.len();
         let mut other = None;
-        batch.records.retain(|record| {
-            let Some((logged, is_left_out)) = self.tasks.get(&record.number) else {
+        chunk.records.retain(|record| {
+            let Some(logged) = self.tasks.get(&record.number) else {
                 return true;
             };
-            let is = |body| *logged == self.hasher.hash_one(command(&body).as_bytes());
-            // Where results were collected, the log has but the beginning of a long body.
+            let matches =
+                |body| logged.command_hash == self.hasher.hash_one(command(&body).as_bytes());
+            // A log written by `--collect` has only the start of a long body.
             let body = &record.body;
-            if !is(TaskBody::whole(body.clone())) && !is(TaskBody::repeated(body)) {
+            if !matches(TaskBody::whole(body.clone())) && !matches(TaskBody::repeated(body)) {
                 other.get_or_insert((record.number, task::line(body)));
             }
-            !is_left_out
+            !logged.is_skipped
         });
-        batch.skipped = (before - batch.records.len()) as u64;
+        chunk.skipped += (before - chunk.records.len()) as u64;
         other.map_or(Ok(()), |(number, body)| {
             let why = format!("it has another task {number} than the list, where that is `{body}`");
-            Err(another_list(&why))
+            Err(list_mismatch(&why))
         })
     }
 }
 
-/// The log is of another list than the one that is to be sent.
-pub(super) fn another_list(why: &str) -> io::Error {
+/// The error for a log that belongs to another list.
+pub fn list_mismatch(why: &str) -> io::Error {
     let text = format!("the log is of another list of tasks: {why} (--joblog); nothing was sent");
     io::Error::other(Fault::new(Kind::SetUp, text))
 }
 
-/// Takes a line for each task that has ended.
+/// A job log that is open for appending.
 #[derive(Debug)]
-pub(super) struct JobLog {
+pub struct JobLog {
     path: PathBuf,
     file: File,
-    /// Its last line was cut off.
-    was_cut: bool,
-    /// The tasks of an earlier run, where they matter.
-    pub(super) logged: Option<LoggedTasks>,
+    /// Whether an incomplete last line was removed.
+    was_truncated: bool,
+    /// The tasks of an earlier run, if the log was read.
+    logged: Option<LoggedTasks>,
 }
 
 impl JobLog {
-    /// The log as the options want it.
-    ///
-    /// # Errors
-    /// It cannot be used.
-    pub(super) fn open(args: &NewTaskArgs, report: &Report) -> Result<Option<Self>, Fault> {
-        let Some(path) = &args.joblog else {
-            return Ok(None);
-        };
-        // What is in it was collected before, unless it is a pipe, which keeps nothing.
+    pub fn open(path: &Path, mode: LogMode, report: &Report) -> Result<Self, Fault> {
+        // A pipe has no earlier content to keep.
         let is_pipe = path.metadata().is_ok_and(|metadata| !metadata.is_file());
-        let adds = args.collect.is_some() && !is_pipe;
-        let again = match (args.resume_failed, args.resume || adds) {
-            (true, _) => Some(Again::Failed),
-            (_, true) => Some(Again::Nothing),
-            (false, false) => None,
+        let resend = match mode {
+            LogMode::Resume(resend) => Some(resend),
+            LogMode::Append if !is_pipe => Some(Resend::Nothing),
+            LogMode::Append | LogMode::Overwrite => None,
         };
-        let mut log = Self::begin(path, again)?;
-        if log.was_cut {
+        let mut log = Self::open_file(path, resend)?;
+        if log.was_truncated {
             let path = path.display();
             let text = format!("the last line of {path} is cut off and does not count");
             report.note(&text);
         }
-        log.logged = log.logged.filter(|_| !adds);
-        Ok(Some(log))
+        if mode == LogMode::Append {
+            log.logged = None;
+        }
+        Ok(log)
     }
 
-    /// Opens a log, which is made if it is not there. With `again`, it is read and gone on with: a last line that
-    /// was cut off does not count. Without, what the file held before is lost, as with GNU parallel.
+    /// Takes the tasks of the run that is being resumed.
+    pub fn take_logged(&mut self) -> Option<LoggedTasks> {
+        self.logged.take()
+    }
+
+    /// Opens or creates a log. With `resend`, the log is read and an incomplete last line removed.
+    /// Otherwise it is emptied, as GNU parallel does.
     ///
-    /// # Errors
-    /// [`Kind::InputOutput`], or [`Kind::SetUp`] where it is no such log.
-    fn begin(path: &Path, again: Option<Again>) -> Result<Self, Fault> {
+    /// Fails with [`Kind::SetUp`] if the file is not a job log.
+    fn open_file(path: &Path, resend: Option<Resend>) -> Result<Self, Fault> {
         let file = OpenOptions::new().append(true).create(true).open(path);
         let found = file.and_then(|file| Ok((file.metadata()?, file)));
-        let (metadata, file) = found.map_err(|error| unwritten(path, &error))?;
-        let read = |again| {
+        let (metadata, file) = found.map_err(|error| write_error(path, &error))?;
+        let read = |resend| {
             if !metadata.is_file() {
-                return Err(no_log("it is not a regular file"));
+                return Err(invalid_log("it is not a regular file"));
             }
-            read(BufReader::new(File::open(path)?), again)
+            read(BufReader::new(File::open(path)?), resend)
         };
-        let found = again.map(read).transpose().map_err(|error| {
+        let found = resend.map(read).transpose().map_err(|error| {
             let path = path.display();
             if error.kind() == io::ErrorKind::InvalidData {
                 let text = format!("cannot add to {path}: {error} (--joblog)");
@@ -139,12 +151,12 @@ impl JobLog {
         let mut log = Self {
             path: path.to_owned(),
             file,
-            was_cut: again.is_some() && end < metadata.len(),
+            was_truncated: resend.is_some() && end < metadata.len(),
             logged: found.map(|(logged, _)| logged),
         };
         if end < metadata.len() {
             let cut = log.file.set_len(end);
-            cut.map_err(|error| unwritten(path, &error))?;
+            cut.map_err(|error| write_error(path, &error))?;
         }
         if end == 0 {
             log.append(HEADER)?;
@@ -152,162 +164,78 @@ impl JobLog {
         Ok(log)
     }
 
-    /// Adds the line of a task that has ended.
-    ///
-    /// # Errors
-    /// [`Kind::InputOutput`]: the line is not whole in the file.
-    pub(super) fn add(&mut self, result: &TaskResult) -> Result<(), Fault> {
-        self.append(&written(result))
+    /// Appends the line of a finished task.
+    pub fn add(&mut self, result: &TaskResult) -> Result<(), Fault> {
+        self.append(&format_line(result))
     }
 
-    /// In one call, so that no reader finds half a line.
+    /// Appends `text` in one write, so that readers never see half a line.
     fn append(&mut self, text: &str) -> Result<(), Fault> {
         let written = self.file.write_all(text.as_bytes());
-        written.map_err(|error| unwritten(&self.path, &error))
+        written.map_err(|error| write_error(&self.path, &error))
     }
 }
 
-/// What is in a log, and where its last whole line ends.
+/// Reads a log. Returns its tasks and the offset after its last complete line.
 ///
-/// # Errors
-/// It cannot be read, or ([`io::ErrorKind::InvalidData`]) is no log.
-fn read(mut input: impl BufRead, again: Again) -> io::Result<(LoggedTasks, u64)> {
+/// Fails with [`io::ErrorKind::InvalidData`] if the input is not a job log.
+fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64)> {
     let mut logged = LoggedTasks::default();
-    let (mut end, mut line) = (0, Vec::new());
-    // No more than that: what is no log may have lines of any length.
+    let mut end = 0;
+    let mut line = Vec::new();
+    // Read no more than a header, because another kind of file may have lines of any length.
     let most = (MARK.len() + HEADER.len() + 1) as u64;
     input.by_ref().take(most).read_until(b'\n', &mut line)?;
-    let text = without_mark(&line).map_err(no_log)?;
+    let text = without_mark(&line).map_err(invalid_log)?;
     if text.trim_ascii_end() != HEADER.trim_ascii_end().as_bytes() || !line.ends_with(b"\n") {
         if HEADER.as_bytes().starts_with(&line) {
             return Ok((logged, end));
         }
-        return Err(no_log("its first line does not name the columns"));
+        return Err(invalid_log("its first line does not name the columns"));
     }
     for number in 2_u64.. {
         end += line.len() as u64;
         line.clear();
-        input.read_until(b'\n', &mut line)?;
+        if bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)? == LineEnd::TooLong {
+            return Err(invalid_log(format!(
+                "line {number} is longer than {} MiB",
+                MAX_LINE >> 20
+            )));
+        }
         let Some((b'\n', text)) = line.split_last() else {
             break;
         };
-        // Saved on Windows. In a log of ours a carriage return is written as `\r`.
+        // Accept CRLF. A carriage return in a body is always escaped.
         let text = text.strip_suffix(b"\r").unwrap_or(text);
-        let Some(task) = read_line(text) else {
-            return Err(no_log(format!("line {number} has other columns")));
+        let Some(task) = parse_line(text) else {
+            return Err(invalid_log(format!("line {number} has other columns")));
         };
-        // Of two with the same number the last counts.
+        // The last line for a sequence number wins.
         let seq = task.number;
-        let command = logged.hasher.hash_one(&*task.command);
-        let is_left_out = !task.has_failed || again == Again::Nothing;
-        let before = logged.tasks.insert(seq, (command, is_left_out));
-        if before.is_some_and(|(before, _)| before != command) {
+        let command_hash = logged.hasher.hash_one(&*task.command);
+        let is_skipped = !task.has_failed || resend == Resend::Nothing;
+        let before = logged.tasks.insert(
+            seq,
+            LoggedTask {
+                command_hash,
+                is_skipped,
+            },
+        );
+        if before.is_some_and(|before| before.command_hash != command_hash) {
             let why = format!("line {number} has another task as Seq {seq} than a line before");
-            return Err(no_log(why));
+            return Err(invalid_log(why));
         }
     }
     Ok((logged, end))
 }
 
-fn no_log(why: impl Into<String>) -> io::Error {
+fn invalid_log(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.into())
 }
 
-fn unwritten(path: &Path, error: &io::Error) -> Fault {
+fn write_error(path: &Path, error: &io::Error) -> Fault {
     let text = format!("cannot write to the log {}: {error}", path.display());
     Fault::new(Kind::InputOutput, text)
-}
-
-/// The names of the columns.
-pub(super) const HEADER: &str =
-    "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
-
-/// What a line says of a task.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Line<'a> {
-    /// The task's place in its list, from 1.
-    pub(super) number: u64,
-    pub(super) has_failed: bool,
-    /// The body, as [`command`] writes it.
-    pub(super) command: Cow<'a, [u8]>,
-}
-
-/// The line of a result.
-pub(super) fn written(result: &TaskResult) -> String {
-    let (exit_code, signal) = ending(result);
-    let started = result
-        .started
-        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    let started = started.unwrap_or_default();
-    let body = result.body.as_deref();
-    format!(
-        "{}\t{}\t{}.{:03}\t{:10.3}\t{}\t{}\t{exit_code}\t{signal}\t{}\n",
-        result.number,
-        host(result),
-        started.as_secs(),
-        started.subsec_millis(),
-        result.took.unwrap_or_default().as_secs_f64(),
-        body.map_or(0, |body| body.size),
-        result.stdout.len(),
-        body.map(command).unwrap_or_default(),
-    )
-}
-
-/// What a line without its newline says; `None`: it is none of ours, and none of GNU parallel's.
-fn read_line(line: &[u8]) -> Option<Line<'_>> {
-    let columns: Vec<&[u8]> = line.splitn(9, |byte| *byte == b'\t').collect();
-    let [seq, host, _, _, _, _, exit_code, signal, command] = columns[..] else {
-        return None;
-    };
-    // GNU parallel writes -1 for what it ended itself.
-    let (exit_code, signal): (i64, i64) = (number(exit_code)?, number(signal)?);
-    Some(Line {
-        number: number(seq).filter(|number| *number > 0)?,
-        has_failed: (exit_code, signal) != (0, 0),
-        command: match host {
-            // GNU parallel, which has this for its own host, writes the command as it is.
-            b":" => {
-                let body = TaskBody::whole(command.to_vec());
-                self::command(&body).into_bytes().into()
-            }
-            _ => command.into(),
-        },
-    })
-}
-
-fn number<T: FromStr>(column: &[u8]) -> Option<T> {
-    std::str::from_utf8(column).ok()?.parse().ok()
-}
-
-/// A body as one harmless line, from which it can be told from every other body: as elsewhere, but a
-/// backslash is doubled. A body that is not whole is marked as cut.
-pub(super) fn command(body: &TaskBody) -> String {
-    let pieces = body.bytes.split(|byte| *byte == b'\\').map(escape);
-    let pieces: Vec<String> = pieces.collect();
-    let mut command = pieces.join("\\\\");
-    if !body.is_whole() {
-        // No body looks like that, since a backslash would be doubled.
-        let _ = write!(command, "\\… ({} bytes)", body.size);
-    }
-    command
-}
-
-/// Exit code and signal, one of which is 0, as GNU parallel has them.
-fn ending(result: &TaskResult) -> (u8, u8) {
-    match (result.exit_code, result.signal) {
-        (None, Some(signal @ 1..)) => (0, signal),
-        _ if result.is_success() => (0, 0),
-        // What failed never looks as if it had not.
-        _ => (result.status().max(1), 0),
-    }
-}
-
-/// A name without blanks, as readers of the log want it.
-fn host(result: &TaskResult) -> String {
-    let name = result.host.as_deref();
-    // GNU parallel calls its own host `:`.
-    let name = name.filter(|name| !["", ":"].contains(name));
-    escape(name.unwrap_or("-").as_bytes()).replace(char::is_whitespace, "_")
 }
 
 #[cfg(test)]

@@ -1,10 +1,11 @@
+use super::format::Line;
 use super::*;
 use crate::base::fuzz;
 use crate::new_task::input::Record;
 use crate::task::TaskBody;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 fn result(number: u64, body: &[u8], exit_code: u8) -> TaskResult {
     TaskResult {
@@ -18,24 +19,28 @@ fn result(number: u64, body: &[u8], exit_code: u8) -> TaskResult {
 
 /// Whether the task of this number is not to be sent.
 fn skips(logged: &LoggedTasks, number: u64) -> bool {
-    logged.tasks.get(&number).is_some_and(|(_, skips)| *skips)
+    logged
+        .tasks
+        .get(&number)
+        .is_some_and(|task| task.is_skipped)
 }
 
 /// Whether the log may be of a list that has this task.
 fn fits(logged: &LoggedTasks, number: u64, body: &[u8]) -> bool {
-    let (body, end) = (body.to_vec(), &b"\n"[..]);
-    let mut batch = Batch {
+    let body = body.to_vec();
+    let end = b"\n";
+    let mut chunk = Chunk {
         records: [Record { number, body, end }].into(),
-        ..Batch::default()
+        ..Chunk::default()
     };
-    logged.leave_out(&mut batch).is_ok()
+    logged.skip_logged(&mut chunk).is_ok()
 }
 
 fn content(bytes: &[u8]) -> Result<(LoggedTasks, u64), String> {
-    read(bytes, Again::Failed).map_err(|error| error.to_string())
+    read(bytes, Resend::Failed).map_err(|error| error.to_string())
 }
 
-/// A path where there is nothing, in a directory that goes with it.
+/// An unused path in a temporary directory.
 fn path() -> (tempfile::TempDir, PathBuf) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("log");
@@ -43,17 +48,17 @@ fn path() -> (tempfile::TempDir, PathBuf) {
 }
 
 #[test]
-fn a_log_is_gone_on_with_and_begun_anew() {
+fn a_log_is_resumed_or_overwritten() {
     let (_directory, path) = path();
-    let mut log = JobLog::begin(&path, Some(Again::Failed)).unwrap();
+    let mut log = JobLog::open_file(&path, Some(Resend::Failed)).unwrap();
     let logged = log.logged.take().unwrap();
-    assert_eq!((logged.last(), log.was_cut), (0, false));
+    assert_eq!((logged.last(), log.was_truncated), (0, false));
     log.add(&result(2, b"two", 0)).unwrap();
-    let mut log = JobLog::begin(&path, Some(Again::Failed)).unwrap();
+    let mut log = JobLog::open_file(&path, Some(Resend::Failed)).unwrap();
     let logged = log.logged.take().unwrap();
-    assert_eq!((logged.last(), log.was_cut), (2, false));
+    assert_eq!((logged.last(), log.was_truncated), (2, false));
     log.add(&result(1, b"one", 3)).unwrap();
-    let logged = JobLog::begin(&path, Some(Again::Failed))
+    let logged = JobLog::open_file(&path, Some(Resend::Failed))
         .unwrap()
         .logged
         .unwrap();
@@ -62,41 +67,41 @@ fn a_log_is_gone_on_with_and_begun_anew() {
     let text = std::fs::read_to_string(&path).unwrap();
     assert_eq!(text.lines().count(), 3);
     assert!(text.starts_with(HEADER));
-    JobLog::begin(&path, None).unwrap();
+    JobLog::open_file(&path, None).unwrap();
     assert_eq!(std::fs::read_to_string(&path).unwrap(), HEADER);
 }
 
 #[test]
 fn a_log_that_is_cut_off_anywhere_stays_a_log() {
     let (_directory, path) = path();
-    let mut log = JobLog::begin(&path, None).unwrap();
+    let mut log = JobLog::open_file(&path, None).unwrap();
     log.add(&result(1, b"one", 0)).unwrap();
     log.add(&result(12, b"twelve", 0)).unwrap();
     let whole = std::fs::read(&path).unwrap();
     for len in 0..=whole.len() {
         std::fs::write(&path, &whole[..len]).unwrap();
-        let mut log = JobLog::begin(&path, Some(Again::Nothing)).unwrap();
+        let mut log = JobLog::open_file(&path, Some(Resend::Nothing)).unwrap();
         let logged = log.logged.take().unwrap();
-        assert_eq!(log.was_cut, len > 0 && whole[len - 1] != b'\n');
+        assert_eq!(log.was_truncated, len > 0 && whole[len - 1] != b'\n');
         let last = logged.last();
         log.add(&result(30, b"", 0)).unwrap();
         let bytes = std::fs::read(&path).unwrap();
-        let (again, end) = content(&bytes).unwrap();
-        assert_eq!((again.last(), end), (30, bytes.len() as u64));
+        let (reread, end) = content(&bytes).unwrap();
+        assert_eq!((reread.last(), end), (30, bytes.len() as u64));
         for number in [1, 12] {
-            assert_eq!(skips(&again, number), number <= last);
+            assert_eq!(skips(&reread, number), number <= last);
         }
     }
 }
 
 #[test]
-fn what_is_no_log_is_left_as_it_is() {
+fn other_files_are_left_untouched() {
     let (_directory, path) = path();
     let other = HEADER.replace("Seq", "Number");
     let two_tasks = format!(
         "{HEADER}{}{}",
-        written(&result(1, b"x", 0)),
-        written(&result(1, b"y", 0))
+        format_line(&result(1, b"x", 0)),
+        format_line(&result(1, b"y", 0))
     );
     for (text, why) in [
         ("root:x:0:0\n", "its first line does not name the columns"),
@@ -106,18 +111,18 @@ fn what_is_no_log_is_left_as_it_is() {
         (&two_tasks, "line 3 has another task as Seq 1"),
     ] {
         std::fs::write(&path, text).unwrap();
-        let fault = JobLog::begin(&path, Some(Again::Nothing)).unwrap_err();
+        let fault = JobLog::open_file(&path, Some(Resend::Nothing)).unwrap_err();
         assert_eq!(fault.kind, Kind::SetUp);
         assert!(fault.to_string().contains(why), "{fault}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
     }
-    let fault = JobLog::begin(Path::new("/dev/null"), Some(Again::Nothing)).unwrap_err();
+    let fault = JobLog::open_file(Path::new("/dev/null"), Some(Resend::Nothing)).unwrap_err();
     assert!(fault.to_string().contains("not a regular file"), "{fault}");
 }
 
 #[test]
-fn a_full_disk_is_told() {
-    let fault = JobLog::begin(Path::new("/dev/full"), None).unwrap_err();
+fn a_full_disk_is_reported() {
+    let fault = JobLog::open_file(Path::new("/dev/full"), None).unwrap_err();
     assert_eq!(fault.kind, Kind::InputOutput);
 }
 
@@ -125,9 +130,9 @@ fn a_full_disk_is_told() {
 fn fuzz_joblogs() {
     let piece = prop_oneof![
         Just(HEADER.as_bytes().to_vec()),
-        Just(written(&result(1, b"x", 0)).into_bytes()),
+        Just(format_line(&result(1, b"x", 0)).into_bytes()),
         (any::<u64>(), vec(any::<u8>(), 0..9), any::<u8>()).prop_map(|(number, body, code)| {
-            written(&result(number, &body, code)).into_bytes()
+            format_line(&result(number, &body, code)).into_bytes()
         }),
         vec(
             prop_oneof![Just(b'\n'), Just(b'\t'), Just(b'0'), any::<u8>()],
@@ -144,9 +149,9 @@ fn fuzz_joblogs() {
             if let Ok((logged, end)) = content(&bytes) {
                 let end = usize::try_from(end).unwrap();
                 prop_assert!(!bytes[end..].contains(&b'\n'));
-                // What is kept of it is as good as before.
-                let (again, _) = content(&bytes[..end]).map_err(TestCaseError::fail)?;
-                prop_assert_eq!(again.last(), logged.last());
+                // Removing the incomplete line loses no task.
+                let (reread, _) = content(&bytes[..end]).map_err(TestCaseError::fail)?;
+                prop_assert_eq!(reread.last(), logged.last());
             }
             Ok(())
         },
@@ -182,13 +187,13 @@ fn whole() -> TaskResult {
         exit_code: Some(0),
         host: Some("host".to_owned()),
         started: Some(UNIX_EPOCH + Duration::from_millis(1_700_000_000_250)),
-        took: Some(Duration::from_millis(1_500)),
+        elapsed: Some(Duration::from_millis(1_500)),
         ..TaskResult::default()
     }
 }
 
 fn columns(result: &TaskResult) -> Vec<String> {
-    let line = written(result);
+    let line = format_line(result);
     let line = line.strip_suffix('\n').unwrap();
     line.split('\t').map(str::to_owned).collect()
 }
@@ -229,15 +234,15 @@ fn unescaped(command: &str) -> Vec<u8> {
 #[test]
 fn the_columns_are_those_of_gnu_parallel() {
     let expected = "7\thost\t1700000000.250\t     1.500\t4\t4\t0\t0\tbody\n";
-    assert_eq!(written(&whole()), expected);
-    // As GNU parallel itself writes it, of a command that it ended.
+    assert_eq!(format_line(&whole()), expected);
+    // A line that GNU parallel wrote for a job that it killed.
     let theirs = b"3\t:\t1795320521.641\t     0.000\t0\t6\t-1\t15\techo a\tb";
     let line = Line {
         number: 3,
         has_failed: true,
         command: br"echo a\tb"[..].into(),
     };
-    assert_eq!(read_line(theirs), Some(line));
+    assert_eq!(parse_line(theirs), Some(line));
 }
 
 #[test]
@@ -247,7 +252,7 @@ fn what_failed_has_a_code_or_a_signal() {
         (None, Some(9), "dropped", ["0", "9"]),
         // Timed out, not started, returned too often.
         (None, None, "dead-lettered", ["1", "0"]),
-        // What no worker of ours says.
+        // Combinations that only foreign workers send.
         (Some(0), None, "dead-lettered", ["1", "0"]),
         (None, Some(0), "dropped", ["128", "0"]),
         (Some(0), None, "", ["1", "0"]),
@@ -260,8 +265,8 @@ fn what_failed_has_a_code_or_a_signal() {
             ..whole()
         };
         assert_eq!(columns(&result)[6..8], expected, "{result:?}");
-        let line = written(&result);
-        let failed = read_line(line.trim_end_matches('\n').as_bytes())
+        let line = format_line(&result);
+        let failed = parse_line(line.trim_end_matches('\n').as_bytes())
             .unwrap()
             .has_failed;
         assert_eq!(failed, outcome != "done");
@@ -293,7 +298,7 @@ fn a_body_is_one_line() {
 #[test]
 fn lines_of_other_columns_are_none() {
     let good = "1\th\t1.5\t     0.003\t4\t2\t0\t0\tx";
-    assert!(read_line(good.as_bytes()).is_some());
+    assert!(parse_line(good.as_bytes()).is_some());
     for (from, to) in [
         ("1\th", "0\th"),
         ("1\th", "-1\th"),
@@ -306,9 +311,9 @@ fn lines_of_other_columns_are_none() {
     ] {
         let bad = good.replacen(from, to, 1);
         assert_ne!(bad, good);
-        assert_eq!(read_line(bad.as_bytes()), None, "{bad:?}");
+        assert_eq!(parse_line(bad.as_bytes()), None, "{bad:?}");
     }
-    assert_eq!(read_line(HEADER.trim_end().as_bytes()), None);
+    assert_eq!(parse_line(HEADER.trim_end().as_bytes()), None);
 }
 
 #[test]
@@ -317,17 +322,17 @@ fn fuzz_joblog_lines() {
         proptest::sample::select(b"\\\t\n\rxnu{}0\0\x7f\xc2\x85".to_vec()),
         any::<u8>(),
     ];
-    let ending = (any::<Option<u8>>(), any::<Option<u8>>(), any::<bool>());
+    let exit_status = (any::<Option<u8>>(), any::<Option<u8>>(), any::<bool>());
     let time = (any::<Option<u64>>(), any::<Option<u64>>());
     fuzz::check(
         &(
             1..=u64::MAX,
             vec(byte, 0..60),
             any::<Option<String>>(),
-            ending,
+            exit_status,
             time,
         ),
-        |(number, body, host, (exit_code, signal, is_done), (started, took))| {
+        |(number, body, host, (exit_code, signal, is_done), (started, elapsed))| {
             let milliseconds = Duration::from_millis;
             let body = TaskBody::whole(body);
             let result = TaskResult {
@@ -338,13 +343,13 @@ fn fuzz_joblog_lines() {
                 signal,
                 host,
                 started: started.and_then(|at| UNIX_EPOCH.checked_add(milliseconds(at))),
-                took: took.map(milliseconds),
+                elapsed: elapsed.map(milliseconds),
                 ..whole()
             };
-            let line = written(&result);
+            let line = format_line(&result);
             let text = line.strip_suffix('\n').unwrap();
             prop_assert!(!text.replace('\t', "").chars().any(char::is_control));
-            let read = read_line(text.as_bytes());
+            let read = parse_line(text.as_bytes());
             let read = read.ok_or_else(|| TestCaseError::fail(text.to_owned()))?;
             prop_assert_eq!(read.number, number);
             prop_assert_eq!(read.has_failed, !result.is_success());

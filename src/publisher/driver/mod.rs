@@ -1,28 +1,35 @@
-//! Does what the core says, with a real broker: connects, opens channels, waits. One thread.
+//! Carries out the core's actions against a real broker, on one thread.
+//!
+//! Three loops nest: over connections (this file), over the channels of a connection
+//! (`connection`), and over the events of a channel (`channel`).
 
-mod on_channel;
-mod on_connection;
-mod questions;
+mod channel;
+mod connection;
+mod requests;
 mod results;
 
-use super::core::{Action, Core, Input};
-use super::{Content, PublisherHooks};
+use super::core::{Action, Core, Input, Upkeep};
+use super::{Client, ConnectionEvent, Content, ResultEvent};
 use crate::amqp::connector::Connector;
 use crate::amqp::{BrokerVersion, Channel, Connection};
-use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
+use crate::base::{Fault, Kind, Limit, WhenCancelled, is_cancelled};
+use crate::queues::IndexWriter;
 use crossbeam_channel::{Receiver, never, select};
-use questions::Questions;
+use requests::{Reply, Requests};
 use std::time::{Duration, Instant};
 
-/// Publishes between two looks at what has come back.
-const BURST: usize = 64;
+/// Maximum number of publishes between two checks for confirms.
+const MAX_BURST: usize = 64;
 
-/// How often it is looked whether a question was answered that took long.
-const ANSWERS: Duration = Duration::from_millis(100);
+/// How often to check for the reply to a slow request.
+const REPLY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What is to be done where only the caller can.
+/// How often a declaration is retried at `max-queues`. With backoff, that takes several seconds.
+const QUEUE_LIMIT_RETRIES: u32 = 10;
+
+/// An action that the enclosing loop must carry out.
 enum NextStep {
-    /// The same again: there was much to do.
+    /// More work is ready; check for events and continue.
     Again,
     Wait(Option<Instant>),
     Connect {
@@ -31,96 +38,102 @@ enum NextStep {
     },
     Disconnect,
     OpenChannel,
-    /// A message could not be handed over.
+    /// Writing to the channel failed.
     Failed(Fault),
 }
 
-/// Why a channel or a connection is left.
-enum Left {
-    /// All is done.
+/// Why the loop of a channel or connection exited.
+enum Exit {
+    /// The client has finished.
     Done,
-    /// It is gone, or broken; as far as is known, why.
-    Ended(Fault),
+    /// The channel or connection failed.
+    Broken(Fault),
     /// The core wants another channel.
     Replaced,
     /// The core wants another connection.
-    GivenUp,
+    Abandoned,
 }
 
-/// Gets a user's messages confirmed.
-pub struct Driver<'a, U: PublisherHooks> {
-    user: &'a mut U,
-    core: Core<U::Payload>,
+/// Publishes a client's messages until they are confirmed.
+pub struct Driver<'a, C: Client> {
+    client: &'a mut C,
+    core: Core<C::Payload>,
     connector: Connector,
-    /// How long nothing may leave while a message is handed over for sending.
-    patience: Duration,
+    /// How long a publish may block without any bytes being written.
+    write_timeout: Duration,
     /// The node of the last connection.
-    last: Option<String>,
+    last_address: Option<String>,
     version: BrokerVersion,
-    questions: Questions,
-    /// The results queue was there.
-    has_results: bool,
-    /// The tag of the last result on the present channel.
-    newest_result: u64,
+    requests: Requests,
+    /// Whether the results queue has been declared, so that its absence means lost results.
+    results_queue_exists: bool,
+    /// The delivery tag of the latest result on the current channel.
+    last_result_tag: u64,
+    queue_limit_refusals: u32,
 }
 
-impl<'a, U: PublisherHooks> Driver<'a, U> {
-    /// Of a `core` that has not begun.
-    pub fn new(connector: Connector, core: Core<U::Payload>, user: &'a mut U) -> Self {
-        const PATIENCE: Duration = Duration::from_secs(60);
+impl<'a, C: Client> Driver<'a, C> {
+    /// Creates a driver for a `core` that has not connected yet.
+    pub fn new(connector: Connector, core: Core<C::Payload>, client: &'a mut C) -> Self {
+        const DEFAULT_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
         Self {
-            patience: core.config().confirm_timeout.unwrap_or(PATIENCE),
-            user,
+            write_timeout: core
+                .config()
+                .confirm_timeout
+                .unwrap_or(DEFAULT_WRITE_TIMEOUT),
+            client,
             core,
             connector,
-            last: None,
+            last_address: None,
             version: BrokerVersion::default(),
-            questions: Questions::default(),
-            has_results: false,
-            newest_result: 0,
+            requests: Requests::new(),
+            results_queue_exists: false,
+            last_result_tag: 0,
+            queue_limit_refusals: 0,
         }
     }
 
-    /// Publishes until all is done. What has no verdict if that fails is still in the core.
-    pub fn run(mut self) -> (Core<U::Payload>, Result<(), Fault>) {
-        let ended = self.over_connections();
-        let told = self.tell_rest();
-        let gone = self.user.channel_gone();
-        (self.core, ended.and(told).and(gone))
+    /// Publishes until the client has finished. After an error, the returned core holds the
+    /// messages that have no outcome.
+    pub fn run(mut self) -> (Core<C::Payload>, Result<(), Fault>) {
+        let ended = self.run_connections();
+        let flushed = self.flush_outcomes();
+        let closed = notify_results(self.client, ResultEvent::ChannelClosed);
+        (self.core, ended.and(flushed).and(closed))
     }
 
-    /// Verdicts that were not given yet.
-    fn tell_rest(&mut self) -> Result<(), Fault> {
-        let mut told = Ok(());
+    /// Passes the core's remaining outcomes to the client.
+    fn flush_outcomes(&mut self) -> Result<(), Fault> {
+        let mut flushed = Ok(());
         while let Some(action) = self.core.next_output() {
-            if let Action::PublishOutcome(verdict) = action {
-                told = told.and(self.user.verdict(verdict));
+            if let Action::PublishOutcome(outcome) = action {
+                flushed = flushed.and(self.client.on_outcome(outcome));
             }
         }
-        told
+        flushed
     }
 
-    fn over_connections(&mut self) -> Result<(), Fault> {
-        while let Some(mut connection) = self.await_link()? {
-            let left = self.over_connection(&mut connection)?;
-            match left {
-                Left::Done => return Ok(()),
-                Left::Ended(fault) => {
+    fn run_connections(&mut self) -> Result<(), Fault> {
+        while let Some(mut connection) = self.await_connection()? {
+            let exit = self.run_connection(&mut connection)?;
+            match exit {
+                Exit::Done => return Ok(()),
+                Exit::Broken(fault) => {
                     let fault = connection.diagnose(fault);
+                    report_limit(self.client, &fault);
                     self.core
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
-                Left::GivenUp | Left::Replaced => connection.give_up(),
+                Exit::Abandoned | Exit::Replaced => connection.give_up(),
             }
             drop(connection);
-            self.questions = Questions::default();
-            self.user.channel_gone()?;
+            self.requests = Requests::new();
+            notify_results(self.client, ResultEvent::ChannelClosed)?;
         }
         Ok(())
     }
 
-    /// Does what can be done here, and returns the next that cannot. `open` is the channel that is
-    /// published on.
+    /// Carries out actions until one needs the enclosing loop. `open` is the publishing channel.
     fn next(
         &mut self,
         mut connection: Option<&mut Connection>,
@@ -128,12 +141,14 @@ impl<'a, U: PublisherHooks> Driver<'a, U> {
         now: Instant,
     ) -> Result<NextStep, Fault> {
         if let Some(connection) = &mut connection {
-            self.take_answers(connection)?;
+            while let Some(reply) = self.requests.try_reply(connection) {
+                self.handle_reply(connection, reply)?;
+            }
         }
         let mut burst = None;
         let mut count = 0;
         loop {
-            self.user.feed(&mut self.core, now);
+            self.client.feed(&mut self.core, now);
             match self.core.poll(now) {
                 Action::Publish {
                     queue,
@@ -144,39 +159,42 @@ impl<'a, U: PublisherHooks> Driver<'a, U> {
                         let text = "there is no channel to publish on";
                         return Ok(NextStep::Failed(Fault::new(Kind::Lost, text)));
                     };
-                    self.user.publishing(number);
+                    notify_results(self.client, ResultEvent::Publishing(number))?;
                     let task = payload.task();
                     let published = burst
-                        .get_or_insert_with(|| channel.burst(self.patience))
+                        .get_or_insert_with(|| channel.burst(self.write_timeout))
                         .publish(queue, task.properties.clone(), &task.body);
                     if let Err(fault) = published {
                         return Ok(NextStep::Failed(fault));
                     }
                     count += 1;
-                    if count == BURST {
+                    if count == MAX_BURST {
                         return Ok(NextStep::Again);
                     }
                 }
-                // What the user does with it may take long, which is nobody else's fault.
-                Action::PublishOutcome(verdict) => {
+                // End the burst first: a slow client must not trigger the write timeout.
+                Action::PublishOutcome(outcome) => {
                     burst = None;
-                    self.user.verdict(verdict)?;
+                    self.client.on_outcome(outcome)?;
                 }
                 Action::Tell(notice) => {
                     burst = None;
-                    self.user.notice(notice);
+                    self.client.on_notice(notice);
                 }
-                Action::GiveUp(fault) => self.user.give_up(fault, &mut self.core)?,
+                Action::GiveUp(fault) => self.client.on_give_up(fault, &mut self.core)?,
                 Action::Connect { pause, look_for } => {
                     return Ok(NextStep::Connect { pause, look_for });
                 }
                 Action::Disconnect => return Ok(NextStep::Disconnect),
                 Action::OpenChannel => return Ok(NextStep::OpenChannel),
                 Action::Ask { number, ask } => {
-                    // What was published leaves now.
+                    // Flush the published messages before blocking on the request.
                     drop(burst);
                     if let Some(connection) = connection {
-                        self.ask(connection, number, ask)?;
+                        let index = self.index();
+                        if let Some(reply) = self.requests.declare(connection, number, ask, index) {
+                            self.handle_reply(connection, reply)?;
+                        }
                     }
                     return Ok(NextStep::Again);
                 }
@@ -186,40 +204,93 @@ impl<'a, U: PublisherHooks> Driver<'a, U> {
                         return Ok(NextStep::Failed(fault));
                     }
                 }
-                Action::Learnt(queue_type) => self.user.queue_is_of(queue_type, self.version),
+                Action::Learnt(queue_type) => {
+                    self.client.on_connection(ConnectionEvent::QueueDeclared {
+                        queue_type,
+                        version: self.version,
+                    })
+                }
                 Action::Wait(until) => return Ok(NextStep::Wait(until)),
             }
         }
     }
 
-    /// Waits for something on `first`, in the user's inbox, or the deadline.
+    fn handle_reply(&mut self, connection: &Connection, reply: Reply) -> Result<(), Fault> {
+        let now = Instant::now();
+        match reply {
+            Reply::Poll(counts) => {
+                if let Some(poller) = self.client.queue_poller() {
+                    poller.on_poll(counts, now)?;
+                }
+            }
+            // The core is informed of a lost connection separately.
+            Reply::Declare {
+                result: Err(fault), ..
+            } if fault.kind == Kind::Lost && !connection.is_alive() => {}
+            Reply::Declare { number, result } => {
+                let result = result.map_err(|fault| self.declare_failed(fault));
+                self.core.handle(
+                    Input::Answer {
+                        number,
+                        answer: result,
+                    },
+                    now,
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes `max-queues` a transient error for a while, during which workers release their
+    /// optional queues. `new_task` has none to release and fails at once.
+    fn declare_failed(&mut self, mut fault: Fault) -> Fault {
+        report_limit(self.client, &fault);
+        if fault.limit() == Some(Limit::Queues) && self.core.config().upkeep == Upkeep::Others {
+            self.queue_limit_refusals += 1;
+            if self.queue_limit_refusals <= QUEUE_LIMIT_RETRIES {
+                fault.kind = Kind::Lost;
+            } else {
+                self.queue_limit_refusals = 0;
+            }
+        }
+        fault
+    }
+
+    /// Waits for an item on `first`, an item in the client's inbox, or the deadline.
     fn wait<T>(
         &mut self,
         first: &Receiver<T>,
         until: Option<Instant>,
         now: Instant,
     ) -> Result<Option<T>, Fault> {
-        let limit = self.limit(until, now)?;
+        let timeout = self.timeout(until, now)?;
         let nothing = never();
-        let inbox = self.user.inbox().unwrap_or(&nothing);
+        let inbox = self.client.inbox().unwrap_or(&nothing);
         let when_cancelled = &self.connector.options.when_cancelled;
-        let came = select! {
-            recv(first) -> came => return Ok(came.ok()),
-            recv(inbox) -> came => came.ok(),
+        let item = select! {
+            recv(first) -> item => return Ok(item.ok()),
+            recv(inbox) -> item => item.ok(),
             recv(when_cancelled) -> _ => return Err(interrupted("interrupted while connecting")),
-            default(limit) => return Ok(None),
+            default(timeout) => return Ok(None),
         };
-        self.user.accept(came, &mut self.core, Instant::now());
+        self.client.accept(item, &mut self.core, Instant::now());
         Ok(None)
     }
 
-    /// How long to wait.
-    fn limit(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
-        const FOR_LONG: Duration = Duration::from_secs(3600);
-        let tick = self.user.tick(&mut self.core, now)?;
-        let answer = (self.questions.open > 0).then(|| now + ANSWERS);
-        let until = until.into_iter().chain(tick).chain(answer).min();
-        Ok(until.map_or(FOR_LONG, |until| until.saturating_duration_since(now)))
+    /// Ticks the client and returns how long the driver may block.
+    fn timeout(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
+        const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
+        let tick = self.client.tick(&mut self.core, now)?;
+        let reply = self
+            .requests
+            .is_waiting()
+            .then(|| now + REPLY_POLL_INTERVAL);
+        let until = until.into_iter().chain(tick).chain(reply).min();
+        Ok(until.map_or(IDLE_TIMEOUT, |until| until.saturating_duration_since(now)))
+    }
+
+    fn index(&self) -> IndexWriter {
+        IndexWriter::new(&self.connector, &self.core.config().work)
     }
 
     fn when_cancelled(&self) -> &WhenCancelled {
@@ -231,7 +302,20 @@ impl<'a, U: PublisherHooks> Driver<'a, U> {
     }
 }
 
-/// The user wants no more.
+/// Informs the client if `fault` is due to a broker limit.
+fn report_limit(client: &mut impl Client, fault: &Fault) {
+    if fault.is_limit() {
+        client.on_connection(ConnectionEvent::LimitReached(fault));
+    }
+}
+
+/// Passes `event` to the client's result sink, if it has one.
+fn notify_results(client: &mut impl Client, event: ResultEvent) -> Result<(), Fault> {
+    client
+        .result_sink()
+        .map_or(Ok(()), |sink| sink.on_event(event))
+}
+
 fn interrupted(text: &str) -> Fault {
     Fault::new(Kind::Interrupted, text)
 }

@@ -1,47 +1,50 @@
-//! Receives results on the channel that is published on, and acknowledges them.
+//! Consumes and acknowledges results on the publishing channel.
 //!
-//! A slow reader of the results is to hold up the broker, not to fill the memory, so few may be delivered that are
-//! not acknowledged. But results that wait for their turn (`--keep-order`) are not acknowledged before, and when all
-//! that may be delivered wait, the one whose turn it is never comes. Then a consumer follows that is delivered
-//! more: what the former one was delivered does not count for it.
+//! A small prefetch keeps results in the broker, not in memory, when stdout is slow. But
+//! `--keep-order` holds results unacknowledged, and once they fill the prefetch, the result that is
+//! due cannot arrive. The consumer is then replaced by one with a larger prefetch, against which
+//! earlier deliveries do not count.
 
-use super::{Driver, Left};
+use super::{Driver, Exit, notify_results};
 use crate::amqp::{
-    AckMode, AckToken, Channel, Connection, ConsumeOptions, Consuming, DIRECT_REPLY_TO, Prefetch,
+    AckMode, AckToken, Channel, Connection, ConsumeOptions, Consuming, DIRECT_REPLY_TO, Delivery,
+    Prefetch,
 };
-use crate::base::{Fault, Kind, refusal};
-use crate::publisher::{PublisherHooks, ResultsFrom};
+use crate::base::{Fault, Kind, Limit, refusal};
+use crate::publisher::core::Input;
+use crate::publisher::{Client, ResultEvent, ResultSink, ResultSource};
 use crate::queues::{ResultsQueue, consumer_timeout, may_forget};
 use std::num::NonZeroU16;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How many results are delivered at first.
+/// The prefetch of the first consumer.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
 /// A running consumer of results.
-pub(super) struct Listening<'c> {
+pub(super) struct ResultConsumer<'c> {
     pub(super) consuming: Consuming<'c>,
-    /// How many unacknowledged results it is delivered; `None`: all there are.
+    /// The consumer's prefetch; `None` is unlimited.
     prefetch: Option<NonZeroU16>,
     /// The tag of the last delivery to an earlier consumer of the channel.
-    begins_behind: u64,
-    /// How many of those behind it are acknowledged.
+    previous_tag: u64,
+    /// The number of this consumer's deliveries that have been acknowledged.
     acknowledged: u64,
 }
 
-impl Listening<'_> {
-    /// These results are acknowledged.
+impl ResultConsumer<'_> {
+    /// Counts the `tokens` that belong to this consumer as acknowledged.
     fn acknowledged(&mut self, tokens: &[AckToken]) {
         let epoch = self.consuming.channel().epoch();
-        let is_own = |token: &&AckToken| token.channel == epoch && token.tag > self.begins_behind;
+        let is_own = |token: &&AckToken| token.channel == epoch && token.tag > self.previous_tag;
         self.acknowledged += tokens.iter().filter(is_own).count() as u64;
     }
 
-    /// Whether all that it may be delivered is here and waits for its turn. `newest` is the last delivery;
-    /// `held` results wait, of all consumers. The others will be acknowledged soon.
+    /// Whether held results fill the prefetch. `newest` is the latest delivery tag. `held` includes
+    /// deliveries to earlier consumers; results that are not held will be acknowledged soon.
     pub(super) fn is_stuck(&self, newest: u64, held: usize) -> bool {
-        let delivered = newest.saturating_sub(self.begins_behind);
+        let delivered = newest.saturating_sub(self.previous_tag);
         let waiting = delivered.saturating_sub(self.acknowledged);
         self.prefetch.is_some_and(|prefetch| {
             waiting >= u64::from(prefetch.get()) && held >= usize::from(prefetch.get())
@@ -49,63 +52,79 @@ impl Listening<'_> {
     }
 }
 
-impl<U: PublisherHooks> Driver<'_, U> {
-    /// Begins to receive results, where they are waited for.
-    pub(super) fn listen<'c>(
+impl<C: Client> Driver<'_, C> {
+    /// Starts consuming results, if the client waits for any.
+    pub(super) fn start_consumer<'c>(
         &mut self,
         connection: &Connection,
         channel: &'c Channel,
-    ) -> Result<Result<Option<Listening<'c>>, Left>, Fault> {
-        let queue = match self.user.results() {
-            None => return Ok(Ok(None)),
-            Some(ResultsFrom::Queue(queue)) => queue,
-            Some(ResultsFrom::DirectReply) => {
+    ) -> Result<ControlFlow<Exit, Option<ResultConsumer<'c>>>, Fault> {
+        let queue = match self.result_source() {
+            None => return Ok(Continue(None)),
+            Some(ResultSource::Queue(queue)) => queue,
+            Some(ResultSource::DirectReply) => {
                 let options = ConsumeOptions {
                     prefetch: Prefetch::Unlimited,
                     settlement: AckMode::ByTheBroker,
                     timeout: None,
                 };
-                let consuming = channel.consume(connection, DIRECT_REPLY_TO, options);
-                let listening = consuming.map(|consuming| self.listening(consuming, None));
-                return Ok(listening.map(Some).map_err(Left::Ended));
+                return Ok(
+                    match channel.consume(connection, DIRECT_REPLY_TO, options) {
+                        Ok(consuming) => Continue(Some(self.consumer(consuming, None))),
+                        Err(fault) => Break(Exit::Broken(fault)),
+                    },
+                );
             }
         };
-        let begun = self.make_sure_of(&queue, connection, channel);
-        let fault = match begun.and_then(|()| self.consume(&queue, connection, channel, PREFETCH)) {
-            Ok(listening) => {
-                self.has_results = true;
-                return Ok(Ok(Some(listening)));
-            }
-            Err(fault) => fault,
-        };
-        let Some(reply) = fault
-            .reply()
-            .filter(|reply| refusal::is_about(reply, &queue.name))
-        else {
-            return Ok(Err(Left::Ended(fault)));
-        };
-        if refusal::is_missing(reply, &queue.name) {
-            self.has_results = false;
-            self.user.results_lost()?;
-        } else if matches!(fault.kind, Kind::Refused) {
-            self.user.results_refused(fault)?;
-        } else {
-            // Such as a node that is down.
-            let text = format!("the results cannot be received: {fault}");
-            return Ok(Err(Left::Ended(Fault::new(Kind::Lost, text))));
-        }
-        Ok(Err(Left::Replaced))
+        let declared = self.declare_results_queue(&queue, connection, channel);
+        let fault =
+            match declared.and_then(|()| self.consume(&queue, connection, channel, PREFETCH)) {
+                Ok(consumer) => {
+                    self.results_queue_exists = true;
+                    return Ok(Continue(Some(consumer)));
+                }
+                Err(fault) => fault,
+            };
+        self.consumer_failed(&queue, fault).map(Break)
     }
 
-    /// Declares the queue the first time, without waiting: what is published after that finds it.
-    /// Later it must still be there, as must be what is in it.
-    fn make_sure_of(
+    /// Decides how to continue after the results queue could not be declared or consumed.
+    fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
+        if fault.limit() == Some(Limit::Queues) {
+            // Deleting the optional indexes may make room for another attempt.
+            if !self.index().release() {
+                notify_results(self.client, ResultEvent::QueueRefused(fault))?;
+            }
+            return Ok(Exit::Replaced);
+        }
+        let reply = fault.reply();
+        let Some(reply) = reply.filter(|reply| refusal::is_about(reply, &queue.name)) else {
+            return Ok(Exit::Broken(fault));
+        };
+        if refusal::is_missing(reply, &queue.name) {
+            self.results_queue_exists = false;
+            notify_results(self.client, ResultEvent::QueueDeleted)?;
+        } else if fault.kind == Kind::Refused {
+            notify_results(self.client, ResultEvent::QueueRefused(fault))?;
+        } else {
+            // For example, the queue's node is down.
+            let text = format!("the results cannot be received: {fault}");
+            let fault = Fault::new(Kind::Lost, text);
+            notify_results(self.client, ResultEvent::QueueUnavailable(fault.clone()))?;
+            return Ok(Exit::Broken(fault));
+        }
+        Ok(Exit::Replaced)
+    }
+
+    /// Declares the results queue without waiting; the broker handles that before later publishes.
+    /// On later channels the declare is passive, to detect a deleted queue.
+    fn declare_results_queue(
         &self,
         queue: &ResultsQueue,
         connection: &Connection,
         channel: &Channel,
     ) -> Result<(), Fault> {
-        if self.has_results {
+        if self.results_queue_exists {
             return channel.inspect(&queue.name).map(|_| ());
         }
         channel.declare_nowait(&queue.name, &queue.arguments())?;
@@ -121,45 +140,44 @@ impl<U: PublisherHooks> Driver<'_, U> {
         connection: &Connection,
         channel: &'c Channel,
         prefetch: NonZeroU16,
-    ) -> Result<Listening<'c>, Fault> {
+    ) -> Result<ResultConsumer<'c>, Fault> {
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
             settlement: AckMode::ByUs,
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
         let consuming = channel.consume(connection, &queue.name, options)?;
-        Ok(self.listening(consuming, Some(prefetch)))
+        Ok(self.consumer(consuming, Some(prefetch)))
     }
 
-    fn listening<'c>(
+    fn consumer<'c>(
         &self,
         consuming: Consuming<'c>,
         prefetch: Option<NonZeroU16>,
-    ) -> Listening<'c> {
-        Listening {
+    ) -> ResultConsumer<'c> {
+        ResultConsumer {
             consuming,
             prefetch,
-            begins_behind: self.newest_result,
+            previous_tag: self.last_result_tag,
             acknowledged: 0,
         }
     }
 
-    /// Replaces a consumer by one that is delivered twice as many. What came before stays here, and does
-    /// not count for it. `None`: the broker refuses it.
-    pub(super) fn listen_for_more<'c>(
+    /// Replaces a consumer by one with twice the prefetch. Returns `None` if the broker refuses.
+    pub(super) fn double_prefetch<'c>(
         &mut self,
         connection: &Connection,
-        mut before: Listening<'c>,
-    ) -> Result<Option<Listening<'c>>, Fault> {
-        let Ok(left) = before.consuming.cancel() else {
+        mut before: ResultConsumer<'c>,
+    ) -> Result<Option<ResultConsumer<'c>>, Fault> {
+        let Ok(remaining) = before.consuming.cancel() else {
             return Ok(None);
         };
-        for delivery in left {
-            self.take_result(delivery)?;
+        for delivery in remaining {
+            self.handle_result(delivery)?;
         }
         let channel = before.consuming.channel();
-        let (Some(ResultsFrom::Queue(queue)), Some(prefetch)) =
-            (self.user.results(), before.prefetch)
+        let (Some(ResultSource::Queue(queue)), Some(prefetch)) =
+            (self.result_source(), before.prefetch)
         else {
             return Ok(Some(before));
         };
@@ -168,42 +186,62 @@ impl<U: PublisherHooks> Driver<'_, U> {
         Ok(self.consume(&queue, connection, channel, more).ok())
     }
 
-    /// All results are written. The broker deletes the queue before it answers the end of the
-    /// connection.
-    pub(super) fn delete_results(&self, channel: &Channel) {
-        if let (true, Some(ResultsFrom::Queue(queue))) =
-            (self.user.deletes_results(), self.user.results())
-        {
-            // It expires by itself if this does not arrive.
+    /// Deletes a drained results queue. The broker does so before it replies to the connection
+    /// close.
+    pub(super) fn delete_results(&mut self, channel: &Channel) {
+        let sink = self.client.result_sink().filter(|sink| sink.is_drained());
+        if let Some(ResultSource::Queue(queue)) = sink.map(|sink| sink.source()) {
+            // If the deletion is lost, the queue expires.
             let _ = channel.delete_nowait(&queue.name);
         }
     }
-}
 
-impl<U: PublisherHooks> Driver<'_, U> {
-    /// Acknowledges the results that are written, together. Whether there were any. What the broker does not hear of comes
-    /// again.
-    pub(super) fn ack_written(
+    pub(super) fn handle_result(&mut self, delivery: Delivery) -> Result<(), Fault> {
+        self.last_result_tag = delivery.token.tag;
+        let Some(sink) = self.client.result_sink() else {
+            return Ok(());
+        };
+        let receipt = sink.receive(delivery);
+        if let Some(number) = receipt.number {
+            self.core.handle(Input::Answered(number), Instant::now());
+        }
+        receipt.handled
+    }
+
+    fn result_source(&mut self) -> Option<ResultSource> {
+        self.client.result_sink().map(|sink| sink.source())
+    }
+
+    pub(super) fn take_acks(&mut self) -> Vec<AckToken> {
+        self.client
+            .result_sink()
+            .map(ResultSink::take_acks)
+            .unwrap_or_default()
+    }
+
+    /// Acknowledges all written results and returns whether there were any. A lost ack only causes
+    /// a redelivery.
+    pub(super) fn ack_results(
         &mut self,
         channel: &Channel,
-        listening: Option<&mut Listening<'_>>,
+        consumer: Option<&mut ResultConsumer<'_>>,
     ) -> Result<bool, Fault> {
-        let written = self.user.take_written();
+        let written = self.take_acks();
         if written.is_empty() {
             return Ok(false);
         }
-        if let Some(listening) = listening {
-            listening.acknowledged(&written);
+        if let Some(consumer) = consumer {
+            consumer.acknowledged(&written);
         }
         channel.ack_all(written).map(|()| true)
     }
 }
 
-/// Waits a moment until something has left since `before` bytes had.
-pub(super) fn await_leaving(connection: &Connection, before: u64) {
-    const MOMENT: Duration = Duration::from_millis(50);
-    let deadline = Instant::now() + MOMENT;
+/// Waits briefly until the connection has written more than `before` bytes.
+pub(super) fn await_write(connection: &Connection, before: u64) {
+    const MAX_WAIT: Duration = Duration::from_millis(50);
+    let deadline = Instant::now() + MAX_WAIT;
     while connection.written() == before && Instant::now() < deadline {
-        thread::sleep(MOMENT / 50);
+        thread::sleep(MAX_WAIT / 50);
     }
 }

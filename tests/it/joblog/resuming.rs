@@ -85,7 +85,7 @@ fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
     let ended = first.ended().expect(130).says("--resume sends the rest");
     let (_, collect) = ended
         .stderr
-        .split_once(&format!("{} ", admin.queue))
+        .split_once(&format!("new_task -q {} ", admin.queue))
         .unwrap();
     let collect: Vec<_> = collect.split(';').next().unwrap().split(' ').collect();
     gate.open();

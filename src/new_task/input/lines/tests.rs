@@ -15,17 +15,18 @@ impl Read for Trickle<'_> {
 }
 
 fn read(input: &[u8], separator: u8, step: usize) -> (Vec<Record>, u64) {
-    let mut records = Records::new(Trickle(input, step), separator);
-    let (mut all, mut bytes) = (Vec::new(), 0);
-    while let Some(batch) = records.next_batch().unwrap() {
-        all.extend(batch.records);
-        bytes += batch.bytes;
+    let mut records = LineReader::new(Trickle(input, step), separator);
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    while let Some(chunk) = records.next_chunk().unwrap() {
+        all.extend(chunk.records);
+        bytes += chunk.bytes;
     }
     (all, bytes)
 }
 
 fn bodies(input: &[u8], separator: u8) -> Vec<Vec<u8>> {
-    let records = read(input, separator, CHUNK).0;
+    let records = read(input, separator, READ_SIZE).0;
     records.into_iter().map(|record| record.body).collect()
 }
 
@@ -49,13 +50,13 @@ fn a_record_that_no_broker_takes_is_passed_over_without_being_kept() {
     let long = "x".repeat(1 << 20);
     let input = format!("ok\n{long}\nnext\nyyyyyyyyyyy\nlast");
     for step in [1000, 1 << 21] {
-        let mut records = Records::new(Trickle(input.as_bytes(), step), b'\n');
+        let mut records = LineReader::new(Trickle(input.as_bytes(), step), b'\n');
         records.max = 10;
-        let mut all = Batch::default();
-        while let Some(batch) = records.next_batch().unwrap() {
-            all.records.extend(batch.records);
-            all.too_large += batch.too_large;
-            all.warnings.extend(batch.warnings);
+        let mut all = Chunk::default();
+        while let Some(chunk) = records.next_chunk().unwrap() {
+            all.records.extend(chunk.records);
+            all.too_large += chunk.too_large;
+            all.warnings.extend(chunk.warnings);
         }
         let read = all.records.iter();
         let read: Vec<_> = read.map(|one| (one.number, &one.body[..])).collect();
@@ -75,7 +76,7 @@ fn fuzz_records() {
             let separator = if nul { b'\0' } else { b'\n' };
             let (records, bytes) = read(&input, separator, step);
             prop_assert_eq!(bytes, input.len() as u64);
-            prop_assert_eq!(&records, &read(&input, separator, CHUNK).0);
+            prop_assert_eq!(&records, &read(&input, separator, READ_SIZE).0);
             // Written as they were and read again, they are the same.
             let mut written = Vec::new();
             for record in &records {
@@ -83,11 +84,11 @@ fn fuzz_records() {
                 written.extend_from_slice(&record.body);
                 written.extend_from_slice(record.end);
             }
-            let again = read(&written, separator, step).0;
+            let reread = read(&written, separator, step).0;
             let bodies = |records: &[Record]| -> Vec<Vec<u8>> {
                 records.iter().map(|record| record.body.clone()).collect()
             };
-            prop_assert_eq!(bodies(&again), bodies(&records));
+            prop_assert_eq!(bodies(&reread), bodies(&records));
             // What is written is the input without its empty records and with an end.
             let empties = |bytes: &[u8]| {
                 bytes

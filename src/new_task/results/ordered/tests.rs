@@ -17,8 +17,8 @@ fn result(number: u64, size: usize) -> TaskResult {
 
 #[test]
 fn what_does_not_fit_into_memory_waits_in_a_file() {
-    const SIZE: usize = IN_MEMORY / 3;
-    let mut ordered = Ordered::default();
+    const SIZE: usize = MEMORY_LIMIT / 3;
+    let mut ordered = ReorderBuffer::default();
     for _ in 0..2 {
         for number in (1..=6).rev() {
             ordered.hold(result(number, SIZE)).unwrap();
@@ -36,7 +36,7 @@ fn what_does_not_fit_into_memory_waits_in_a_file() {
 
 #[test]
 fn what_another_collector_has_printed_is_dropped() {
-    let mut ordered = Ordered::default();
+    let mut ordered = ReorderBuffer::default();
     for number in 1..=3 {
         ordered.hold(result(number, 1)).unwrap();
     }
@@ -46,15 +46,15 @@ fn what_another_collector_has_printed_is_dropped() {
     assert_eq!(left, [1, 3]);
 }
 
-/// One of them waits all the time.
+/// One result stays held throughout.
 #[test]
 fn the_temporary_files_do_not_grow_with_the_run() {
-    let mut ordered = Ordered::default();
-    ordered.hold(result(1000, IN_MEMORY)).unwrap();
-    ordered.hold(result(0, IN_MEMORY)).unwrap();
+    let mut ordered = ReorderBuffer::default();
+    ordered.hold(result(1000, MEMORY_LIMIT)).unwrap();
+    ordered.hold(result(0, MEMORY_LIMIT)).unwrap();
     for number in 1..12 {
-        ordered.hold(result(number, IN_MEMORY)).unwrap();
+        ordered.hold(result(number, MEMORY_LIMIT)).unwrap();
         assert!(ordered.next_until(key(number)).unwrap().is_some());
-        assert!(ordered.end < FILE_SIZE + 2 * IN_MEMORY as u64);
+        assert!(ordered.end < FILE_SIZE + 2 * MEMORY_LIMIT as u64);
     }
 }

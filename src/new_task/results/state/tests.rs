@@ -1,15 +1,15 @@
 use super::*;
 
-fn numbers(text: &str) -> Numbers {
-    Numbers::parse(text).unwrap()
+fn numbers(text: &str) -> NumberSet {
+    NumberSet::parse(text).unwrap()
 }
 
-/// What a sender, or a collector, says.
+/// An update from a sender or a collector.
 fn run(sent: &str, is_closed: bool, done: &str, failed: &str) -> Run {
     let mut collected = numbers(done);
     collected.merge(&numbers(failed));
     Run {
-        is_told: is_closed,
+        is_registered: is_closed,
         is_closed,
         sent: numbers(sent),
         done: numbers(done),
@@ -19,9 +19,9 @@ fn run(sent: &str, is_closed: bool, done: &str, failed: &str) -> Run {
 
 const RUN: Uuid = Uuid::from_u128(7);
 
-fn said(what: Run) -> State {
+fn said(entry: Run) -> State {
     State {
-        runs: BTreeMap::from([(RUN, what)]),
+        runs: BTreeMap::from([(RUN, entry)]),
     }
 }
 
@@ -39,9 +39,9 @@ fn the_parts_add_up_in_whatever_order() {
         for step in 0..=parts.len() {
             state.merge(&parts[(first + step) % parts.len()]);
         }
-        let counts = state.counts();
-        assert_eq!((counts.sent, counts.done, counts.failed), (4, 2, 1));
-        assert_eq!((counts.waiting, counts.open), (1, 0));
+        let progress = state.progress();
+        assert_eq!((progress.sent, progress.done, progress.failed), (4, 2, 1));
+        assert_eq!((progress.waiting, progress.open), (1, 0));
         assert!(!state.is_complete());
         assert_eq!(state.next().map(|key| key.number), Some(4));
         state.collected(
@@ -61,7 +61,7 @@ fn while_a_command_still_sends_nothing_is_complete() {
     state.merge(&State::of(RUN, None));
     assert!(!state.is_complete());
     assert_eq!(state.next().map(|key| key.number), Some(4));
-    assert_eq!(state.counts().open, 1);
+    assert_eq!(state.progress().open, 1);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn text_is_read_back() {
         assert_eq!(numbers(text).text(), text);
     }
     for garbage in ["x", "0", "3-2", "1-", "-", "1--2", "1 2", "1-1099511627776"] {
-        assert_eq!(Numbers::parse(garbage), None, "{garbage}");
+        assert_eq!(NumberSet::parse(garbage), None, "{garbage}");
     }
 }
 

@@ -1,0 +1,174 @@
+//! Converts the parsed command line to the components' settings.
+
+use super::NewTaskArgs;
+use crate::amqp::connector::Connector;
+use crate::base::{Fault, WhenCancelled};
+use crate::new_task::config::{
+    BodySource, BulkConfig, Config, Mode, ResultMode, ResultsConfig, SendConfig,
+};
+use crate::new_task::input::{CsvOptions, ListSource};
+use crate::new_task::joblog::{LogMode, Resend};
+use crate::new_task::reporter::ReporterConfig;
+use crate::new_task::results::{PrinterConfig, ResultFormat};
+use crate::new_task::{hints, option_files};
+use crate::output::LogFormat;
+use crate::queues::Destination;
+use crate::task::{TaskOptions, trace_headers};
+
+impl NewTaskArgs {
+    /// Fails if one option would overwrite the file of another.
+    pub(in crate::new_task) fn check_files(&self) -> Result<(), Fault> {
+        let mut read = vec![
+            ("--file", &self.file),
+            ("--csv", &self.csv),
+            ("--body-file", &self.body_file),
+        ];
+        read.extend(self.common.files());
+        let written = [
+            ("--skip-sent", &self.skip_sent),
+            ("--unsent", &self.unsent),
+            ("--joblog", &self.joblog),
+            ("--metrics-file", &self.metrics_file),
+        ];
+        option_files::check_distinct(&read, &written)
+    }
+
+    /// Warnings about options that are valid but probably surprising.
+    pub(in crate::new_task) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::from_iter(hints::for_each(&self.each));
+        let wants_results = self.wait || self.results.is_some();
+        if self.ttl.is_some() && wants_results && self.wait_timeout.is_none() {
+            let option = if self.wait { "--wait" } else { "--collect" };
+            warnings.push(format!(
+                "a task that expires (--ttl) has no result, so {option} would wait for ever; use \
+                 {option} with --wait-timeout"
+            ));
+        }
+        warnings
+    }
+
+    pub(in crate::new_task) fn connector(
+        &self,
+        name: String,
+        when_cancelled: WhenCancelled,
+    ) -> Result<Connector, Fault> {
+        self.common
+            .connector(name, self.retry_for, when_cancelled, None)
+    }
+
+    pub(in crate::new_task) fn config(&self) -> Config {
+        let mode = self.mode();
+        let delay = self.delay.filter(|delay| !delay.is_zero());
+        let send = SendConfig {
+            queue: self.common.work_queue(),
+            destination: delay.map_or(Destination::Work, Destination::Delay),
+            is_list: matches!(mode, Mode::Bulk(_)),
+            has_priority: self.priority.is_some(),
+            window: self.window,
+            confirm_timeout: self.confirm_timeout,
+            max_backlog: self.max_backlog,
+            backlog_timeout: self.backlog_timeout,
+        };
+        Config {
+            mode,
+            task: self.task_options(&send),
+            send,
+            results: self.results_config(),
+            printer: self.printer_config(),
+            reporter: ReporterConfig {
+                queue: self.common.work_queue(),
+                waits: self.wait,
+                output_dir: self.output_dir.clone(),
+                joblog: self.joblog.clone(),
+            },
+        }
+    }
+
+    fn mode(&self) -> Mode {
+        if let Some(name) = self.collect.clone() {
+            return if self.status {
+                Mode::Status(name)
+            } else {
+                Mode::Collect(name)
+            };
+        }
+        if let Some(source) = self.list_source() {
+            return Mode::Bulk(BulkConfig {
+                source,
+                unsent: self.unsent.clone(),
+                skip_sent: self.skip_sent.clone(),
+                metrics_file: self.metrics_file.clone(),
+            });
+        }
+        Mode::Single(match &self.body_file {
+            Some(path) => BodySource::File(path.clone()),
+            None => BodySource::Words(self.words.clone()),
+        })
+    }
+
+    fn list_source(&self) -> Option<ListSource> {
+        let separator = if self.null { b'\0' } else { b'\n' };
+        if let Some(path) = self.file.clone() {
+            return Some(ListSource::Lines { path, separator });
+        }
+        if let Some(path) = self.csv.clone() {
+            let options = CsvOptions {
+                separator: self.csv_separator,
+                header_line: self.csv_header.map(u64::from),
+            };
+            return Some(ListSource::Csv { path, options });
+        }
+        let words = self.each.clone();
+        (!words.is_empty()).then_some(ListSource::Words { words, separator })
+    }
+
+    fn task_options(&self, send: &SendConfig) -> TaskOptions {
+        let mut headers = self.headers.clone();
+        headers.extend(trace_headers(&headers, |name| std::env::var(name).ok()));
+        TaskOptions {
+            priority: self.priority,
+            // Tasks in a delay queue carry their own expiration.
+            ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),
+            headers,
+            id: self.id.clone(),
+            content_type: self.content_type.clone(),
+        }
+    }
+
+    fn results_config(&self) -> ResultsConfig {
+        ResultsConfig {
+            mode: match &self.results {
+                Some(name) => ResultMode::Store(name.clone()),
+                None if self.wait => ResultMode::Wait,
+                None => ResultMode::Ignore,
+            },
+            wait_timeout: self.wait_timeout,
+            expires: self.results_expire,
+            halt: self.halt,
+            ahead: self.ahead,
+        }
+    }
+
+    fn printer_config(&self) -> PrinterConfig {
+        let collects = self.collect.is_some();
+        let log_mode = if collects {
+            LogMode::Append
+        } else if self.resume_failed {
+            LogMode::Resume(Resend::Failed)
+        } else if self.resume {
+            LogMode::Resume(Resend::Nothing)
+        } else {
+            LogMode::Overwrite
+        };
+        PrinterConfig {
+            format: ResultFormat {
+                tag: self.tag,
+                events_have_bodies: collects && self.common.log_format == LogFormat::Json,
+                output_dir: self.output_dir.clone(),
+            },
+            keep_order: self.keep_order,
+            joblog: self.joblog.clone(),
+            log_mode,
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Reads lines of untrusted length without exhausting memory.
+
+use memchr::memchr;
+use std::io::{self, BufRead};
+
+/// The longest line in bytes: the largest body that RabbitMQ can be configured to accept
+/// (`max_message_size`).
+pub const MAX_LINE: usize = 512 << 20;
+
+/// Why reading a line stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LineEnd {
+    Separator,
+    EndOfInput,
+    /// The line exceeds the limit. Its remainder is still unread.
+    TooLong,
+}
+
+/// Reads up to `max` bytes and their separator into the empty buffer `line`.
+///
+/// Unlike [`BufRead::read_until`], this never grows the buffer past the limit, and returns an error
+/// instead of aborting if memory runs out.
+pub fn read(
+    input: &mut impl BufRead,
+    separator: u8,
+    max: usize,
+    line: &mut Vec<u8>,
+) -> io::Result<LineEnd> {
+    loop {
+        let buffer = match input.fill_buf() {
+            Ok([]) => return Ok(LineEnd::EndOfInput),
+            Ok(buffer) => buffer,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(error),
+        };
+        let end = memchr(separator, buffer);
+        if line.len() + end.unwrap_or(buffer.len()) > max {
+            return Ok(LineEnd::TooLong);
+        }
+        let count = end.map_or(buffer.len(), |end| end + 1);
+        let needed = line.len() + count;
+        if needed > line.capacity() {
+            let capacity = (2 * line.capacity()).clamp(needed, max + 1);
+            line.try_reserve_exact(capacity - line.len()).map_err(|_| {
+                let text = format!("a line of over {} MiB does not fit in memory", needed >> 20);
+                io::Error::new(io::ErrorKind::OutOfMemory, text)
+            })?;
+        }
+        line.extend_from_slice(&buffer[..count]);
+        input.consume(count);
+        if end.is_some() {
+            return Ok(LineEnd::Separator);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Renders `--collect NAME --status`.
+
+use crate::base::{ExitCode, Fault};
+use crate::new_task::results::State;
+use crate::output::Report;
+use crate::queues::ResultsName;
+use serde_json::json;
+
+/// Prints the progress of a result set whose queue holds `ready` messages.
+pub fn print(
+    ready: u32,
+    state: &State,
+    name: &ResultsName,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let counts = state.progress();
+    // A killed collector may have printed some ready results without acknowledging them.
+    let ready = u64::from(ready).min(counts.waiting);
+    let waiting = counts.waiting - ready;
+    report.event(
+        "results",
+        || {
+            let open = match counts.open {
+                0 => "",
+                _ => " (still sending)",
+            };
+            Some(format!(
+                "results {name}: sent {}{open}, done {}, failed {}, ready {ready}, waiting {waiting}",
+                counts.sent, counts.done, counts.failed
+            ))
+        },
+        || {
+            json!({
+                "results": name.as_str(),
+                "sent": counts.sent,
+                "is_complete": counts.open == 0,
+                "done": counts.done,
+                "failed": counts.failed,
+                "ready": ready,
+                "waiting": waiting,
+            })
+        },
+    );
+    report.flush();
+    report.result()?;
+    Ok(ExitCode::DONE)
+}

@@ -1,0 +1,104 @@
+//! The settings of a run, independent of the command-line parser.
+
+use super::halt::Halt;
+use super::input::ListSource;
+use super::reporter::ReporterConfig;
+use super::results::PrinterConfig;
+use crate::amqp::connector::Connector;
+use crate::base::{Fault, Kind, WhenCancelled};
+use crate::queues::{Destination, QueueType, ResultsName, ResultsQueue, WorkQueue};
+use crate::task::TaskOptions;
+use std::ffi::OsString;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Builds the connector. Reading the password file may block, so each mode calls this after it has
+/// installed its signal handler.
+pub type MakeConnector<'a> = &'a dyn Fn(WhenCancelled) -> Result<Connector, Fault>;
+
+/// All settings, grouped by the component that uses them.
+pub struct Config {
+    pub mode: Mode,
+    pub task: TaskOptions,
+    pub send: SendConfig,
+    pub results: ResultsConfig,
+    pub printer: PrinterConfig,
+    pub reporter: ReporterConfig,
+}
+
+/// What a run does.
+pub enum Mode {
+    Single(BodySource),
+    Bulk(BulkConfig),
+    Collect(ResultsName),
+    Status(ResultsName),
+}
+
+/// Where the body of a single task comes from.
+pub enum BodySource {
+    Words(Vec<OsString>),
+    File(PathBuf),
+}
+
+/// The files of a bulk send.
+pub struct BulkConfig {
+    pub source: ListSource,
+    pub unsent: Option<PathBuf>,
+    pub skip_sent: Option<PathBuf>,
+    pub metrics_file: Option<PathBuf>,
+}
+
+/// Where tasks are sent, and how fast.
+pub struct SendConfig {
+    pub queue: WorkQueue,
+    pub destination: Destination,
+    pub is_list: bool,
+    pub has_priority: bool,
+    pub window: NonZeroU32,
+    pub confirm_timeout: Duration,
+    pub max_backlog: Option<NonZeroU32>,
+    pub backlog_timeout: Duration,
+}
+
+/// How results are requested and awaited.
+pub struct ResultsConfig {
+    pub mode: ResultMode,
+    pub wait_timeout: Option<Duration>,
+    pub expires: Duration,
+    pub halt: Halt,
+    pub ahead: Option<NonZeroU32>,
+}
+
+/// What a sender does about the results of its tasks.
+#[derive(PartialEq, Eq)]
+pub enum ResultMode {
+    Ignore,
+    Wait,
+    /// Leave results in the broker for `--collect`.
+    Store(ResultsName),
+}
+
+impl ResultsConfig {
+    pub fn waits(&self) -> bool {
+        self.mode == ResultMode::Wait
+    }
+
+    pub fn are_requested(&self) -> bool {
+        self.mode != ResultMode::Ignore
+    }
+
+    /// The queue of the result set `name`. Fails if the queue's name would be too long.
+    pub fn queue(&self, work: &WorkQueue, name: &ResultsName) -> Result<ResultsQueue, Fault> {
+        let Some(queue) = name.queue(&work.name) else {
+            let text = format!("the name of the results `{name}` is too long");
+            return Err(Fault::new(Kind::SetUp, text));
+        };
+        Ok(ResultsQueue {
+            results: name.clone(),
+            name: queue,
+            queue_type: work.queue_type.unwrap_or(QueueType::Classic),
+            expires: self.expires,
+        })
+    }
+}

@@ -1,0 +1,61 @@
+//! Warnings for command lines that probably do not mean what they say.
+
+use crate::base::escape;
+use std::ffi::OsString;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+
+/// The warning for a GNU parallel separator among the words of `--each`.
+pub fn for_each(words: &[OsString]) -> Option<String> {
+    words.iter().find_map(|word| {
+        let word = word.to_str()?;
+        let advice = match word {
+            ":::" | ":::+" => {
+                "write `--each a b c`, or for combinations `--each {a,b},{1,2}` \
+                with `worker --colsep ,`"
+            }
+            "::::" | "::::+" => "use `--file FILE` to send the lines of a file",
+            _ => return None,
+        };
+        Some(format!(
+            "`{word}` is not a separator here and is sent as a task; {advice}"
+        ))
+    })
+}
+
+/// The warning for the words of a single task.
+pub fn for_message(words: &[OsString]) -> Option<String> {
+    const STDIN_HINT: &str =
+        "--file - reads stdin (one task a line), and so does --body-file - (one task)";
+    let is_file = |word: &OsString| Path::new(word).is_file();
+    let dashed = |word: &&OsString| {
+        word.to_string_lossy()
+            .starts_with(['\u{2013}', '\u{2014}', '\u{2212}'])
+    };
+    match words {
+        [] if stdin_may_have_data() => Some(format!("sending `Hello World!`; {STDIN_HINT}")),
+        [dash] if dash == "-" => Some(format!("sending `-` as it is; {STDIN_HINT}")),
+        [first, _, ..] if first == ":::" => {
+            Some("sending `:::` and what follows as one task; --each sends each word".to_owned())
+        }
+        [_, _, ..] if words.iter().all(is_file) => Some(format!(
+            "sending the names of {} files as one task; --each sends one for each",
+            words.len()
+        )),
+        _ => words.iter().find(dashed).map(|word| {
+            let word = escape(word.as_bytes());
+            format!("`{word}` begins with a dash that is no hyphen, so it is part of the task")
+        }),
+    }
+}
+
+/// Whether something may be waiting on stdin.
+fn stdin_may_have_data() -> bool {
+    use rustix::fs::{FileType, fstat};
+    fstat(io::stdin()).is_ok_and(|stat| match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Fifo => true,
+        FileType::RegularFile => stat.st_size > 0,
+        _ => false,
+    })
+}

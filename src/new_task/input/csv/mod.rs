@@ -1,0 +1,165 @@
+//! Reads `--csv`, where each row becomes a JSON object keyed by the header.
+//!
+//! The input passes through `decode`, `rows` and `header`. Beforehand, `layout` examines its start.
+
+mod decode;
+mod header;
+mod layout;
+mod rows;
+#[cfg(test)]
+mod tests;
+
+pub use layout::CsvOptions;
+
+use super::record::{Chunk, READ_SIZE, Record};
+use header::Header;
+use rows::{Row, Rows, malformed};
+use std::fs::File;
+use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
+
+/// Checks every row of a regular file, then rewinds it. Returns its size as UTF-8.
+pub fn validate(mut file: &File, options: CsvOptions) -> io::Result<u64> {
+    let start = file.stream_position()?;
+    let mut reader = CsvReader::open(file.try_clone()?, options)?;
+    while reader.read_row()? {}
+    file.seek(SeekFrom::Start(start))?;
+    Ok(reader.rows.position())
+}
+
+/// An iterator over the chunks of a CSV file. The rows before an error are yielded first.
+pub struct CsvReader {
+    rows: Rows<Box<dyn Read + Send>>,
+    header: Header,
+    /// The current row, whose buffers are reused.
+    row: Row,
+    /// The number of records so far.
+    count: u64,
+    warnings: Vec<String>,
+    /// The kinds of suspicious rows that have been warned about.
+    reported: Vec<&'static str>,
+    error: Option<io::Error>,
+    is_finished: bool,
+}
+
+impl CsvReader {
+    /// Detects the layout and reads the header.
+    pub fn open(input: impl Read + Send + 'static, options: CsvOptions) -> io::Result<Self> {
+        let mut input = decode::to_utf8(input)?;
+        let mut consumed = Vec::new();
+        let layout = layout::detect(&mut input, options, &mut consumed)?;
+        let input: Box<dyn Read + Send> = Box::new(Cursor::new(consumed).chain(input));
+        let mut rows = Rows::new(input, layout.separator, layout.first_line);
+        let mut row = Row::default();
+        while row.is_blank() {
+            if !rows.read(&mut row)? {
+                return Err(malformed(row.line, "the input ends before its header"));
+            }
+        }
+        let header = Header::new(row.clone())?;
+        let mut warnings = Vec::new();
+        if layout.has_title || options.header_line.is_none() && row.values().any(rows::is_number) {
+            let doubt = if layout.has_title {
+                "skipping the title above it"
+            } else {
+                "although it looks like data"
+            };
+            warnings.push(format!(
+                "using line {} as the header ({}), {doubt} (--csv-header)",
+                row.line,
+                header.names()
+            ));
+        }
+        Ok(Self {
+            rows,
+            header,
+            row,
+            count: 0,
+            warnings,
+            reported: Vec::new(),
+            error: None,
+            is_finished: false,
+        })
+    }
+
+    /// Reads and checks one row. Returns `false` at the end of the input.
+    fn read_row(&mut self) -> io::Result<bool> {
+        let has_row = self.rows.read(&mut self.row)?;
+        if has_row && !self.row.is_blank() {
+            self.header.check(&self.row)?;
+        }
+        Ok(has_row)
+    }
+
+    /// Adds records until the chunk is full or reading would block.
+    fn fill(&mut self, chunk: &mut Chunk) -> io::Result<()> {
+        let mut size = 0;
+        while self.read_row()? {
+            if !self.row.is_blank() {
+                self.count += 1;
+                self.warn_if_suspicious();
+                let body = self.header.encode(&self.row)?;
+                size += body.len();
+                chunk.records.push_back(Record {
+                    number: self.count,
+                    body,
+                    end: b"\n",
+                });
+            }
+            if size >= READ_SIZE || !self.rows.has_buffered_line() {
+                return Ok(());
+            }
+        }
+        self.is_finished = true;
+        Ok(())
+    }
+
+    /// Warns, once per kind, about a well-formed row that may not be data.
+    fn warn_if_suspicious(&mut self) {
+        let first = self
+            .row
+            .values()
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches(':');
+        let is_total = |label: &&str| first.eq_ignore_ascii_case(label);
+        let is_unit = |value: &str| {
+            value == "-" || value.starts_with(['(', '[']) && value.ends_with([')', ']'])
+        };
+        let doubt = if self.header.is_longer_than(&self.row) {
+            "has fewer fields than the header; missing values are sent as empty"
+        } else if ["total", "totals", "subtotal", "grand total"]
+            .iter()
+            .any(is_total)
+        {
+            "looks like a row of totals, but is sent as a task"
+        } else if self.count == 1 && self.row.values().all(is_unit) {
+            "looks like a row of units, but is sent as a task"
+        } else {
+            return;
+        };
+        if !self.reported.contains(&doubt) {
+            self.reported.push(doubt);
+            self.warnings
+                .push(format!("line {} {doubt}", self.row.line));
+        }
+    }
+}
+
+impl Iterator for CsvReader {
+    type Item = io::Result<Chunk>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.is_finished {
+            return self.error.take().map(Err);
+        }
+        let start = self.rows.position();
+        let mut chunk = Chunk::default();
+        if let Err(error) = self.fill(&mut chunk) {
+            self.error = Some(error);
+            self.is_finished = true;
+        }
+        chunk.bytes = self.rows.position() - start;
+        chunk.warnings = std::mem::take(&mut self.warnings);
+        Some(Ok(chunk))
+    }
+}

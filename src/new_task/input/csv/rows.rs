@@ -1,0 +1,269 @@
+//! Parses rows with the `csv` crate, behind a filter that makes it strict.
+//!
+//! On its own, the crate accepts an unclosed quote and swallows the following rows, does not
+//! recognise a quote after a space, and buffers rows of any length.
+
+use crate::new_task::input::record::READ_SIZE;
+use csv::{ReaderBuilder, StringRecord};
+use memchr::memchr2;
+use std::fmt::Display;
+use std::io::{self, BufRead as _, BufReader, Read};
+
+/// The longest row in bytes: RabbitMQ 4's default limit for a message.
+pub const MAX_ROW: usize = 16 << 20;
+
+/// The most fields in a row: the width of an Excel sheet.
+const MAX_FIELDS: usize = 16_384;
+
+/// The error for a problem on `line`.
+pub fn malformed(line: u64, cause: impl Display) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line}: {cause}"))
+}
+
+/// Whether a value is a number or a date, and so an unlikely column name.
+pub fn is_number(value: &str) -> bool {
+    value.contains(|c: char| c.is_ascii_digit()) && !value.contains(char::is_alphabetic)
+}
+
+/// One row, without the whitespace around unquoted values.
+#[derive(Clone, Debug, Default)]
+pub struct Row {
+    /// The line on which the row starts, from 1.
+    pub line: u64,
+    pub fields: StringRecord,
+    /// Whether a space follows a separator, as it does in prose.
+    pub is_spaced: bool,
+}
+
+impl Row {
+    pub fn is_blank(&self) -> bool {
+        self.fields.as_slice().is_empty()
+    }
+
+    /// The non-empty fields.
+    pub fn values(&self) -> impl Iterator<Item = &str> {
+        self.fields.iter().filter(|field| !field.is_empty())
+    }
+}
+
+/// Reads the rows of UTF-8 text, blank ones included.
+pub struct Rows<R>(csv::Reader<Filter<R>>);
+
+impl<R: Read> Rows<R> {
+    /// Reads from `first_line` on. Earlier lines are ignored, whatever they contain.
+    pub fn new(input: R, separator: u8, first_line: u64) -> Self {
+        let filter = Filter {
+            input: BufReader::with_capacity(READ_SIZE, input),
+            row: RowScanner::new(separator),
+            delivered: 0,
+            first_line,
+            row_line: 1,
+            line: 1,
+            follows_cr: false,
+            consumed: 0,
+        };
+        Self(
+            ReaderBuilder::new()
+                .delimiter(separator)
+                .has_headers(false)
+                .flexible(true)
+                .from_reader(filter),
+        )
+    }
+
+    /// Reads the next row into `row`. Returns `false` at the end of the input.
+    pub fn read(&mut self, row: &mut Row) -> io::Result<bool> {
+        let outcome = self.0.read_record(&mut row.fields);
+        row.line = self.0.get_ref().row_line;
+        row.is_spaced = self.0.get_ref().row.is_spaced;
+        outcome.map_err(|error| match error.into_kind() {
+            csv::ErrorKind::Io(error) => error,
+            _ => malformed(
+                row.line,
+                "unknown encoding: the text is neither UTF-8 nor UTF-16; save it as \"CSV UTF-8\", \
+                 or convert it, as with `iconv -f WINDOWS-1252 -t UTF-8`",
+            ),
+        })
+    }
+
+    /// Whether another line can be read without blocking.
+    pub fn has_buffered_line(&self) -> bool {
+        let buffer = self.0.get_ref().input.buffer().trim_ascii_start();
+        memchr2(b'\n', b'\r', buffer).is_some()
+    }
+
+    /// The number of input bytes consumed so far.
+    pub fn position(&self) -> u64 {
+        self.0.get_ref().consumed
+    }
+}
+
+/// Yields at most one checked row per read, so that its line number matches the parser's record.
+/// Converts CRLF and CR to LF.
+struct Filter<R> {
+    input: BufReader<R>,
+    row: RowScanner,
+    /// How many bytes of the row the parser has read.
+    delivered: usize,
+    first_line: u64,
+    /// The line on which the current row starts.
+    row_line: u64,
+    line: u64,
+    follows_cr: bool,
+    consumed: u64,
+}
+
+impl<R: Read> Filter<R> {
+    fn next_byte(&mut self) -> io::Result<Option<u8>> {
+        loop {
+            let byte = match self.input.fill_buf() {
+                Ok([]) => return Ok(None),
+                Ok([byte, ..]) => *byte,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) => return Err(error),
+            };
+            self.input.consume(1);
+            self.consumed += 1;
+            let follows_cr = std::mem::replace(&mut self.follows_cr, byte == b'\r');
+            match byte {
+                b'\n' if follows_cr => {}
+                b'\n' | b'\r' => {
+                    self.line += 1;
+                    return Ok(Some(b'\n'));
+                }
+                0 => {
+                    let cause = "a NUL byte; a workbook, or UTF-16 without a byte order mark, must \
+                                 be saved as \"CSV UTF-8\" first";
+                    return Err(malformed(self.line, cause));
+                }
+                _ => return Ok(Some(byte)),
+            }
+        }
+    }
+
+    /// Scans the next row. At the end of the input, the row stays empty.
+    fn scan_row(&mut self) -> io::Result<()> {
+        while self.line < self.first_line && self.next_byte()?.is_some() {}
+        self.row.clear();
+        self.delivered = 0;
+        self.row_line = self.line;
+        let limit = self.consumed + MAX_ROW as u64;
+        while self.row.state != State::Complete {
+            let byte = match self.next_byte()? {
+                Some(byte) => byte,
+                None if self.row.text.is_empty() => break,
+                None if self.row.state == State::Quoted => {
+                    return Err(malformed(self.row_line, "a quote is never closed"));
+                }
+                None => b'\n',
+            };
+            self.row
+                .push(byte)
+                .map_err(|cause| malformed(self.row_line, cause))?;
+            if self.consumed > limit {
+                let cause = format!(
+                    "the row exceeds {} MiB; is a quote unclosed?",
+                    MAX_ROW >> 20
+                );
+                return Err(malformed(self.row_line, cause));
+            }
+        }
+        if self.row.fields > MAX_FIELDS {
+            let cause = format!("the row has more than {MAX_FIELDS} fields");
+            return Err(malformed(self.row_line, cause));
+        }
+        Ok(())
+    }
+}
+
+impl<R: Read> Read for Filter<R> {
+    fn read(&mut self, output: &mut [u8]) -> io::Result<usize> {
+        if self.delivered == self.row.text.len() {
+            self.scan_row()?;
+        }
+        let count = (&self.row.text[self.delivered..]).read(output)?;
+        self.delivered += count;
+        Ok(count)
+    }
+}
+
+/// The scanner's position within a row.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    BeforeField,
+    Unquoted,
+    Quoted,
+    /// After a quote that either closes the field or is the first of a doubled quote.
+    AfterQuote,
+    /// In the whitespace after a quoted field.
+    AfterField,
+    Complete,
+}
+
+/// Checks the quoting of one row, and copies it without the whitespace around fields.
+struct RowScanner {
+    separator: u8,
+    state: State,
+    text: Vec<u8>,
+    fields: usize,
+    is_spaced: bool,
+}
+
+impl RowScanner {
+    fn new(separator: u8) -> Self {
+        Self {
+            separator,
+            state: State::BeforeField,
+            text: Vec::new(),
+            fields: 0,
+            is_spaced: false,
+        }
+    }
+
+    fn clear(&mut self) {
+        self.state = State::BeforeField;
+        self.text.clear();
+        self.fields = 0;
+        self.is_spaced = false;
+    }
+
+    fn push(&mut self, byte: u8) -> Result<(), &'static str> {
+        self.state = match (self.state, byte) {
+            (State::Quoted, b'"') => State::AfterQuote,
+            (State::Quoted, _) | (State::BeforeField | State::AfterQuote, b'"') => State::Quoted,
+            (_, b'\n') => {
+                self.end_field();
+                State::Complete
+            }
+            _ if byte == self.separator => {
+                self.end_field();
+                State::BeforeField
+            }
+            (State::BeforeField, b' ' | b'\t') => {
+                self.is_spaced |= self.fields > 0;
+                return Ok(());
+            }
+            (State::AfterQuote | State::AfterField, b' ' | b'\t') => {
+                self.state = State::AfterField;
+                return Ok(());
+            }
+            (State::BeforeField | State::Unquoted, _) => State::Unquoted,
+            (State::AfterQuote | State::AfterField | State::Complete, _) => {
+                return Err("text follows a closing quote; inside quotes, write a quote as \"\"");
+            }
+        };
+        self.text.push(byte);
+        Ok(())
+    }
+
+    fn end_field(&mut self) {
+        self.fields += 1;
+        while self.state == State::Unquoted && matches!(self.text.last(), Some(b' ' | b'\t')) {
+            self.text.pop();
+        }
+        if self.text.is_empty() {
+            // The parser would skip an empty line, but reports an empty quoted field.
+            self.text.extend_from_slice(b"\"\"");
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Input files, where `-` means stdin.
+
+use super::record::too_large;
+use crate::base::{Fault, Kind};
+use crate::new_task::bounded_line::MAX_LINE;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+pub fn is_stdin(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// Opens a file. For a named pipe, this blocks until it has a writer.
+pub fn open(path: &Path) -> io::Result<File> {
+    if is_stdin(path) {
+        return Ok(File::from(rustix::io::dup(io::stdin())?));
+    }
+    File::open(path)
+}
+
+/// Reads a whole file as one body. Fails with [`Kind::NotTaken`] if it is too large.
+pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
+    let mut body = Vec::new();
+    let read = open(path).and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body));
+    if read.map_err(|error| read_error(path, error))? > MAX_LINE {
+        return Err(too_large(&format!("the body in {}", display_name(path))));
+    }
+    Ok(body)
+}
+
+/// The fault for a failed read. A [`Fault`] wrapped in `error` is returned unchanged.
+pub fn read_error(path: &Path, error: io::Error) -> Fault {
+    error.downcast().unwrap_or_else(|error| {
+        let text = format!("cannot read {}: {error}", display_name(path));
+        Fault::new(Kind::InputOutput, text)
+    })
+}
+
+fn display_name(path: &Path) -> String {
+    if is_stdin(path) {
+        "stdin".to_owned()
+    } else {
+        path.display().to_string()
+    }
+}

@@ -1,0 +1,152 @@
+//! Splits a list into lines, or into NUL-terminated records.
+
+use super::record::{Chunk, READ_SIZE, Record, too_large};
+use crate::base::without_mark;
+use crate::new_task::bounded_line::{self, LineEnd, MAX_LINE};
+use memchr::{memchr, memchr2};
+use std::io::{self, BufRead as _, BufReader, Read};
+
+/// An oversized record is skipped up to this length in bytes. Beyond it, the input counts as
+/// endless.
+const MAX_SKIPPED: u64 = 4 << 30;
+
+/// More consecutive NUL bytes than this are not a list, but an input such as `/dev/zero`.
+const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
+
+/// Reads the records of `--file` and `--each`.
+#[derive(Debug)]
+pub struct LineReader<R> {
+    input: BufReader<R>,
+    /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
+    separator: u8,
+    /// The maximum length of a record in bytes.
+    max: usize,
+    /// The number of non-empty records so far.
+    count: u64,
+    consecutive_nuls: u32,
+    /// Whether the input is positioned inside an oversized record.
+    is_skipping: bool,
+    at_start: bool,
+    /// Whether the warning about other line endings has been given.
+    has_warned: bool,
+}
+
+impl<R: Read> LineReader<R> {
+    pub fn new(input: R, separator: u8) -> Self {
+        Self {
+            input: BufReader::with_capacity(READ_SIZE, input),
+            separator,
+            max: MAX_LINE,
+            count: 0,
+            consecutive_nuls: 0,
+            is_skipping: false,
+            at_start: true,
+            has_warned: false,
+        }
+    }
+
+    /// Reads the next record and all that are already buffered. Returns `None` at the end.
+    pub fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
+        let mut chunk = Chunk::default();
+        if std::mem::take(&mut self.is_skipping) {
+            chunk.bytes += self.skip_record()?;
+        }
+        loop {
+            let mut body = Vec::new();
+            let end = bounded_line::read(&mut self.input, self.separator, self.max, &mut body)?;
+            chunk.bytes += body.len() as u64;
+            match end {
+                LineEnd::Separator => {
+                    body.pop();
+                    self.push(&mut chunk, body)?;
+                }
+                LineEnd::EndOfInput => {
+                    self.push(&mut chunk, body)?;
+                    return Ok((chunk != Chunk::default()).then_some(chunk));
+                }
+                LineEnd::TooLong => {
+                    self.count += 1;
+                    chunk.too_large += 1;
+                    let subject = format!("task {} of the list", self.count);
+                    chunk.warnings.push(too_large(&subject).to_string());
+                    // Deliver the warning before skipping, which may take long.
+                    self.is_skipping = true;
+                    return Ok(Some(chunk));
+                }
+            }
+            if memchr(self.separator, self.input.buffer()).is_none() {
+                return Ok(Some(chunk));
+            }
+        }
+    }
+
+    /// Skips the rest of an oversized record and returns the number of bytes skipped.
+    fn skip_record(&mut self) -> io::Result<u64> {
+        let mut rest = self.input.by_ref().take(MAX_SKIPPED - self.max as u64);
+        let skipped = rest.skip_until(self.separator)?;
+        if rest.limit() == 0 {
+            let text = format!(
+                "task {} does not end within {} GiB",
+                self.count,
+                MAX_SKIPPED >> 30
+            );
+            return Err(io::Error::other(text));
+        }
+        Ok(skipped as u64)
+    }
+
+    fn push(&mut self, chunk: &mut Chunk, mut body: Vec<u8>) -> io::Result<()> {
+        let mut end: &'static [u8] = b"\0";
+        if self.separator == b'\n' {
+            end = b"\n";
+            if std::mem::take(&mut self.at_start) {
+                let text = without_mark(&body).map_err(io::Error::other)?;
+                if text.len() < body.len() {
+                    body = text.to_vec();
+                    let text = "the list begins with a byte order mark (U+FEFF), which is left out";
+                    chunk.warnings.push(text.to_owned());
+                }
+            }
+            if body.last() == Some(&b'\r') {
+                body.pop();
+                end = b"\r\n";
+            }
+            if !self.has_warned {
+                self.check_line_endings(&body, chunk);
+            }
+        }
+        if !body.is_empty() {
+            self.count += 1;
+            let number = self.count;
+            chunk.records.push_back(Record { number, body, end });
+            self.consecutive_nuls = 0;
+        } else if self.separator == b'\0' {
+            self.consecutive_nuls += 1;
+            if self.consecutive_nuls > MAX_CONSECUTIVE_NULS {
+                let text = format!("it has more than {MAX_CONSECUTIVE_NULS} NUL bytes in a row");
+                return Err(io::Error::other(text));
+            }
+        }
+        Ok(())
+    }
+
+    /// Warns if a line contains a byte that suggests another line ending.
+    fn check_line_endings(&mut self, body: &[u8], chunk: &mut Chunk) {
+        let Some(at) = memchr2(b'\r', b'\0', body) else {
+            return;
+        };
+        self.has_warned = true;
+        let why = if body[at] == b'\0' {
+            "a NUL byte; tasks that end with NUL, as of `find -print0`, need --null"
+        } else {
+            "a carriage return; if its lines end with that alone, use `tr '\\r' '\\n'`"
+        };
+        let number = self.count + 1;
+        chunk
+            .warnings
+            .push(format!("task {number} of the list holds {why}"));
+    }
+}
+
+#[cfg(test)]
+mod tests;

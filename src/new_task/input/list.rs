@@ -1,0 +1,209 @@
+//! Opens a list of tasks and reads it on a background thread.
+
+use super::csv::{self, CsvOptions, CsvReader};
+use super::file::{self, read_error};
+use super::lines::LineReader;
+use super::record::Chunk;
+use crate::base::{Fault, Kind, escape, spawn};
+use crate::new_task::joblog::{LoggedTasks, list_mismatch};
+use crate::new_task::sent_log::SentBodies;
+use crossbeam_channel::{Receiver, Sender, bounded};
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Cursor, IsTerminal as _, Read};
+use std::iter;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+
+/// How many chunks are read ahead. Each holds a few tens of kilobytes, or one large record.
+const READ_AHEAD: usize = 2;
+
+/// The chunks of a list. The channel closes at the end of the list or after an error.
+pub type Chunks = Receiver<Result<Chunk, Fault>>;
+
+type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
+
+/// Where a list comes from.
+#[derive(Clone, Debug)]
+pub enum ListSource {
+    Lines { path: PathBuf, separator: u8 },
+    Words { words: Vec<OsString>, separator: u8 },
+    Csv { path: PathBuf, options: CsvOptions },
+}
+
+impl ListSource {
+    fn path(&self) -> &Path {
+        match self {
+            Self::Lines { path, .. } | Self::Csv { path, .. } => path,
+            Self::Words { .. } => Path::new("--each"),
+        }
+    }
+
+    /// The instructions to show if the user has to type the list.
+    pub fn terminal_prompt(&self) -> Option<String> {
+        let format = match self {
+            Self::Lines { separator: 0, .. } => "each ended by NUL",
+            Self::Lines { .. } | Self::Words { .. } => "one per line",
+            Self::Csv { .. } => "as CSV with a header",
+        };
+        let is_typed = file::is_stdin(self.path()) && io::stdin().is_terminal();
+        is_typed.then(|| format!("reading tasks from the terminal, {format}; Ctrl+D ends them"))
+    }
+}
+
+/// Which records of a list are sent.
+pub struct Selection {
+    /// The job log to resume from, which must match the list.
+    pub logged: Option<LoggedTasks>,
+    /// The bodies in the `--skip-sent` file.
+    pub sent: Option<SentBodies>,
+    /// Whether to count the selected records before sending any.
+    pub needs_total: bool,
+}
+
+/// An open list.
+pub struct TaskList {
+    path: PathBuf,
+    reader: Reader,
+    /// The size in bytes, or 0 if unknown.
+    size: u64,
+    /// The number of records read so far, whether selected or not.
+    records_read: u64,
+}
+
+impl TaskList {
+    /// Opens a list. Blocks on a named pipe, and while a regular CSV file is validated.
+    pub fn open(source: &ListSource) -> Result<Self, Fault> {
+        let path = source.path().to_owned();
+        let (reader, size) = open_reader(source).map_err(|error| read_error(&path, error))?;
+        Ok(Self {
+            path,
+            reader,
+            size,
+            records_read: 0,
+        })
+    }
+
+    pub fn size(&self) -> Option<u64> {
+        (self.size > 0).then_some(self.size)
+    }
+
+    /// Starts a thread that reads slightly ahead of the sender.
+    pub fn read_in_background(mut self, mut selection: Selection) -> Result<Chunks, Fault> {
+        let (sender, chunks) = bounded(READ_AHEAD);
+        spawn("input", move || {
+            if let Err(error) = self.forward(&mut selection, &sender) {
+                // If the receiver is gone, the error no longer matters.
+                let _ = sender.send(Err(read_error(&self.path, error)));
+            }
+        })?;
+        Ok(chunks)
+    }
+
+    fn forward(
+        &mut self,
+        selection: &mut Selection,
+        sender: &Sender<Result<Chunk, Fault>>,
+    ) -> io::Result<()> {
+        let preloaded = self.preload(selection)?;
+        let count = preloaded
+            .iter()
+            .map(|chunk| chunk.records.len() as u64)
+            .sum();
+        let total = selection.needs_total.then_some(count);
+        let rest = iter::from_fn(|| self.next_chunk(selection).transpose());
+        for chunk in preloaded.into_iter().map(Ok).chain(rest) {
+            if sender.send(Ok(Chunk { total, ..chunk? })).is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads what must be known before anything is sent: the part that the job log covers, or the
+    /// whole list if its total is needed.
+    fn preload(&mut self, selection: &mut Selection) -> io::Result<Vec<Chunk>> {
+        let last = selection.logged.as_ref().map_or(0, LoggedTasks::last);
+        let mut chunks = Vec::new();
+        while selection.needs_total || self.records_read < last {
+            let Some(chunk) = self.next_chunk(selection)? else {
+                break;
+            };
+            chunks.push(chunk);
+        }
+        let count = self.records_read;
+        if count < last {
+            let reason = format!("it has a task {last}, and the list ends with {count}");
+            return Err(list_mismatch(&reason));
+        }
+        Ok(chunks)
+    }
+
+    fn next_chunk(&mut self, selection: &mut Selection) -> io::Result<Option<Chunk>> {
+        let Some(mut chunk) = self.reader.next().transpose()? else {
+            return Ok(None);
+        };
+        self.records_read += chunk.records.len() as u64 + chunk.too_large;
+        if let Some(logged) = &selection.logged {
+            logged.skip_logged(&mut chunk)?;
+        }
+        if let Some(sent) = &mut selection.sent {
+            sent.skip_sent(&mut chunk);
+        }
+        Ok(Some(chunk))
+    }
+}
+
+/// Returns the reader for `source`, and the input's size in bytes or 0.
+fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
+    match source {
+        ListSource::Lines { path, separator } => {
+            let file = open_list_file(path)?;
+            let size = file.metadata()?.len();
+            Ok((line_reader(file, *separator), size))
+        }
+        ListSource::Words { words, separator } => {
+            let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+            if let Some(word) = words.iter().find(|word| word.contains(separator)) {
+                let text = format!("`{}` has several lines; add --null", escape(word));
+                return Err(io::Error::other(Fault::new(Kind::SetUp, text)));
+            }
+            let text = words.join(separator);
+            let size = text.len() as u64;
+            Ok((line_reader(Cursor::new(text), *separator), size))
+        }
+        ListSource::Csv { path, options } => {
+            let file = open_list_file(path)?;
+            let size = if file.metadata()?.is_file() {
+                csv::validate(&file, *options)?
+            } else {
+                0
+            };
+            Ok((csv_reader(file, *options), size))
+        }
+    }
+}
+
+fn open_list_file(path: &Path) -> io::Result<File> {
+    let file = file::open(path)?;
+    if file.metadata()?.is_dir() {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    Ok(file)
+}
+
+fn line_reader(input: impl Read + Send + 'static, separator: u8) -> Reader {
+    let mut reader = LineReader::new(input, separator);
+    Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
+}
+
+/// Reading the header may block, so it is deferred to the first chunk.
+fn csv_reader(file: File, options: CsvOptions) -> Reader {
+    let opened = iter::once_with(move || CsvReader::open(file, options));
+    Box::new(opened.flat_map(|opened| -> Reader {
+        match opened {
+            Ok(reader) => Box::new(reader),
+            Err(error) => Box::new(iter::once(Err(error))),
+        }
+    }))
+}

@@ -1,0 +1,169 @@
+//! The tasks that have not been passed to the publisher yet.
+
+use super::list::Chunks;
+use super::record::{Chunk, Record};
+use crate::base::Fault;
+use crate::publisher::Content;
+use crate::task::{Task, TaskOptions, Template};
+use crossbeam_channel::{Receiver, TryRecvError};
+
+/// A task on its way to the broker.
+#[derive(Debug)]
+pub struct PendingTask {
+    /// The position in the input, from 1.
+    pub number: u64,
+    pub task: Task,
+    /// The record's terminator, for the `--unsent` file.
+    pub end: &'static [u8],
+}
+
+impl Content for PendingTask {
+    fn task(&self) -> &Task {
+        &self.task
+    }
+}
+
+/// The remaining input.
+pub struct Pending {
+    /// The reader's channel, until the input ends.
+    chunks: Option<Chunks>,
+    /// The buffered records, with the totals of all chunks so far.
+    received: Chunk,
+    /// The input's size in bytes, if known.
+    size: Option<u64>,
+    template: Template,
+    generates_ids: bool,
+    is_halted: bool,
+    read_error: Option<Fault>,
+}
+
+impl Pending {
+    pub fn single(body: Vec<u8>, options: &TaskOptions) -> Self {
+        let mut pending = Self::empty(options);
+        pending.received.records.push_back(Record {
+            number: 1,
+            body,
+            end: b"\n",
+        });
+        pending
+    }
+
+    pub fn list(chunks: Chunks, size: Option<u64>, options: &TaskOptions) -> Self {
+        Self {
+            chunks: Some(chunks),
+            size,
+            ..Self::empty(options)
+        }
+    }
+
+    fn empty(options: &TaskOptions) -> Self {
+        Self {
+            chunks: None,
+            received: Chunk::default(),
+            size: None,
+            template: Template::new(options),
+            generates_ids: options.id.is_none(),
+            is_halted: false,
+            read_error: None,
+        }
+    }
+
+    /// The channel to wait on, if the buffer is empty and the input has not ended.
+    pub fn chunks(&self) -> Option<&Chunks> {
+        self.chunks
+            .as_ref()
+            .filter(|_| self.received.records.is_empty())
+    }
+
+    /// Takes an item from [`Pending::chunks`]. `None` means the input has ended.
+    pub fn accept(&mut self, item: Option<Result<Chunk, Fault>>) {
+        match item {
+            Some(Ok(chunk)) => {
+                self.received.records = chunk.records;
+                self.received.bytes += chunk.bytes;
+                self.received.too_large += chunk.too_large;
+                self.received.skipped += chunk.skipped;
+                self.received.total = chunk.total;
+                self.received.warnings.extend(chunk.warnings);
+            }
+            Some(Err(fault)) => {
+                self.read_error = Some(fault);
+                self.chunks = None;
+            }
+            None => self.chunks = None,
+        }
+    }
+
+    /// Refills an empty buffer, without blocking.
+    pub fn refill(&mut self) {
+        while !self.is_halted {
+            match self.chunks().map(Receiver::try_recv) {
+                Some(Ok(item)) => self.accept(Some(item)),
+                Some(Err(TryRecvError::Disconnected)) => self.accept(None),
+                Some(Err(TryRecvError::Empty)) | None => break,
+            }
+        }
+    }
+
+    /// Whether a task is ready to be sent.
+    pub fn has_task(&self) -> bool {
+        !self.is_halted && !self.received.records.is_empty()
+    }
+
+    pub fn next_record(&mut self) -> Option<Record> {
+        self.received.records.pop_front()
+    }
+
+    pub fn next_task(&mut self) -> Option<PendingTask> {
+        let Record { number, body, end } = self.next_record()?;
+        let mut task = self.template.task(body);
+        task.properties = task.properties.with_correlation_id(number.to_string());
+        Some(PendingTask { number, task, end })
+    }
+
+    /// Stops offering tasks. The remaining records can still be copied.
+    pub fn halt(&mut self) {
+        self.is_halted = true;
+    }
+
+    pub fn is_halted(&self) -> bool {
+        self.is_halted
+    }
+
+    /// Whether no further task will be offered.
+    pub fn is_finished(&self) -> bool {
+        self.is_halted || self.chunks.is_none() && self.received.records.is_empty()
+    }
+
+    /// Fails if the input could not be read to its end.
+    pub fn check(&self) -> Result<(), Fault> {
+        self.read_error.clone().map_or(Ok(()), Err)
+    }
+
+    pub fn take_warnings(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.received.warnings)
+    }
+
+    /// The batch ID, unless the user chose the task's ID.
+    pub fn batch(&self) -> Option<String> {
+        self.generates_ids.then(|| self.template.batch())
+    }
+
+    /// The bytes read and the input's size, if that is known.
+    pub fn position(&self) -> Option<(u64, u64)> {
+        self.size.map(|size| (self.received.bytes, size))
+    }
+
+    /// The number of tasks to send, if they were counted in advance.
+    pub fn total(&self) -> Option<u64> {
+        self.received.total
+    }
+
+    pub fn skipped(&self) -> u64 {
+        self.received.skipped
+    }
+
+    pub fn too_large(&self) -> u64 {
+        self.received.too_large
+    }
+}

@@ -1,0 +1,41 @@
+//! Records: the bodies that a list yields, before they become tasks.
+
+use crate::base::{Fault, Kind};
+use std::collections::VecDeque;
+
+/// Bytes per read: enough for few system calls, while the records read ahead stay within a megabyte.
+pub const READ_SIZE: usize = 32 * 1024;
+
+/// One entry of a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// The position in the list, from 1. Empty records do not count.
+    pub number: u64,
+    pub body: Vec<u8>,
+    /// The terminator to write to the `--unsent` file. An unterminated last record gets one too.
+    pub end: &'static [u8],
+}
+
+/// Records that were read together.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Chunk {
+    pub records: VecDeque<Record>,
+    /// Bytes of input consumed since the previous chunk.
+    pub bytes: u64,
+    /// The number of tasks to send from the whole list, if they were counted.
+    pub total: Option<u64>,
+    /// The number of records dropped because no broker accepts their size.
+    pub too_large: u64,
+    /// The number of records dropped by `--resume` or `--skip-sent`.
+    pub skipped: u64,
+    pub warnings: Vec<String>,
+}
+
+/// The error for a body that no broker accepts.
+pub fn too_large(subject: &str) -> Fault {
+    let text = format!(
+        "{subject} is larger than 512 MiB, the most that RabbitMQ can be configured to take; send a \
+         reference to the data instead"
+    );
+    Fault::new(Kind::NotTaken, text)
+}

@@ -1,0 +1,102 @@
+//! The lines of a job log, in the format of GNU parallel.
+
+use crate::base::escape;
+use crate::new_task::results::TaskResult;
+use crate::task::TaskBody;
+use std::borrow::Cow;
+use std::fmt::Write as _;
+use std::str::FromStr;
+use std::time::UNIX_EPOCH;
+
+/// The names of the columns.
+pub const HEADER: &str =
+    "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
+
+/// The columns of a line that matter for resuming.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Line<'a> {
+    /// The task's place in its list, from 1.
+    pub number: u64,
+    pub has_failed: bool,
+    /// The body, as [`command`] writes it.
+    pub command: Cow<'a, [u8]>,
+}
+
+/// Formats a result as a line, with its newline.
+pub fn format_line(result: &TaskResult) -> String {
+    let (exit_code, signal) = exit_status(result);
+    let started = result
+        .started
+        .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    let started = started.unwrap_or_default();
+    let body = result.body.as_deref();
+    format!(
+        "{}\t{}\t{}.{:03}\t{:10.3}\t{}\t{}\t{exit_code}\t{signal}\t{}\n",
+        result.number,
+        host(result),
+        started.as_secs(),
+        started.subsec_millis(),
+        result.elapsed.unwrap_or_default().as_secs_f64(),
+        body.map_or(0, |body| body.size),
+        result.stdout.len(),
+        body.map(command).unwrap_or_default(),
+    )
+}
+
+/// Parses a line without its newline, as written by `new_task` or GNU parallel.
+pub fn parse_line(line: &[u8]) -> Option<Line<'_>> {
+    let columns: Vec<&[u8]> = line.splitn(9, |byte| *byte == b'\t').collect();
+    let [seq, host, _, _, _, _, exit_code, signal, command] = columns[..] else {
+        return None;
+    };
+    // GNU parallel writes -1 for a job that it killed.
+    let exit_code: i64 = number(exit_code)?;
+    let signal: i64 = number(signal)?;
+    Some(Line {
+        number: number(seq).filter(|number| *number > 0)?,
+        has_failed: (exit_code, signal) != (0, 0),
+        command: match host {
+            // The host `:` marks a line from GNU parallel, which does not escape the command.
+            b":" => {
+                let body = TaskBody::whole(command.to_vec());
+                self::command(&body).into_bytes().into()
+            }
+            _ => command.into(),
+        },
+    })
+}
+
+fn number<T: FromStr>(column: &[u8]) -> Option<T> {
+    std::str::from_utf8(column).ok()?.parse().ok()
+}
+
+/// Escapes a body for the `Command` column. Backslashes are doubled, so that different bodies never
+/// look alike. A truncated body is marked.
+pub fn command(body: &TaskBody) -> String {
+    let pieces = body.bytes.split(|byte| *byte == b'\\').map(escape);
+    let pieces: Vec<String> = pieces.collect();
+    let mut command = pieces.join("\\\\");
+    if !body.is_whole() {
+        // The single backslash distinguishes the marker from any body.
+        let _ = write!(command, "\\… ({} bytes)", body.size);
+    }
+    command
+}
+
+/// The `Exitval` and `Signal` columns. At least one is 0, as in GNU parallel.
+fn exit_status(result: &TaskResult) -> (u8, u8) {
+    match (result.exit_code, result.signal) {
+        (None, Some(signal @ 1..)) => (0, signal),
+        _ if result.is_success() => (0, 0),
+        // A failed task must not look successful.
+        _ => (result.status().max(1), 0),
+    }
+}
+
+/// The `Host` column, without whitespace because readers split on it.
+fn host(result: &TaskResult) -> String {
+    let name = result.host.as_deref();
+    // GNU parallel calls its own host `:`.
+    let name = name.filter(|name| !["", ":"].contains(name));
+    escape(name.unwrap_or("-").as_bytes()).replace(char::is_whitespace, "_")
+}

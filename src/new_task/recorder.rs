@@ -1,0 +1,88 @@
+//! Records each task's outcome in the counters and in the `--unsent` and `--skip-sent` files.
+
+use super::counts::{ResultCounts, SendCounts};
+use super::input::{PendingTask, Record};
+use super::results::TaskResult;
+use super::sent_log::SentLog;
+use super::unsent::Unsent;
+use crate::base::Fault;
+
+/// The outcomes of a run so far.
+#[derive(Default)]
+pub struct Recorder {
+    counts: SendCounts,
+    results: ResultCounts,
+    last_status: Option<u8>,
+    unsent: Option<Unsent>,
+    sent_log: Option<SentLog>,
+}
+
+impl Recorder {
+    pub fn new(unsent: Option<Unsent>, sent_log: Option<SentLog>) -> Self {
+        Self {
+            unsent,
+            sent_log,
+            ..Self::default()
+        }
+    }
+
+    pub fn sent(&mut self) {
+        self.counts.sent += 1;
+    }
+
+    pub fn confirmed(&mut self, pending: &PendingTask) -> Result<(), Fault> {
+        self.counts.confirmed += 1;
+        self.sent_log
+            .as_mut()
+            .map_or(Ok(()), |log| log.add(&pending.task.body))
+    }
+
+    pub fn failed(&mut self, pending: &PendingTask) {
+        self.counts.failed += 1;
+        if let Some(unsent) = &mut self.unsent {
+            unsent.add(&pending.task.body, pending.end);
+        }
+    }
+
+    pub fn not_sent(&mut self, record: &Record) {
+        self.counts.not_sent += 1;
+        if let Some(unsent) = &mut self.unsent {
+            unsent.add(&record.body, record.end);
+        }
+    }
+
+    pub fn answered(&mut self, result: &TaskResult) {
+        if result.is_success() {
+            self.results.done += 1;
+        } else {
+            self.results.failed += 1;
+        }
+        self.last_status = Some(result.status());
+    }
+
+    pub fn unanswered(&mut self, count: u64) {
+        self.counts.unanswered += count;
+    }
+
+    /// Writes the buffered entries of the `--skip-sent` file.
+    pub fn flush(&mut self) -> Result<(), Fault> {
+        self.sent_log.as_mut().map_or(Ok(()), SentLog::flush)
+    }
+
+    pub fn counts(&self) -> SendCounts {
+        self.counts
+    }
+
+    pub fn results(&self) -> ResultCounts {
+        self.results
+    }
+
+    /// The exit status in the latest result.
+    pub fn last_status(&self) -> Option<u8> {
+        self.last_status
+    }
+
+    pub fn unsent(&self) -> Option<&Unsent> {
+        self.unsent.as_ref()
+    }
+}

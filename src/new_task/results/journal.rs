@@ -1,0 +1,221 @@
+//! The journal of a result set: a queue whose messages are updates to its [`State`].
+
+use super::state::State;
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::{
+    AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
+};
+use crate::base::{Fault, Kind, escape, is_cancelled};
+use crate::queues::NEW_QUEUE_SYNC_TIME;
+use crate::queues::{
+    Ask, Declare, Index, IndexWriter, QueueType, ResultsQueue, What, WorkQueue, inspect,
+};
+use crossbeam_channel::never;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Timeout for a journal operation, and for reconnecting to write the final update.
+const JOURNAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long to reconnect for the final update after Ctrl+C.
+const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A journal with more messages than this is compacted into one.
+const COMPACTION_THRESHOLD: usize = 32;
+
+/// Returns the number of ready results and the merged state. The journal is locked meanwhile, and
+/// is consumed in one go so that latency does not multiply.
+///
+/// Fails with [`Kind::Queue`] if the result set does not exist.
+pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
+    let Some(found) = inspect(connection, &queue.name)? else {
+        let text = format!(
+            "there are no results `{}` (queue `{}`): they were never sent, were all collected, or have expired",
+            queue.results,
+            escape(queue.name.as_bytes())
+        );
+        return Err(Fault::new(Kind::Queue, text));
+    };
+    let name = queue.state().name;
+    let channel = lock(connection, &name)?;
+    let (state, tokens) = messages(&channel, connection, &name)?;
+    if tokens.len() > COMPACTION_THRESHOLD && append(connection, queue, &state).is_ok() {
+        // If the ack is lost, merging the old messages again is harmless.
+        let _ = channel.ack_all(tokens);
+    }
+    // Closing the channel requeues the messages before the lock is released.
+    drop(channel);
+    connection
+        .channel()?
+        .delete_nowait(&format!("{name}.lock"))?;
+    Ok((found.ready, state))
+}
+
+fn messages(
+    channel: &Channel,
+    connection: &Connection,
+    queue: &str,
+) -> Result<(State, Vec<AckToken>), Fault> {
+    let ready = channel.inspect(queue)?.ready as usize;
+    let options = ConsumeOptions::new(Prefetch::Unlimited);
+    let mut consuming = channel.consume(connection, queue, options)?;
+    let mut state = State::default();
+    let mut tokens = Vec::new();
+    while tokens.len() < ready {
+        let delivery = match consuming.wait(&never::<()>(), JOURNAL_TIMEOUT) {
+            ConsumerEvent::Delivery(delivery) => delivery,
+            ConsumerEvent::Cancelled => break,
+            ConsumerEvent::Ended(fault) => return Err(fault),
+            ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => {
+                let text = "the broker does not deliver the state of the results";
+                return Err(Fault::new(Kind::Lost, text));
+            }
+        };
+        // Malformed messages are ignored, and removed by the next compaction.
+        if let Some(update) = State::parse(&delivery.body) {
+            state.merge(&update);
+        }
+        tokens.push(delivery.token);
+    }
+    // Later updates are requeued for the next read.
+    let _ = consuming.cancel();
+    Ok((state, tokens))
+}
+
+/// Locks the journal with an exclusive queue, because messages held by one reader are invisible to
+/// another. The lock ends with the connection at the latest.
+fn lock(connection: &mut Connection, name: &str) -> Result<Channel, Fault> {
+    const RESOURCE_LOCKED: u16 = 405;
+    let deadline = Instant::now() + JOURNAL_TIMEOUT;
+    loop {
+        let channel = connection.channel()?;
+        let Err(fault) = channel.declare_exclusive(&format!("{name}.lock")) else {
+            return Ok(channel);
+        };
+        let is_locked = fault
+            .reply()
+            .is_some_and(|reply| reply.code == RESOURCE_LOCKED);
+        if !is_locked || Instant::now() > deadline {
+            return Err(fault);
+        }
+        drop(channel);
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Appends an update and waits for its confirm. A deleted journal needs no updates.
+pub fn append(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+    update: &State,
+) -> Result<(), Fault> {
+    let properties = Properties::persistent().with_content_type("application/json".to_owned());
+    let state = queue.state().name;
+    connection
+        .publish(&state, properties, &update.to_json(), JOURNAL_TIMEOUT)
+        .map(drop)
+}
+
+/// Declares the results queue, its journal and `work` if they are missing, then waits once until
+/// all are durable. Returns whether the results queue and journal already existed.
+fn declare_queues(
+    connection: &mut Connection,
+    queue: &ResultsQueue,
+    work: Option<&WorkQueue>,
+    index: Option<&IndexWriter>,
+) -> Result<bool, Fault> {
+    let mut existed = true;
+    let mut has_new_quorum_queue = false;
+    let must_exist = work.is_some_and(|work| work.declare == Declare::No);
+    if let Some(work) = work.filter(|_| !must_exist) {
+        if inspect(connection, work.name.as_str())?.is_none() {
+            let (_, made) = work.open(connection)?;
+            has_new_quorum_queue = made.queue_type != Some(QueueType::Classic);
+        }
+    }
+    for queue in [queue.clone(), queue.state()] {
+        if inspect(connection, &queue.name)?.is_some() {
+            continue;
+        }
+        if must_exist {
+            let text = format!(
+                "there is no queue `{}`; with --no-declare it must be made beforehand",
+                escape(queue.name.as_bytes())
+            );
+            return Err(Fault::new(Kind::Queue, text));
+        }
+        existed = false;
+        has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
+        let what = match queue.queue_type {
+            QueueType::Quorum => What::Declare(queue.arguments()),
+            QueueType::Classic => What::Make(queue.arguments()),
+        };
+        let queue = queue.name;
+        let request = Ask { queue, what };
+        let channel = connection.channel()?;
+        let (declared, _) = match index {
+            Some(index) => index.put(&request, channel, connection.version()),
+            None => request.put(channel, connection.version()),
+        };
+        declared?;
+    }
+    if has_new_quorum_queue {
+        thread::sleep(NEW_QUEUE_SYNC_TIME);
+    }
+    Ok(existed)
+}
+
+/// Appends an update over a new connection, declaring missing queues first. Returns whether the
+/// results queue and journal already existed.
+pub fn record(
+    connector: &Connector,
+    queue: &ResultsQueue,
+    update: &State,
+    work: Option<&WorkQueue>,
+    retrying: impl FnMut(&Fault),
+) -> Result<bool, Fault> {
+    let index = work.map(|work| IndexWriter::new(connector, work));
+    let record = |mut connection: Connection| {
+        let existed = declare_queues(&mut connection, queue, work, index.as_ref())?;
+        append(&mut connection, queue, update)?;
+        let _ = connection.close();
+        Ok(existed)
+    };
+    let existed = connector.begin(None, record, retrying)?;
+    if let Some(index) = index.filter(|_| !existed) {
+        index.record(Index::Results, queue.results.as_str());
+    }
+    Ok(existed)
+}
+
+/// A connector that ignores Ctrl+C, for the final update.
+pub fn for_cleanup(connector: &Connector) -> Connector {
+    let mut connector = connector.clone();
+    let is_cancelled = is_cancelled(&connector.options.when_cancelled);
+    connector.retry_for = RetryFor::AtMost(if is_cancelled {
+        INTERRUPTED_TIMEOUT
+    } else {
+        JOURNAL_TIMEOUT
+    });
+    connector.options.when_cancelled = never();
+    connector
+}
+
+/// Records which tasks a `--results` run has sent.
+///
+/// Fails with [`Kind::NotTaken`] if results were lost or `--collect` will not terminate.
+pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {
+    let name = &queue.results;
+    let text = match record(connector, queue, sent, None, |_| {}) {
+        Ok(true) => return Ok(()),
+        Ok(false) => format!(
+            "the tasks are in the queue, but the results `{name}` were deleted or have expired \
+             meanwhile: those that came before are lost"
+        ),
+        Err(fault) => format!(
+            "the tasks are in the queue, but their number could not be noted ({fault}); \
+             `--collect {name}` will print their results and not end"
+        ),
+    };
+    Err(Fault::new(Kind::NotTaken, text))
+}

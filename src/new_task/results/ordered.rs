@@ -1,0 +1,143 @@
+//! Holds results that arrive out of order (`--keep-order`).
+
+use super::state::ResultKey;
+use super::task_result::TaskResult;
+use crate::amqp::AckToken;
+use crate::base::{Fault, Kind};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::rc::{Rc, Weak};
+
+/// Maximum bytes of held output in memory. The excess goes to temporary files.
+const MEMORY_LIMIT: usize = 8 << 20;
+
+/// The size at which a new temporary file is started. A file is deleted with its last result, so a
+/// long run does not fill the disk.
+const FILE_SIZE: u64 = 64 << 20;
+
+/// Held results, in task order.
+#[derive(Default)]
+pub struct ReorderBuffer {
+    held: BTreeMap<ResultKey, Held>,
+    /// Bytes of output in memory.
+    in_memory: usize,
+    /// The current temporary file, while a result refers to it. `end` is its size.
+    file: Weak<File>,
+    end: u64,
+}
+
+struct Held {
+    result: TaskResult,
+    /// The result's stdout, if it is not in memory.
+    output: Option<Spilled>,
+}
+
+/// The location of output in a temporary file.
+struct Spilled {
+    file: Rc<File>,
+    offset: u64,
+    size: usize,
+}
+
+impl ReorderBuffer {
+    pub fn len(&self) -> usize {
+        self.held.len()
+    }
+
+    /// Keeps a result until its turn comes.
+    ///
+    /// # Errors
+    /// [`Kind::InputOutput`]: the temporary file cannot be used.
+    pub fn hold(&mut self, mut result: TaskResult) -> Result<(), Fault> {
+        let size = result.stdout.len();
+        let output = if self.held.is_empty() || self.in_memory + size <= MEMORY_LIMIT {
+            self.in_memory += size;
+            None
+        } else {
+            let spilled = self
+                .write(&result.stdout)
+                .map_err(|error| unusable(&error))?;
+            result.stdout = Vec::new();
+            Some(spilled)
+        };
+        self.held.insert(result.key, Held { result, output });
+        Ok(())
+    }
+
+    fn write(&mut self, output: &[u8]) -> io::Result<Spilled> {
+        let file = match self.file.upgrade() {
+            Some(file) if self.end < FILE_SIZE => file,
+            Some(_) | None => {
+                let file = Rc::new(tempfile::tempfile()?);
+                self.file = Rc::downgrade(&file);
+                self.end = 0;
+                file
+            }
+        };
+        let offset = self.end;
+        file.write_all_at(output, offset)?;
+        self.end += output.len() as u64;
+        Ok(Spilled {
+            file,
+            offset,
+            size: output.len(),
+        })
+    }
+
+    /// Removes and returns the first result, unless it comes after `last`.
+    pub fn next_until(&mut self, last: ResultKey) -> Result<Option<TaskResult>, Fault> {
+        let first = self.held.first_entry();
+        let Some(first) = first.filter(|first| *first.key() <= last) else {
+            return Ok(None);
+        };
+        let Held { mut result, output } = first.remove();
+        if let Some(Spilled { file, offset, size }) = output {
+            result.stdout = vec![0; size];
+            let read = file.read_exact_at(&mut result.stdout, offset);
+            read.map_err(|error| unusable(&error))?;
+        } else {
+            self.in_memory -= result.stdout.len();
+        }
+        Ok(Some(result))
+    }
+
+    /// Gives a held result the token of its duplicate, and returns the old token to be
+    /// acknowledged. Returns `None` if the result is not held.
+    pub fn replace_token(&mut self, key: ResultKey, token: AckToken) -> Option<AckToken> {
+        let held = self.held.get_mut(&key)?;
+        held.result.token.replace(token)
+    }
+
+    /// Removes the results that were `collected` elsewhere, and returns their keys and tokens.
+    pub fn drop_collected(
+        &mut self,
+        collected: impl Fn(ResultKey, bool) -> bool,
+    ) -> Vec<(ResultKey, Option<AckToken>)> {
+        let held = self.held.values().map(|held| &held.result);
+        let duplicates = held.filter(|result| collected(result.key, result.is_success()));
+        let duplicates: Vec<_> = duplicates.map(|result| result.key).collect();
+        let duplicates = duplicates.into_iter();
+        duplicates.map(|key| (key, self.remove(key))).collect()
+    }
+
+    /// Removes a superseded result and returns its token.
+    pub fn remove(&mut self, key: ResultKey) -> Option<AckToken> {
+        let held = self.held.remove(&key)?;
+        self.in_memory -= held.result.stdout.len();
+        held.result.token
+    }
+}
+
+fn unusable(error: &io::Error) -> Fault {
+    let directory = std::env::temp_dir();
+    let text = format!(
+        "cannot keep results in a temporary file in {} until their turn comes: {error}",
+        directory.display()
+    );
+    Fault::new(Kind::InputOutput, text)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,174 @@
+//! Prints and logs results, optionally in task order, and tracks which may be acknowledged.
+
+use super::ordered::ReorderBuffer;
+use super::render::ResultFormat;
+use super::state::{ResultKey, State};
+use super::task_result::TaskResult;
+use crate::amqp::AckToken;
+use crate::base::Fault;
+use crate::new_task::joblog::{JobLog, LogMode, LoggedTasks};
+use crate::new_task::option_files::write_error;
+use crate::new_task::reporter::Reporter;
+use crate::output::Report;
+use std::fs;
+use std::path::PathBuf;
+
+/// The settings of a [`Printer`].
+#[derive(Clone, Debug)]
+pub struct PrinterConfig {
+    pub format: ResultFormat,
+    pub keep_order: bool,
+    pub joblog: Option<PathBuf>,
+    pub log_mode: LogMode,
+}
+
+/// Takes each result from its arrival to its acknowledgement.
+pub struct Printer {
+    format: ResultFormat,
+    keep_order: bool,
+    buffer: ReorderBuffer,
+    log: Option<JobLog>,
+    /// The results printed since the last journal update.
+    printed: State,
+    acks: Vec<AckToken>,
+    has_seen_simulated: bool,
+    /// The first write error. Nothing is printed after it, because the output would look complete.
+    fault: Option<Fault>,
+}
+
+impl Printer {
+    /// Creates the output directory and opens the job log.
+    pub fn open(config: &PrinterConfig, report: &Report) -> Result<Self, Fault> {
+        if let Some(path) = &config.format.output_dir {
+            fs::create_dir_all(path).map_err(|error| write_error("--output-dir", path, &error))?;
+        }
+        let open_log = |path| JobLog::open(path, config.log_mode, report);
+        Ok(Self {
+            format: config.format.clone(),
+            keep_order: config.keep_order,
+            buffer: ReorderBuffer::default(),
+            log: config.joblog.as_deref().map(open_log).transpose()?,
+            printed: State::default(),
+            acks: Vec::new(),
+            has_seen_simulated: false,
+            fault: None,
+        })
+    }
+
+    /// Takes the job log's tasks, if a run is being resumed.
+    pub fn take_logged(&mut self) -> Option<LoggedTasks> {
+        self.log.as_mut()?.take_logged()
+    }
+
+    /// Whether a task's body is printed or logged with its result.
+    pub fn needs_bodies(&self) -> bool {
+        self.format.tag || self.format.events_have_bodies || self.log.is_some()
+    }
+
+    pub fn keeps_order(&self) -> bool {
+        self.keep_order
+    }
+
+    /// The number of results that wait for an earlier one.
+    pub fn held(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Prints a result or, with `--keep-order`, holds it for [`Printer::print_until`].
+    pub fn accept(
+        &mut self,
+        mut result: TaskResult,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), Fault> {
+        if result.is_simulated && !self.has_seen_simulated {
+            self.has_seen_simulated = true;
+            let host = result.host.as_deref().unwrap_or("an unknown host");
+            reporter.warn(&format!(
+                "a worker on {host} has no command and only simulated the work; to run tasks, \
+                 start it as `worker -- COMMAND`"
+            ));
+        }
+        if result.is_success() && !self.needs_bodies() {
+            result.body = None;
+        }
+        if self.keep_order {
+            self.buffer.hold(result)
+        } else {
+            self.print(&result, reporter)
+        }
+    }
+
+    /// Prints the held results up to and including `last`.
+    pub fn print_until(
+        &mut self,
+        last: ResultKey,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), Fault> {
+        while let Some(result) = self.buffer.next_until(last)? {
+            self.print(&result, reporter)?;
+        }
+        Ok(())
+    }
+
+    fn print(&mut self, result: &TaskResult, reporter: &mut Reporter<'_>) -> Result<(), Fault> {
+        if self.fault.is_none() {
+            self.fault = self.write(result, reporter).err();
+        }
+        if let Some(fault) = &self.fault {
+            return Err(fault.clone());
+        }
+        self.printed.collected(result.key, result.is_success());
+        self.acks.extend(result.token);
+        Ok(())
+    }
+
+    fn write(&mut self, result: &TaskResult, reporter: &mut Reporter<'_>) -> Result<(), Fault> {
+        reporter.result(result, &self.format)?;
+        self.log.as_mut().map_or(Ok(()), |log| log.add(result))
+    }
+
+    /// Has a message acknowledged without printing it.
+    pub fn discard(&mut self, token: AckToken) {
+        self.acks.push(token);
+    }
+
+    /// If the result `key` is held, keeps its newer message, discards the older and returns `true`.
+    pub fn merge_duplicate(&mut self, key: ResultKey, token: AckToken) -> bool {
+        let older = self.buffer.replace_token(key, token);
+        self.acks.extend(older);
+        older.is_some()
+    }
+
+    /// Discards the result `key`, if it is held.
+    pub fn discard_held(&mut self, key: ResultKey) {
+        self.acks.extend(self.buffer.remove(key));
+    }
+
+    /// Discards the held results that `state` lists as collected, and returns their keys.
+    pub fn discard_collected(&mut self, state: &State) -> Vec<ResultKey> {
+        let dropped = self
+            .buffer
+            .drop_collected(|key, is_done| state.has(key, is_done));
+        self.acks
+            .extend(dropped.iter().filter_map(|(_, token)| *token));
+        dropped.into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// The results printed since [`Printer::clear_printed`], as a journal update.
+    pub fn printed(&self) -> &State {
+        &self.printed
+    }
+
+    pub fn clear_printed(&mut self) {
+        self.printed = State::default();
+    }
+
+    pub fn pending_acks(&self) -> usize {
+        self.acks.len()
+    }
+
+    /// Takes the tokens of all printed or discarded messages.
+    pub fn take_acks(&mut self) -> Vec<AckToken> {
+        std::mem::take(&mut self.acks)
+    }
+}

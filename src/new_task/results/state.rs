@@ -1,0 +1,219 @@
+//! The state of a named result set: which tasks were sent and which results were collected.
+//!
+//! The journal stores the state as partial updates. Merging is a union, so order and repetition do
+//! not matter: concurrent writers are safe, and a crashed writer leaves nothing inconsistent.
+
+use super::number_set::{MAX_NUMBER, NumberSet};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// Identifies a result by the `new_task` run that sent the task, and the task's number in that run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ResultKey {
+    pub run: Uuid,
+    pub number: u64,
+}
+
+impl ResultKey {
+    /// The key that sorts after all others.
+    pub const LAST: Self = Self {
+        run: Uuid::max(),
+        number: u64::MAX,
+    };
+
+    /// Formats the key as a `correlation_id`.
+    pub fn text(self) -> String {
+        format!("{}/{}", self.run, self.number)
+    }
+
+    /// Reads a `correlation_id`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (run, number) = text.split_once('/')?;
+        let run = Uuid::try_parse(run).ok()?;
+        let number = number.parse().ok()?;
+        (1..=MAX_NUMBER)
+            .contains(&number)
+            .then_some(Self { run, number })
+    }
+}
+
+/// The tasks of one `new_task` run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Run {
+    /// Whether the sender recorded this run. Otherwise only a result names it, which anyone may
+    /// have published.
+    is_registered: bool,
+    /// Whether the sender has finished, so that no tasks will be added.
+    is_closed: bool,
+    /// The confirmed tasks, known once the run is closed.
+    sent: NumberSet,
+    /// The tasks with a collected result. `done` is the subset that succeeded.
+    collected: NumberSet,
+    done: NumberSet,
+}
+
+/// The state of a result set, or a partial update to it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct State {
+    runs: BTreeMap<Uuid, Run>,
+}
+
+/// Task counts of a result set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    pub sent: u64,
+    pub done: u64,
+    pub failed: u64,
+    /// Tasks whose result has not been collected.
+    pub waiting: u64,
+    /// Runs that may still send tasks.
+    pub open: u64,
+}
+
+impl Run {
+    fn merge(&mut self, other: &Self) {
+        self.is_registered |= other.is_registered;
+        self.is_closed |= other.is_closed;
+        self.sent.merge(&other.sent);
+        self.done.merge(&other.done);
+        self.collected.merge(&other.collected);
+    }
+
+    /// The first task with an uncollected result. In an open run, any number may turn out to exist.
+    fn next(&self) -> Option<u64> {
+        if self.is_closed {
+            self.sent.first_without(&self.collected)
+        } else {
+            Some(self.collected.first_missing())
+        }
+    }
+}
+
+impl State {
+    /// The update that registers a run or, with its `sent` tasks, closes it.
+    pub fn of(run: Uuid, sent: Option<NumberSet>) -> Self {
+        let entry = Run {
+            is_registered: true,
+            is_closed: sent.is_some(),
+            sent: sent.unwrap_or_default(),
+            ..Run::default()
+        };
+        Self {
+            runs: BTreeMap::from([(run, entry)]),
+        }
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        for (run, entry) in &other.runs {
+            self.runs.entry(*run).or_default().merge(entry);
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.runs.is_empty()
+    }
+
+    /// Marks a result as collected.
+    pub fn collected(&mut self, key: ResultKey, is_done: bool) {
+        let run = self.runs.entry(key.run).or_default();
+        run.collected.insert(key.number);
+        if is_done {
+            run.done.insert(key.number);
+        }
+    }
+
+    /// Whether a result was collected. A collected failure does not cover a later success.
+    pub fn has(&self, key: ResultKey, is_done: bool) -> bool {
+        let run = self.runs.get(&key.run);
+        let collected = run.map(|run| if is_done { &run.done } else { &run.collected });
+        collected.is_some_and(|collected| collected.contains(key.number))
+    }
+
+    /// Whether all results were collected, and no more will come.
+    pub fn is_complete(&self) -> bool {
+        self.next().is_none() && self.runs.values().any(|run| run.is_registered)
+    }
+
+    /// The first uncollected result, in task order.
+    pub fn next(&self) -> Option<ResultKey> {
+        let mut registered = self.runs.iter().filter(|(_, entry)| entry.is_registered);
+        registered.find_map(|(run, entry)| {
+            Some(ResultKey {
+                run: *run,
+                number: entry.next()?,
+            })
+        })
+    }
+
+    /// The task's sequence number in the job log, counted across runs. While an earlier run is
+    /// open, its size is unknown and an arbitrary unique number is used.
+    pub fn number(&self, key: ResultKey) -> u64 {
+        let before = self.runs.range(..key.run).map(|(_, run)| run);
+        let sent = before
+            .filter(|run| run.is_registered)
+            .map(|run| run.is_closed.then(|| run.sent.last()));
+        // Random bits of the run's ID, shifted above every task number.
+        let other = || key.run.as_u64_pair().1 << 40;
+        let before = sent.sum::<Option<u64>>().unwrap_or_else(other);
+        before.saturating_add(key.number)
+    }
+
+    pub fn progress(&self) -> Progress {
+        let sum = |count: fn(&Run) -> u64| {
+            let progress = self.runs.values().map(count);
+            progress.fold(0, u64::saturating_add)
+        };
+        Progress {
+            sent: sum(|run| run.sent.len()),
+            done: sum(|run| run.done.len()),
+            failed: sum(|run| run.collected.len_without(&run.done)),
+            waiting: sum(|run| run.sent.len_without(&run.collected)),
+            open: sum(|run| u64::from(run.is_registered && !run.is_closed)),
+        }
+    }
+
+    /// Encodes the state as a journal message.
+    pub fn to_json(&self) -> Vec<u8> {
+        let runs = self.runs.iter().map(|(id, run)| {
+            let entry = json!({
+                "sent": run.sent.text(),
+                "done": run.done.text(),
+                "failed": run.collected.without(&run.done).text(),
+                "begun": run.is_registered,
+                "closed": run.is_closed,
+            });
+            (id.to_string(), entry)
+        });
+        let runs: Map<_, _> = runs.collect();
+        json!({ "runs": runs }).to_string().into_bytes()
+    }
+
+    /// Decodes a journal message. Returns `None` if it is malformed.
+    pub fn parse(body: &[u8]) -> Option<Self> {
+        let body: Value = serde_json::from_slice(body).ok()?;
+        let mut state = Self::default();
+        for (id, entry) in body.get("runs")?.as_object()? {
+            let numbers = |name: &str| match entry.get(name) {
+                None => Some(NumberSet::default()),
+                Some(text) => NumberSet::parse(text.as_str()?),
+            };
+            let is = |name: &str| entry.get(name).and_then(Value::as_bool).unwrap_or(false);
+            let done = numbers("done")?;
+            let mut collected = numbers("failed")?;
+            collected.merge(&done);
+            let run = Run {
+                is_registered: is("begun"),
+                is_closed: is("closed"),
+                sent: numbers("sent")?,
+                collected,
+                done,
+            };
+            state.runs.insert(Uuid::try_parse(id).ok()?, run);
+        }
+        Some(state)
+    }
+}
+
+#[cfg(test)]
+mod tests;

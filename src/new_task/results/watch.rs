@@ -1,0 +1,126 @@
+//! Notices when results stop arriving: `--wait-timeout`, and polls of the work queue that explain
+//! the silence.
+
+use crate::amqp::Declared;
+use crate::base::{Fault, Kind};
+use humantime::format_duration;
+use std::time::{Duration, Instant};
+
+/// The silence before the first poll, which gives a worker time to start.
+const FIRST_POLL_DELAY: Duration = Duration::from_secs(2);
+
+/// The interval between polls, each of which costs two round trips.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The silence after which an empty queue is reported although it has workers. AMQP does not show
+/// whether they are busy.
+const LONG_SILENCE: Duration = Duration::from_secs(60);
+
+/// Returns when `--wait-timeout` expires, counted from `last`. Fails if it has expired.
+pub fn wait_deadline(
+    last: Instant,
+    limit: Option<Duration>,
+    now: Instant,
+) -> Result<Option<Instant>, Fault> {
+    match limit {
+        Some(limit) if last + limit <= now => {
+            let limit = format_duration(limit);
+            let text = format!("no result arrived for {limit} (--wait-timeout)");
+            Err(Fault::new(Kind::NotTaken, text))
+        }
+        Some(limit) => Ok(Some(last + limit)),
+        None => Ok(None),
+    }
+}
+
+/// A possible reason why no result arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stall {
+    /// Tasks are waiting, but the queue has no consumer.
+    NoWorker,
+    /// No task is waiting, so the awaited tasks may have expired or been purged.
+    QueueEmpty { has_workers: bool },
+}
+
+/// Schedules polls of the work queue, and reports each kind of [`Stall`] once.
+#[derive(Debug, Default)]
+pub struct StallWatch {
+    last_poll: Option<Instant>,
+    reported: Vec<Stall>,
+    is_disabled: bool,
+}
+
+impl StallWatch {
+    /// When to poll, if nothing has arrived since `last_progress`.
+    pub fn next_poll(&self, last_progress: Instant) -> Option<Instant> {
+        if self.is_disabled {
+            return None;
+        }
+        let earliest = last_progress + FIRST_POLL_DELAY;
+        Some(
+            self.last_poll
+                .map_or(earliest, |last| earliest.max(last + POLL_INTERVAL)),
+        )
+    }
+
+    /// Interprets a poll. Returns a stall that has not been reported yet.
+    pub fn on_poll(
+        &mut self,
+        reply: Result<Declared, Fault>,
+        last_progress: Instant,
+        now: Instant,
+    ) -> Option<Stall> {
+        self.last_poll = Some(now);
+        let counts = match reply {
+            Ok(counts) => counts,
+            // A deleted queue has lost its tasks, like a purged one.
+            Err(fault) if fault.kind == Kind::Queue => Declared::default(),
+            Err(fault) => {
+                // Polling is optional, and at a channel limit each poll costs the connection.
+                self.is_disabled = fault.reply().is_some_and(|reply| reply.code != 404);
+                return None;
+            }
+        };
+        let stall = match (counts.ready, counts.consumers) {
+            (0, 0) => Stall::QueueEmpty { has_workers: false },
+            (_, 0) => Stall::NoWorker,
+            (0, _) if now >= last_progress + LONG_SILENCE => {
+                Stall::QueueEmpty { has_workers: true }
+            }
+            _ => return None,
+        };
+        if self.reported.contains(&stall) {
+            return None;
+        }
+        self.reported.push(stall);
+        Some(stall)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_queue_with_workers_is_reported_once_after_a_long_silence() {
+        let start = Instant::now();
+        let mut watch = StallWatch::default();
+        let mut poll = |ready, silence| {
+            watch.on_poll(
+                Ok(Declared {
+                    ready,
+                    consumers: 1,
+                }),
+                start,
+                start + silence,
+            )
+        };
+        assert_eq!(poll(0, POLL_INTERVAL), None);
+        assert_eq!(poll(1, LONG_SILENCE), None);
+        assert_eq!(
+            poll(0, LONG_SILENCE),
+            Some(Stall::QueueEmpty { has_workers: true })
+        );
+        assert_eq!(poll(0, 2 * LONG_SILENCE), None);
+    }
+}

@@ -1,0 +1,213 @@
+//! Matches incoming results to the tasks that await them.
+
+use crate::amqp::{AckToken, DIRECT_REPLY_TO, Delivery};
+use crate::new_task::input::PendingTask;
+use crate::new_task::results::{NumberSet, ResultKey, State, TaskResult};
+use crate::queues::ResultsQueue;
+use crate::task::TaskBody;
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// A task ID in compact form, since millions may be awaited.
+#[derive(Debug)]
+enum Id {
+    Uuid(Uuid),
+    Text(Box<str>),
+}
+
+impl Id {
+    fn new(text: &str) -> Self {
+        match Uuid::try_parse(text) {
+            // Only the canonical spelling survives the round trip.
+            Ok(uuid) if uuid.to_string() == text => Self::Uuid(uuid),
+            _ => Self::Text(text.into()),
+        }
+    }
+
+    fn into_string(self) -> String {
+        match self {
+            Self::Uuid(uuid) => uuid.to_string(),
+            Self::Text(text) => text.into(),
+        }
+    }
+}
+
+/// A result that no task awaits: a duplicate, or a foreign message with the default key.
+pub struct Unexpected {
+    pub key: ResultKey,
+    pub token: AckToken,
+}
+
+/// A task whose result is waited for.
+#[derive(Debug)]
+struct AwaitedTask {
+    id: Id,
+    /// The task's body, if it is printed with the result.
+    body: Option<Box<TaskBody>>,
+    /// Whether the channel or queue for the result has gone since the task was published.
+    has_lost_route: bool,
+    /// Whether the task is confirmed, and so will not be published again.
+    is_confirmed: bool,
+}
+
+/// Tasks whose results are waited for, by their numbers.
+#[derive(Debug, Default)]
+pub struct AwaitedResults {
+    awaited: BTreeMap<u64, AwaitedTask>,
+    /// The results queue. Without one, a result can only reach the channel that published its task.
+    queue: Option<ResultsQueue>,
+    /// Distinguishes this run from other senders to the same result set.
+    run: Uuid,
+    /// Sent tasks whose results have arrived or are left to `--collect`.
+    not_awaited: NumberSet,
+}
+
+impl AwaitedResults {
+    pub fn new(queue: Option<ResultsQueue>) -> Self {
+        Self {
+            queue,
+            run: Uuid::now_v7(),
+            ..Self::default()
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.awaited.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.awaited.is_empty()
+    }
+
+    pub fn queue(&self) -> Option<&ResultsQueue> {
+        self.queue.as_ref()
+    }
+
+    pub fn use_direct_reply(&mut self) {
+        self.queue = None;
+    }
+
+    /// Stops waiting for a task that the broker refused.
+    pub fn forget(&mut self, number: u64) {
+        self.awaited.remove(&number);
+    }
+
+    /// The journal update that registers this run.
+    pub fn opening_update(&self) -> State {
+        State::of(self.run, None)
+    }
+
+    /// The journal update that closes this run.
+    pub fn closing_update(&self) -> State {
+        State::of(self.run, Some(self.sent()))
+    }
+
+    /// The number of confirmed tasks that are still awaited.
+    pub fn unanswered(&self) -> u64 {
+        self.sent().len_without(&self.not_awaited)
+    }
+
+    /// Sets the task's `reply_to` and `correlation_id`.
+    pub fn set_reply_to(&self, task: &mut PendingTask) {
+        let (to, key) = match &self.queue {
+            Some(queue) => (queue.name.clone(), self.key(task.number).text()),
+            None => (DIRECT_REPLY_TO.to_owned(), task.number.to_string()),
+        };
+        let properties = std::mem::take(&mut task.task.properties);
+        task.task.properties = properties.with_reply_to(to).with_correlation_id(key);
+    }
+
+    fn key(&self, number: u64) -> ResultKey {
+        let run = self.run;
+        ResultKey { run, number }
+    }
+
+    /// Parses a `correlation_id`, if it belongs to this run.
+    fn parse(&self, correlation_id: &str) -> Option<ResultKey> {
+        if self.queue.is_none() {
+            return correlation_id.parse().ok().map(|number| self.key(number));
+        }
+        ResultKey::parse(correlation_id).filter(|key| key.run == self.run)
+    }
+
+    /// Starts waiting for a task that is about to be sent.
+    pub fn expect(&mut self, task: &PendingTask, body: Option<TaskBody>) {
+        let awaited = AwaitedTask {
+            id: Id::new(task.task.id()),
+            body: body.map(Box::new),
+            has_lost_route: false,
+            is_confirmed: false,
+        };
+        self.awaited.insert(task.number, awaited);
+    }
+
+    /// Records that a task is published on the current channel.
+    pub fn published(&mut self, number: u64) {
+        if let Some(awaited) = self.awaited.get_mut(&number) {
+            awaited.has_lost_route = false;
+        }
+    }
+
+    /// Records a confirm. Returns the task's ID if its result can no longer arrive.
+    pub fn confirmed(&mut self, number: u64) -> Option<String> {
+        let Some(awaited) = self.awaited.get_mut(&number) else {
+            if self.queue.is_some() {
+                self.not_awaited.insert(number);
+            }
+            return None;
+        };
+        awaited.is_confirmed = true;
+        if !awaited.has_lost_route || self.queue.is_some() {
+            return None;
+        }
+        self.awaited
+            .remove(&number)
+            .map(|awaited| awaited.id.into_string())
+    }
+
+    /// The first awaited task. All earlier results have arrived or never will.
+    pub fn first(&self) -> ResultKey {
+        let first = self.awaited.keys().next();
+        first.map_or(ResultKey::LAST, |number| self.key(*number))
+    }
+
+    /// Returns the result of an awaited task, and stops waiting for that task.
+    pub fn receive(&mut self, delivery: Delivery) -> Result<TaskResult, Unexpected> {
+        let key = delivery.properties.correlation_id();
+        let key = key.and_then(|key| self.parse(key)).unwrap_or_default();
+        let Some(awaited) = self.awaited.remove(&key.number) else {
+            return Err(Unexpected {
+                key,
+                token: delivery.token,
+            });
+        };
+        self.not_awaited.insert(key.number);
+        let mut result = TaskResult::new(key, delivery);
+        result.id = awaited.id.into_string();
+        result.body = awaited.body.or(result.body);
+        Ok(result)
+    }
+
+    /// Gives up on all confirmed tasks and returns their IDs in order. Unconfirmed tasks stay
+    /// awaited, because they will be published again.
+    pub fn abandon(&mut self) -> Vec<String> {
+        let mut gone = Vec::new();
+        for (number, mut awaited) in std::mem::take(&mut self.awaited) {
+            if awaited.is_confirmed {
+                gone.push(awaited.id.into_string());
+            } else {
+                awaited.has_lost_route = true;
+                self.awaited.insert(number, awaited);
+            }
+        }
+        gone
+    }
+
+    /// All tasks that reached the queue, with or without a result.
+    fn sent(&self) -> NumberSet {
+        let mut sent = self.not_awaited.clone();
+        let confirmed = self.awaited.iter().filter(|(_, task)| task.is_confirmed);
+        confirmed.for_each(|(number, _)| sent.insert(*number));
+        sent
+    }
+}

@@ -1,0 +1,139 @@
+//! Pauses sending while the work queue is long (`--max-backlog`).
+
+use crate::amqp::Declared;
+use crate::base::{Fault, Kind};
+use crate::queues::{Declare, WorkQueue};
+use humantime::format_duration;
+use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
+
+/// The minimum interval between polls, each of which costs the broker a request.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Admits as many tasks as the queue had room for at the last poll.
+#[derive(Debug)]
+pub struct Backlog {
+    max: u32,
+    /// How long to wait for the queue to become shorter.
+    timeout: Duration,
+    /// How many tasks may be sent before the next poll.
+    room: u32,
+    next_poll: Instant,
+    /// Since when the queue has been too long.
+    full_since: Option<Instant>,
+}
+
+impl Backlog {
+    pub fn new(max: NonZeroU32, timeout: Duration, now: Instant) -> Self {
+        Self {
+            max: max.get(),
+            timeout,
+            room: 0,
+            next_poll: now,
+            full_since: None,
+        }
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.room > 0
+    }
+
+    /// Counts one sent task against the room found by the last poll.
+    pub fn admit(&mut self) {
+        self.room -= 1;
+    }
+
+    pub fn next_poll(&self) -> Instant {
+        self.next_poll
+    }
+
+    /// Handles a poll. Returns the queue's length if it has just become full.
+    ///
+    /// Fails if the backlog timeout expires or the queue cannot be inspected.
+    pub fn on_poll(
+        &mut self,
+        found: Result<Declared, Fault>,
+        queue: &WorkQueue,
+        now: Instant,
+    ) -> Result<Option<u32>, Fault> {
+        self.next_poll = now + POLL_INTERVAL;
+        let is_missing = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
+        let ready = match found {
+            Ok(found) => found.ready,
+            Err(fault) if fault.is_transient() => return Ok(None),
+            // The queue will be declared with the next task.
+            Err(fault) if queue.declare == Declare::Yes && is_missing(&fault) => 0,
+            Err(fault) => return Err(fault),
+        };
+        self.room = self.max.saturating_sub(ready);
+        if self.room > 0 {
+            self.full_since = None;
+            return Ok(None);
+        }
+        let has_just_filled = self.full_since.is_none();
+        let waited = now - *self.full_since.get_or_insert(now);
+        let left = self.timeout.saturating_sub(waited);
+        self.next_poll = now + left.min(POLL_INTERVAL);
+        if !left.is_zero() {
+            return Ok(has_just_filled.then_some(ready));
+        }
+        let max = self.max;
+        let queue = &queue.name;
+        let waited = match self.timeout {
+            Duration::ZERO => "use --backlog-timeout to wait".to_owned(),
+            timeout => format!(
+                "waited for {} (--backlog-timeout)",
+                format_duration(timeout)
+            ),
+        };
+        let text = format!(
+            "{ready} tasks are waiting in queue `{queue}`, and --max-backlog is {max}; {waited}"
+        );
+        Err(Fault::new(Kind::NotTaken, text))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn queue() -> WorkQueue {
+        WorkQueue {
+            name: "q".parse().unwrap(),
+            queue_type: None,
+            max_priority: None,
+            declare: Declare::Yes,
+        }
+    }
+
+    fn ready(ready: u32) -> Declared {
+        let consumers = 0;
+        Declared { ready, consumers }
+    }
+
+    #[test]
+    fn as_many_pass_as_there_is_room_for() {
+        let queue = queue();
+        let now = Instant::now();
+        let mut backlog = Backlog::new(NonZeroU32::new(3).unwrap(), Duration::ZERO, now);
+        assert_eq!((backlog.room, backlog.next_poll), (0, now));
+        assert_eq!(backlog.on_poll(Ok(ready(1)), &queue, now).unwrap(), None);
+        assert_eq!((backlog.room, backlog.next_poll), (2, now + POLL_INTERVAL));
+    }
+
+    #[test]
+    fn a_full_queue_is_waited_for_and_then_given_up() {
+        let queue = queue();
+        let now = Instant::now();
+        let mut backlog = Backlog::new(NonZeroU32::new(3).unwrap(), 2 * POLL_INTERVAL, now);
+        let just_full = backlog.on_poll(Ok(ready(3)), &queue, now);
+        assert_eq!(just_full.unwrap(), Some(3));
+        let still = backlog.on_poll(Ok(ready(9)), &queue, now + POLL_INTERVAL);
+        assert_eq!(still.unwrap(), None);
+        assert!(
+            backlog
+                .on_poll(Ok(ready(3)), &queue, now + 2 * POLL_INTERVAL)
+                .is_err()
+        );
+    }
+}

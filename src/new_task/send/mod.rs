@@ -1,0 +1,203 @@
+//! One run of the publisher: setting it up, and accounting for what it leaves unfinished.
+
+mod awaited;
+mod backlog;
+mod outage;
+mod sender;
+
+pub use sender::Components;
+
+use super::config::{ResultMode, ResultsConfig, SendConfig};
+use super::input::PendingTask;
+use super::reporter::Reporter;
+use super::results::{ResultKey, journal};
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::base::{Fault, Kind};
+use crate::publisher::core::{Action, Config, Core, PATIENCE, Sent, Size, Upkeep};
+use crate::publisher::{ConfirmHandler as _, Driver, WINDOW_BYTES};
+use crate::queues::{Care, Declare, QueueType, ResultsName, ResultsQueue};
+use awaited::AwaitedResults;
+use sender::Sender;
+use std::time::{Duration, Instant};
+
+/// Sends all pending tasks and, with `--wait`, prints their results.
+pub fn run(
+    config: &SendConfig,
+    results: &ResultsConfig,
+    connector: &Connector,
+    parts: &mut Components<'_>,
+) -> Result<(), Fault> {
+    let outcome = publish(config, results, connector, parts);
+    parts.reporter.clear_bar();
+    outcome
+}
+
+fn publish(
+    config: &SendConfig,
+    results: &ResultsConfig,
+    connector: &Connector,
+    parts: &mut Components<'_>,
+) -> Result<(), Fault> {
+    let awaited = prepare_results(config, results, connector, &parts.reporter)?;
+    let mut core = Core::new(core_config(config, results, connector), Instant::now());
+    core.prepare(&config.destination);
+    let mut sender = Sender::new(config, results, connector.retry_for, awaited, parts);
+    let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
+    let unfinished = core.take_unfinished();
+    // Tasks whose result arrived before their confirm get their outcome only now.
+    while let Some(action) = core.next_output() {
+        if let Action::PublishOutcome(late) = action {
+            outcome = outcome.and(sender.on_outcome(late));
+        }
+    }
+    let awaited = sender.into_awaited();
+    let flushed = parts.recorder.flush();
+    let connector = journal::for_cleanup(connector);
+    let closed = match awaited.queue() {
+        // Without a queue, held results exist nowhere else.
+        None => parts
+            .printer
+            .print_until(ResultKey::LAST, &mut parts.reporter),
+        Some(queue) if results.waits() => {
+            let is_reachable = !outcome.as_ref().is_err_and(Fault::is_transient);
+            leave_for_collect(
+                config,
+                &awaited,
+                queue,
+                is_reachable.then_some(&connector),
+                parts,
+            );
+            Ok(())
+        }
+        Some(queue) => journal::close_run(&connector, queue, &awaited.closing_update()),
+    };
+    let Err(fault) = outcome.and(flushed).and(closed) else {
+        return Ok(());
+    };
+    let fault = explain_unfinished(fault, &unfinished, config);
+    parts.reporter.clear_bar();
+    for (_, pending, _) in &unfinished {
+        parts.recorder.failed(pending);
+        parts.reporter.failed(&pending.task, &fault);
+    }
+    Err(fault)
+}
+
+/// Chooses the results queue. For `--results`, also declares it and registers this run.
+fn prepare_results(
+    config: &SendConfig,
+    results: &ResultsConfig,
+    connector: &Connector,
+    reporter: &Reporter<'_>,
+) -> Result<AwaitedResults, Fault> {
+    let work = &config.queue;
+    match &results.mode {
+        ResultMode::Store(name) => {
+            let queue = results.queue(work, name)?;
+            let awaited = AwaitedResults::new(Some(queue.clone()));
+            let retrying = |fault: &Fault| reporter.retrying(fault);
+            journal::record(
+                connector,
+                &queue,
+                &awaited.opening_update(),
+                Some(work),
+                retrying,
+            )?;
+            Ok(awaited)
+        }
+        ResultMode::Wait if work.declare == Declare::Yes => {
+            let queue = results.queue(work, &ResultsName::unique());
+            Ok(AwaitedResults::new(queue.ok()))
+        }
+        ResultMode::Wait | ResultMode::Ignore => Ok(AwaitedResults::new(None)),
+    }
+}
+
+/// Journals the results that `--wait` has not printed, held ones included, and says how to collect
+/// them. `connector` is `None` if the broker is unreachable.
+fn leave_for_collect(
+    config: &SendConfig,
+    awaited: &AwaitedResults,
+    queue: &ResultsQueue,
+    connector: Option<&Connector>,
+    parts: &mut Components<'_>,
+) {
+    let mut state = awaited.closing_update();
+    state.merge(parts.printer.printed());
+    let remaining = state.progress().waiting;
+    if remaining == 0 {
+        return;
+    }
+    let unanswered = awaited.unanswered();
+    parts.recorder.unanswered(unanswered);
+    let is_recorded = connector
+        .is_some_and(|connector| journal::record(connector, queue, &state, None, |_| {}).is_ok());
+    parts.reporter.collect_hint(&queue.results, remaining);
+    if !config.is_list && unanswered > 0 {
+        if let Some(batch) = parts.pending.batch() {
+            parts.reporter.cancel_hint("this task", &batch);
+        }
+    }
+    if !is_recorded {
+        parts
+            .reporter
+            .warn("their number could not be noted, so --collect will not end by itself");
+    }
+}
+
+/// Adds to `fault` whether the unconfirmed tasks may have reached the queue.
+fn explain_unfinished(
+    fault: Fault,
+    unfinished: &[(u64, PendingTask, Sent)],
+    config: &SendConfig,
+) -> Fault {
+    let may_be_queued = unfinished.iter().any(|(_, _, sent)| *sent == Sent::Perhaps);
+    let tasks = match unfinished.len() {
+        0 => return fault,
+        1 => "the task".to_owned(),
+        count => format!("{count} tasks"),
+    };
+    let were = if unfinished.len() == 1 { "was" } else { "were" };
+    let text = match fault.kind {
+        Kind::Interrupted if may_be_queued => format!(
+            "interrupted before the broker had confirmed; {tasks} may or may not be in the queue"
+        ),
+        Kind::Interrupted => format!("interrupted; {tasks} {were} not sent"),
+        _ if may_be_queued && !config.is_list && fault.is_transient() => {
+            format!("{fault}. The task may or may not be in the queue")
+        }
+        _ => return fault,
+    };
+    Fault::new(fault.kind, text)
+}
+
+fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connector) -> Config {
+    let keep_channel = match (results.waits(), connector.endpoints.len()) {
+        (false, _) => Duration::ZERO,
+        // A new channel only helps after a queue's leader has died, which requires a cluster.
+        (true, 0..=1) => Duration::MAX,
+        (true, _) => PATIENCE,
+    };
+    // Finding out whether the queue supports priorities costs one or two round trips.
+    let care = if config.has_priority {
+        Care::Thorough
+    } else {
+        Care::Quick
+    };
+    Config {
+        work: config.queue.clone(),
+        upkeep: Upkeep::Ours(care),
+        // No dead letters are sent, so the type of their queue does not matter.
+        queue_type: QueueType::Classic,
+        window: Size {
+            messages: usize::try_from(config.window.get()).unwrap_or(usize::MAX),
+            bytes: WINDOW_BYTES,
+        },
+        confirm_timeout: Some(config.confirm_timeout),
+        retry_for: match connector.retry_for {
+            RetryFor::Forever => None,
+            RetryFor::AtMost(limit) => Some(limit),
+        },
+        keep_channel,
+    }
+}

@@ -1,0 +1,54 @@
+//! Lets an idle sender outlast a broker outage: `--retry-for` only counts while a task is waiting.
+
+use crate::amqp::connector::RetryFor;
+use crate::base::Fault;
+use std::time::{Duration, Instant};
+
+/// The sender counts as idle for at least this long, so that `--retry-for 0s` tolerates outages too.
+const MIN_GRACE: Duration = Duration::from_millis(100);
+
+/// Decides which connection errors are reported and which are fatal.
+pub struct Outage {
+    retry_for: RetryFor,
+    has_connected: bool,
+    last_reported: Option<String>,
+    /// The last time that there was nothing to send.
+    last_idle: Instant,
+}
+
+impl Outage {
+    pub fn new(retry_for: RetryFor, now: Instant) -> Self {
+        Self {
+            retry_for,
+            has_connected: false,
+            last_reported: None,
+            last_idle: now,
+        }
+    }
+
+    pub fn connected(&mut self) {
+        self.has_connected = true;
+        self.last_reported = None;
+    }
+
+    pub fn idle(&mut self, now: Instant) {
+        self.last_idle = now;
+    }
+
+    /// Whether `fault` differs from the previous one. Retries can go on indefinitely, so repeats
+    /// are not reported.
+    pub fn should_report(&mut self, fault: &Fault) -> bool {
+        let previous = self.last_reported.replace(fault.to_string());
+        previous != self.last_reported
+    }
+
+    /// Whether to keep retrying: the broker was reachable once, and no task has waited too long.
+    pub fn tolerates(&self, fault: &Fault) -> bool {
+        let RetryFor::AtMost(limit) = self.retry_for else {
+            return false;
+        };
+        self.has_connected
+            && fault.is_transient()
+            && self.last_idle.elapsed() < limit.max(MIN_GRACE)
+    }
+}

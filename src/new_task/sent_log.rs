@@ -1,0 +1,165 @@
+//! The file of confirmed bodies (`--skip-sent`), with one escaped body per line.
+//!
+//! A body is appended only after its confirm, so a crash can repeat a task but never skip one. An
+//! exclusive lock makes overlapping runs take turns.
+
+use super::bounded_line::{self, LineEnd, MAX_LINE};
+use super::input::Chunk;
+use super::option_files::write_error;
+use crate::base::{Fault, Kind, MARK, WhenCancelled, interruptible, without_mark};
+use crate::output::Report;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::{Errno, retry_on_intr};
+use std::collections::HashSet;
+use std::fs::{File, OpenOptions};
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, BufReader, BufWriter, Write as _};
+use std::path::{Path, PathBuf};
+
+/// Terminates a line that a crash left incomplete, which could otherwise match a shorter body. No
+/// entry contains a raw tab.
+const INCOMPLETE: &[u8] = b"\t(incomplete)\n";
+
+/// The bodies to skip, as 128-bit fingerprints so that memory use does not depend on their length.
+/// Among a billion bodies, the chance of any collision is below 1 in 10^20.
+#[derive(Default)]
+pub struct SentBodies {
+    fingerprints: HashSet<[u64; 2]>,
+    hashers: [RandomState; 2],
+}
+
+impl SentBodies {
+    /// Removes the records that were sent before or that occurred earlier in this list.
+    pub fn skip_sent(&mut self, chunk: &mut Chunk) {
+        let before = chunk.records.len();
+        chunk
+            .records
+            .retain(|record| self.insert(&encode(&record.body)));
+        chunk.skipped += (before - chunk.records.len()) as u64;
+    }
+
+    /// Adds an encoded body and returns whether it is new.
+    fn insert(&mut self, entry: &[u8]) -> bool {
+        let fingerprint = self.hashers.each_ref().map(|hasher| hasher.hash_one(entry));
+        self.fingerprints.insert(fingerprint)
+    }
+}
+
+/// The file, locked and open for appending.
+pub struct SentLog {
+    path: PathBuf,
+    file: BufWriter<File>,
+    /// The first write error. Later entries would be glued to a partial line, so none is written.
+    fault: Option<Fault>,
+}
+
+impl SentLog {
+    /// Opens or creates the file, waits for its lock, and loads its entries.
+    pub fn open(
+        path: &Path,
+        when_cancelled: &WhenCancelled,
+        report: &Report,
+    ) -> Result<(Self, SentBodies), Fault> {
+        let file = open_regular(path).map_err(|error| unusable(path, &error))?;
+        if flock(&file, FlockOperation::NonBlockingLockExclusive) == Err(Errno::WOULDBLOCK) {
+            let path = path.display();
+            report.note(&format!(
+                "another new_task is using {path}; waiting (--skip-sent)"
+            ));
+        }
+        let path = path.to_owned();
+        interruptible(when_cancelled, move || {
+            let bodies = lock_and_load(&file).map_err(|error| unusable(&path, &error))?;
+            let log = Self {
+                path,
+                file: BufWriter::new(file),
+                fault: None,
+            };
+            Ok((log, bodies))
+        })
+    }
+
+    /// Buffers the entry for a confirmed body.
+    pub fn add(&mut self, body: &[u8]) -> Result<(), Fault> {
+        let mut line = encode(body);
+        line.push(b'\n');
+        self.write(|file| file.write_all(&line))
+    }
+
+    pub fn flush(&mut self) -> Result<(), Fault> {
+        self.write(BufWriter::flush)
+    }
+
+    fn write(
+        &mut self,
+        operation: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+    ) -> Result<(), Fault> {
+        if self.fault.is_none() {
+            let error = operation(&mut self.file).err();
+            self.fault = error.map(|error| write_error("--skip-sent", &self.path, &error));
+        }
+        self.fault.clone().map_or(Ok(()), Err)
+    }
+}
+
+fn open_regular(path: &Path) -> io::Result<File> {
+    let file = OpenOptions::new()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)?;
+    if !file.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    Ok(file)
+}
+
+fn lock_and_load(mut file: &File) -> io::Result<SentBodies> {
+    retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?;
+    let mut bodies = SentBodies::default();
+    let mut input = BufReader::new(file);
+    let mut line = Vec::new();
+    for number in 1_u64.. {
+        line.clear();
+        match bounded_line::read(&mut input, b'\n', MAX_LINE, &mut line)? {
+            LineEnd::Separator => line.pop(),
+            LineEnd::EndOfInput => break,
+            LineEnd::TooLong => {
+                let text = format!("line {number} is longer than {} MiB", MAX_LINE >> 20);
+                return Err(io::Error::other(text));
+            }
+        };
+        // An editor may have added carriage returns and a byte order mark.
+        let mut entry = line.strip_suffix(b"\r").unwrap_or(&line);
+        if number == 1 {
+            entry = without_mark(entry).map_err(io::Error::other)?;
+        }
+        bodies.fingerprints.try_reserve(1)?;
+        bodies.insert(entry);
+    }
+    if !line.is_empty() {
+        file.write_all(INCOMPLETE)?;
+    }
+    Ok(bodies)
+}
+
+/// Escapes a body so that it fits on one line and differs from every other body's entry.
+fn encode(body: &[u8]) -> Vec<u8> {
+    let mut entry = Vec::with_capacity(body.len() + 1);
+    if body.starts_with(MARK) || without_mark(body).is_err() {
+        // The start of this body must not be taken for the file's byte order mark.
+        entry.push(b'\\');
+    }
+    for &byte in body {
+        match byte {
+            b'\\' | b'\n' | b'\r' | b'\t' => entry.extend(byte.escape_ascii()),
+            _ => entry.push(byte),
+        }
+    }
+    entry
+}
+
+fn unusable(path: &Path, error: &io::Error) -> Fault {
+    let text = format!("cannot use {}: {error} (--skip-sent)", path.display());
+    Fault::new(Kind::InputOutput, text)
+}

@@ -1,0 +1,74 @@
+//! Sends a single task.
+
+use super::config::{BodySource, Config, MakeConnector};
+use super::hints;
+use super::input::{Pending, read_body};
+use super::recorder::Recorder;
+use super::reporter::Reporter;
+use super::results::Printer;
+use super::send::{self, Components};
+use crate::base::{EndsAt, ExitCode, Fault, Kind, WhenCancelled, interruptible, on_signal};
+use crate::output::Report;
+use std::os::unix::ffi::OsStrExt as _;
+
+/// Sends the task. With `--wait`, the exit code is the task's own.
+pub fn run(
+    config: &Config,
+    source: &BodySource,
+    make_connector: MakeConnector<'_>,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let when_cancelled = on_signal(EndsAt::FIRST, || {})?;
+    let body = body(source, &when_cancelled, report)?;
+    let connector = make_connector(when_cancelled)?;
+    let mut parts = Components {
+        pending: Pending::single(body, &config.task),
+        recorder: Recorder::default(),
+        printer: Printer::open(&config.printer, report)?,
+        reporter: Reporter::new(&config.reporter, report),
+    };
+    if config.results.waits() {
+        parts.reporter.show_bar();
+    }
+    let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
+    let counts = parts.recorder.counts();
+    let status = parts.recorder.last_status();
+    if let Err(fault) = outcome {
+        // The confirm may have arrived together with the signal.
+        let is_complete = counts.confirmed > 0 && !config.results.are_requested();
+        if fault.kind != Kind::Interrupted || !is_complete {
+            return Err(fault);
+        }
+    }
+    if let Err(fault) = report.result() {
+        let text = format!("the task was sent and confirmed, but {fault}");
+        return Err(Fault::new(fault.kind, text));
+    }
+    if counts.unanswered > 0 {
+        return Ok(ExitCode::NOT_TAKEN);
+    }
+    Ok(status.map_or(ExitCode::DONE, ExitCode))
+}
+
+fn body(
+    source: &BodySource,
+    when_cancelled: &WhenCancelled,
+    report: &Report,
+) -> Result<Vec<u8>, Fault> {
+    match source {
+        BodySource::File(path) => {
+            let path = path.clone();
+            interruptible(when_cancelled, move || read_body(&path))
+        }
+        BodySource::Words(words) => {
+            if let Some(warning) = hints::for_message(words) {
+                report.warn(&warning);
+            }
+            if words.is_empty() {
+                return Ok(b"Hello World!".to_vec());
+            }
+            let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+            Ok(words.join(&b' '))
+        }
+    }
+}

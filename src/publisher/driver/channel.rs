@@ -1,0 +1,173 @@
+//! The event loop of one publishing channel.
+
+use super::results::{ResultConsumer, await_write};
+use super::{Driver, Exit, NextStep, interrupted};
+use crate::amqp::{Channel, Confirms, Connection, PublishNews, Waited};
+use crate::base::{Fault, Kind};
+use crate::publisher::Client;
+use crate::publisher::core::Input;
+use crossbeam_channel::never;
+use std::ops::ControlFlow;
+use std::time::Instant;
+
+/// Maximum number of broker events between two clock checks, so that a flood cannot hide a timeout.
+const MAX_EVENTS_PER_TURN: usize = 1024;
+
+impl<C: Client> Driver<'_, C> {
+    /// Publishes on `channel` until the client has finished or the channel must be replaced.
+    pub(super) fn run_channel(
+        &mut self,
+        connection: &mut Connection,
+        channel: &Channel,
+    ) -> Result<Exit, Fault> {
+        self.last_result_tag = 0;
+        let mut consumer = match self.start_consumer(connection, channel)? {
+            ControlFlow::Continue(consumer) => consumer,
+            ControlFlow::Break(exit) => return Ok(exit),
+        };
+        let mut confirms = match channel.confirms(connection) {
+            Ok(confirms) => confirms,
+            Err(fault) => return Ok(Exit::Broken(fault)),
+        };
+        if let Some(consumer) = &consumer {
+            confirms.listen_to(&consumer.consuming);
+        }
+        self.core.handle(Input::ChannelOpened, Instant::now());
+        let mut exit = self.publish_loop(connection, channel, &mut confirms, &mut consumer);
+        // Confirms and results that arrived before the exit still count.
+        let drained = self.drain_events(&mut confirms);
+        let before = connection.written();
+        let is_usable = !matches!(exit, Ok(Exit::Broken(_) | Exit::Abandoned));
+        let has_acked = is_usable && matches!(self.ack_results(channel, None), Ok(true));
+        if has_acked && (exit.is_err() || drained.is_err()) {
+            // The connection will be dropped without a close handshake, so let the acks out first.
+            await_write(connection, before);
+        }
+        drained?;
+        if consumer.is_some() {
+            if let Ok(Exit::Broken(fault)) = &mut exit {
+                let cause = confirms.take_cause();
+                if let (None, Some(cause)) = (fault.reply(), cause) {
+                    *fault = cause;
+                }
+            }
+            let has_reason = matches!(&exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
+            if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
+                // Otherwise, cancelling the consumer would wait for an unresponsive broker.
+                connection.give_up();
+            }
+        }
+        if matches!(exit, Ok(Exit::Done)) {
+            self.delete_results(channel);
+        }
+        exit
+    }
+
+    fn publish_loop<'c>(
+        &mut self,
+        connection: &mut Connection,
+        channel: &'c Channel,
+        confirms: &mut Confirms<'_>,
+        consumer: &mut Option<ResultConsumer<'c>>,
+    ) -> Result<Exit, Fault> {
+        loop {
+            self.drain_events(confirms)?;
+            if let Err(fault) = self.ack_results(channel, consumer.as_mut()) {
+                return Ok(Exit::Broken(fault));
+            }
+            let now = Instant::now();
+            let held = self.client.result_sink().map_or(0, |sink| sink.held());
+            if let Some(stuck) =
+                consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held))
+            {
+                match self.double_prefetch(connection, stuck)? {
+                    Some(more) => confirms.listen_to(&consumer.insert(more).consuming),
+                    // Starting the consumer on a new channel reveals the cause.
+                    None => return Ok(Exit::Replaced),
+                }
+            }
+            if self.is_cancelled() {
+                return Err(interrupted("interrupted"));
+            }
+            self.core.handle(Input::Written(connection.written()), now);
+            let until = match self.next(Some(&mut *connection), Some(channel), now)? {
+                NextStep::Again | NextStep::Connect { .. } => continue,
+                NextStep::Failed(fault) => return Ok(Exit::Broken(fault)),
+                NextStep::Disconnect => return Ok(Exit::Abandoned),
+                NextStep::OpenChannel => return Ok(Exit::Replaced),
+                NextStep::Wait(until) => until,
+            };
+            // Handling outcomes may have released held results.
+            if let Err(fault) = self.ack_results(channel, consumer.as_mut()) {
+                return Ok(Exit::Broken(fault));
+            }
+            if self.client.is_done(&mut self.core) {
+                return Ok(Exit::Done);
+            }
+            let poller = self.client.queue_poller();
+            let poll_at = poller.and_then(|poller| poller.next_poll(&mut self.core));
+            let poll_at = poll_at.filter(|_| self.requests.may_poll(now));
+            if poll_at.is_some_and(|at| at <= now) {
+                let queue = self.core.config().work.name.as_str().to_owned();
+                if let Some(reply) = self.requests.poll(connection, queue) {
+                    self.handle_reply(connection, reply)?;
+                }
+                continue;
+            }
+            let until = until.into_iter().chain(poll_at).min();
+            if let Some(exit) = self.wait_on_channel(confirms, until, now)? {
+                return Ok(exit);
+            }
+        }
+    }
+
+    /// Waits for the next event. Returns `None` if the channel stays in use.
+    fn wait_on_channel(
+        &mut self,
+        confirms: &mut Confirms<'_>,
+        until: Option<Instant>,
+        now: Instant,
+    ) -> Result<Option<Exit>, Fault> {
+        let timeout = self.timeout(until, now)?;
+        let nothing = never();
+        let inbox = self.client.inbox().unwrap_or(&nothing);
+        match confirms.wait(inbox, self.when_cancelled(), now + timeout) {
+            Waited::News(news) => self.handle_news(news),
+            Waited::Answer(delivery) => self.handle_result(delivery)?,
+            // Starting the consumer on a new channel reveals the cause.
+            Waited::ConsumerCancelled => return Ok(Some(Exit::Replaced)),
+            Waited::Inbox(item) => self.client.accept(item, &mut self.core, Instant::now()),
+            Waited::Closed => {
+                let text = "the connection broke before the broker had confirmed";
+                return Ok(Some(Exit::Broken(Fault::new(Kind::Lost, text))));
+            }
+            Waited::Cancelled => {
+                // Confirms that have already arrived still count.
+                self.drain_events(confirms)?;
+                return Err(interrupted("interrupted"));
+            }
+            Waited::Timeout => {}
+        }
+        Ok(None)
+    }
+
+    fn drain_events(&mut self, confirms: &mut Confirms<'_>) -> Result<(), Fault> {
+        for _ in 0..MAX_EVENTS_PER_TURN {
+            let Some(news) = confirms.try_news() else {
+                break;
+            };
+            self.handle_news(news);
+        }
+        for _ in 0..MAX_EVENTS_PER_TURN {
+            let Some(delivery) = confirms.try_answer() else {
+                break;
+            };
+            self.handle_result(delivery)?;
+        }
+        Ok(())
+    }
+
+    fn handle_news(&mut self, notice: PublishNews) {
+        self.core.handle(Input::News(notice), Instant::now());
+    }
+}

@@ -1,0 +1,188 @@
+//! Opens connections, and the publishing channels on them.
+
+use super::{Driver, Exit, NextStep, interrupted, notify_results, report_limit};
+use crate::amqp::{Channel, Connecting, Connection};
+use crate::base::{Fault, Kind};
+use crate::publisher::core::Input;
+use crate::publisher::{Client, ConnectionEvent, ResultEvent};
+use crossbeam_channel::never;
+use std::time::{Duration, Instant};
+
+/// How often to check a connection that has no channel to signal its loss.
+const LIVENESS_INTERVAL: Duration = Duration::from_millis(500);
+
+impl<C: Client> Driver<'_, C> {
+    /// Connects when the core requests it. Returns `None` if the client finishes first.
+    pub(super) fn await_connection(&mut self) -> Result<Option<Connection>, Fault> {
+        let no_attempt = never();
+        let mut connecting = None;
+        loop {
+            let now = Instant::now();
+            let until = match self.next(None, None, now)? {
+                NextStep::Wait(until) => until,
+                NextStep::Connect { .. }
+                    if self.last_address.is_some() && self.client.is_done(&mut self.core) =>
+                {
+                    return Ok(None);
+                }
+                NextStep::Connect { pause, look_for } => {
+                    let mut connector = self.connector.clone();
+                    connector.options.expected_queue = look_for;
+                    let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
+                    if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
+                        // Nothing else needs attention, so save the cost of starting a thread.
+                        let retrying = |fault: &Fault| report_retry(self.client, fault);
+                        match connector.begin(self.last_address.as_deref(), Ok, retrying) {
+                            Ok(connection) => return Ok(Some(self.connected(connection))),
+                            Err(fault) => self.connect_failed(fault),
+                        }
+                        continue;
+                    }
+                    match connector.connect_on_thread(self.last_address.clone(), pause) {
+                        Ok(steps) => connecting = Some(steps),
+                        Err(fault) => self.connect_failed(fault),
+                    }
+                    continue;
+                }
+                // These steps need a connection.
+                NextStep::Again
+                | NextStep::Disconnect
+                | NextStep::OpenChannel
+                | NextStep::Failed(_) => continue,
+            };
+            if self.client.is_done(&mut self.core)
+                && (connecting.is_none() || self.last_address.is_some())
+            {
+                return Ok(None);
+            }
+            let attempt = connecting.as_ref().unwrap_or(&no_attempt);
+            match self.wait(attempt, until, now)? {
+                Some(Connecting::Retrying(fault)) => report_retry(self.client, &fault),
+                Some(Connecting::Done(connection)) => return Ok(Some(self.connected(connection))),
+                Some(Connecting::Failed(fault)) => {
+                    connecting = None;
+                    self.connect_failed(fault);
+                }
+                None => {}
+            }
+        }
+    }
+
+    fn connected(&mut self, connection: Connection) -> Connection {
+        // Tokens from a closed channel cannot be acknowledged.
+        drop(self.take_acks());
+        self.last_address = Some(connection.address().to_owned());
+        self.version = connection.version();
+        self.client.on_connection(ConnectionEvent::Connected {
+            address: connection.address(),
+        });
+        self.core.agreed(connection.frame_max());
+        let looks = connection.looks_for_queue;
+        self.core.handle(Input::Connected { looks }, Instant::now());
+        connection
+    }
+
+    fn connect_failed(&mut self, fault: Fault) {
+        self.core
+            .handle(Input::ConnectFailed(fault), Instant::now());
+    }
+
+    pub(super) fn run_connection(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
+        let mut needs_channel = false;
+        loop {
+            if self.is_cancelled() {
+                return Err(interrupted("interrupted"));
+            }
+            if !needs_channel {
+                if let Some(exit) = self.without_channel(connection)? {
+                    return Ok(exit);
+                }
+            }
+            needs_channel = false;
+            let channel = match connection.channel() {
+                Ok(channel) => channel,
+                Err(fault) => match self.channel_failed(connection, fault) {
+                    Some(exit) => return Ok(exit),
+                    None => continue,
+                },
+            };
+            let exit = self.run_channel(connection, &channel)?;
+            let fault = match exit {
+                Exit::Done => {
+                    // Everything is confirmed, so a failed close is harmless. Without the close,
+                    // RabbitMQ logs a warning for each run. Closing the connection first saves the
+                    // round trip of closing the channel.
+                    let _ = connection.close();
+                    drop(channel);
+                    return Ok(Exit::Done);
+                }
+                Exit::Broken(fault) => Some(with_close_reason(fault, channel)),
+                Exit::Replaced => {
+                    needs_channel = true;
+                    None
+                }
+                Exit::Abandoned => {
+                    connection.give_up();
+                    return Ok(Exit::Abandoned);
+                }
+            };
+            notify_results(self.client, ResultEvent::ChannelClosed)?;
+            if let Some(exit) = fault.and_then(|fault| self.channel_failed(connection, fault)) {
+                return Ok(exit);
+            }
+        }
+    }
+
+    /// Handles a channel that closed or failed to open. Returns `None` if the connection survives.
+    fn channel_failed(&mut self, connection: &Connection, fault: Fault) -> Option<Exit> {
+        let is_alive = connection.is_alive();
+        // The channel's close reason counts even if the connection closed right after it.
+        let has_reason = fault.kind != Kind::Lost && fault.reply().is_some();
+        if !is_alive && !has_reason {
+            return Some(Exit::Broken(fault));
+        }
+        self.core
+            .handle(Input::ChannelClosed(fault), Instant::now());
+        (!is_alive).then(|| Exit::Broken(Fault::new(Kind::Lost, "the connection broke")))
+    }
+
+    /// Runs without a publishing channel. Returns `None` when the core requests one.
+    fn without_channel(&mut self, connection: &mut Connection) -> Result<Option<Exit>, Fault> {
+        loop {
+            let now = Instant::now();
+            let until = match self.next(Some(&mut *connection), None, now)? {
+                NextStep::OpenChannel => return Ok(None),
+                NextStep::Disconnect => return Ok(Some(Exit::Abandoned)),
+                NextStep::Wait(until) => until,
+                NextStep::Again | NextStep::Connect { .. } | NextStep::Failed(_) => continue,
+            };
+            if self.client.is_done(&mut self.core) {
+                let _ = connection.close();
+                return Ok(Some(Exit::Done));
+            }
+            let check = now + LIVENESS_INTERVAL;
+            let until = until.map_or(check, |until| until.min(check));
+            self.wait(&never::<()>(), Some(until), now)?;
+            if !connection.is_alive() {
+                let text = "the connection broke";
+                return Ok(Some(Exit::Broken(Fault::new(Kind::Lost, text))));
+            }
+        }
+    }
+}
+
+fn report_retry(client: &mut impl Client, fault: &Fault) {
+    report_limit(client, fault);
+    client.on_connection(ConnectionEvent::Retrying(fault));
+}
+
+/// Replaces an unspecific `fault` with the broker's reason for closing the channel, if any.
+fn with_close_reason(fault: Fault, channel: Channel) -> Fault {
+    if fault.kind != Kind::Lost || fault.reply().is_some() {
+        return fault;
+    }
+    match channel.why_closed() {
+        Some(cause) if cause.reply().is_some() => cause,
+        _ => fault,
+    }
+}
