@@ -3,7 +3,7 @@
 use super::signals::is_ignored;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, getpgrp, getpid, kill_process, wait};
 use rustix::termios::tcgetpgrp;
-use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+use signal_hook::consts::{SIGCHLD, SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::env;
 use std::ffi::OsString;
@@ -23,7 +23,7 @@ pub fn is_first_process() -> bool {
 /// Fails without side effects if the child cannot be started.
 pub fn supervise(arguments: &[OsString]) -> io::Result<u8> {
     // Install the handlers first: the kernel discards signals that PID 1 does not handle.
-    let mut numbers = vec![SIGCHLD, SIGINT, SIGQUIT, SIGTERM];
+    let mut numbers = vec![SIGCHLD, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2];
     if !is_ignored(SIGHUP) {
         numbers.push(SIGHUP);
     }

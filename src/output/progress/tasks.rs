@@ -47,6 +47,10 @@ impl TaskBars {
     /// Records that a task started in `slot`, with its `expected` duration if known.
     pub fn started(&mut self, slot: usize, body: &[u8], expected: Option<Duration>) {
         if self.is_visible {
+            // The concurrency can be raised while the worker runs.
+            if slot >= self.slots.len() {
+                self.slots.resize_with(slot + 1, || None);
+            }
             self.slots[slot] = Some(StartedTask {
                 started_at: Instant::now(),
                 body: body_preview(body),
@@ -57,9 +61,9 @@ impl TaskBars {
 
     /// Records that the task in `slot` finished.
     pub fn ended(&mut self, slot: usize) {
-        if self.is_visible {
+        if let Some(task) = self.slots.get_mut(slot) {
+            *task = None;
             self.last_draw = None;
-            self.slots[slot] = None;
         }
     }
 
