@@ -1,8 +1,8 @@
-//! Links the unwinder into the programs, where GCC brings it as an archive.
+//! Links the unwinder statically if GCC provides it as an archive.
 //!
-//! Rust's standard library uses `libgcc_s.so` otherwise. Loading it takes a quarter of a millisecond of
-//! the seven that `new_task` needs for a task: its start asks the processor what it can do, which is slow
-//! in virtual machines.
+//! Otherwise Rust's standard library loads `libgcc_s.so`, which takes 0.25 ms of the 7 ms that
+//! `new_task` needs per task: its initializer queries CPU features, which is slow in virtual
+//! machines.
 
 use std::env;
 use std::path::Path;
@@ -11,22 +11,22 @@ use std::process::Command;
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=RUSTC_LINKER");
-    let is = |name: &str, value: &str| env::var(name).as_deref() == Ok(value);
-    if !is("CARGO_CFG_TARGET_OS", "linux") || !is("CARGO_CFG_TARGET_ENV", "gnu") {
+    let env_equals = |name: &str, value: &str| env::var(name).as_deref() == Ok(value);
+    if !env_equals("CARGO_CFG_TARGET_OS", "linux") || !env_equals("CARGO_CFG_TARGET_ENV", "gnu") {
         return;
     }
-    // The same compiler may also build for other machines, and would answer for its own.
+    // When cross-compiling, the compiler may report the archive of its host architecture.
     let target = env::var("TARGET").unwrap_or_default();
-    let Some(machine) = ask_compiler("-dumpmachine") else {
+    let Some(machine) = query_compiler("-dumpmachine") else {
         return;
     };
     if architecture(&machine) != architecture(&target) {
         return;
     }
-    let Some(archive) = ask_compiler("-print-file-name=libgcc_eh.a") else {
+    let Some(archive) = query_compiler("-print-file-name=libgcc_eh.a") else {
         return;
     };
-    // Where there is no such archive the answer is its name, without a directory.
+    // If the archive does not exist, the compiler prints its name without a directory.
     let Some(directory) = Path::new(&archive).parent() else {
         return;
     };
@@ -36,14 +36,14 @@ fn main() {
     }
 }
 
-/// What the compiler that links answers to an option.
-fn ask_compiler(option: &str) -> Option<String> {
+/// Runs the linking compiler with `option` and returns its output.
+fn query_compiler(option: &str) -> Option<String> {
     let compiler = env::var_os("RUSTC_LINKER").unwrap_or_else(|| "cc".into());
     let output = Command::new(compiler).arg(option).output().ok()?;
     Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// The first part of a name such as `x86_64-unknown-linux-gnu`.
+/// The architecture of a target triple such as `x86_64-unknown-linux-gnu`.
 fn architecture(machine: &str) -> Option<&str> {
     machine.split('-').next()
 }

@@ -68,7 +68,7 @@ pub enum Waited<T> {
 /// The receiving end of a channel's publisher confirms.
 pub struct Confirms<'a> {
     channel: &'a Channel,
-    confirms: Receiver<amiquip::Confirm>,
+    receiver: Receiver<amiquip::Confirm>,
     returns: Receiver<Return>,
     blocked: Receiver<ConnectionBlockedNotification>,
     /// A confirm held back until the returns that precede it have been reported.
@@ -93,7 +93,7 @@ impl Channel {
         client.enable_publisher_confirms_nowait()?;
         Ok(Confirms {
             channel: self,
-            confirms,
+            receiver: confirms,
             returns,
             blocked: connection.blocked.clone(),
             held_confirm: None,
@@ -192,7 +192,7 @@ impl Confirms<'_> {
             }
             let timeout = deadline.saturating_duration_since(Instant::now());
             let is_closed = select! {
-                recv(self.confirms) -> confirm => {
+                recv(self.receiver) -> confirm => {
                     self.held_confirm = confirm.ok();
                     self.held_confirm.is_none()
                 }
@@ -225,7 +225,7 @@ impl Confirms<'_> {
         self.held_confirm = self
             .held_confirm
             .take()
-            .or_else(|| self.confirms.try_recv().ok());
+            .or_else(|| self.receiver.try_recv().ok());
         if let Ok(returned) = self.returns.try_recv() {
             return Some(PublishNews::Returned {
                 id: returned.properties.message_id().clone(),

@@ -7,6 +7,7 @@ mod completions;
 mod definition;
 mod generate;
 mod manual;
+mod output_values;
 mod parse;
 mod queue_type;
 

@@ -3,7 +3,6 @@
 use super::to_line;
 use crate::base::{Fault, Kind, conceal, escape};
 use anstyle::{AnsiColor, Style};
-use clap::ValueEnum;
 use console::Term;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
@@ -11,7 +10,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::SystemTime;
 
 /// The output format of events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// Human-readable lines
     Text,
@@ -20,7 +19,7 @@ pub enum LogFormat {
 }
 
 /// When colours are used.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Color {
     /// If stderr is a terminal and `NO_COLOR` is not set
     Auto,

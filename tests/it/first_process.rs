@@ -1,12 +1,12 @@
-//! The worker as the first process of a container, which inherits what commands leave behind.
+//! The worker as PID 1 of a container, where it inherits its commands' orphans.
 
 use crate::env::{self, Admin, Broker, Running, Scratch};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs;
 use std::process::Command;
 
-/// Leaves a process behind which writes its own id once its old parent has ended. Another task ends when that
-/// process is gone, and the last one looks into the environment of both workers.
+/// `leave` creates an orphan that writes its PID once reparented. `look` waits until the orphan is
+/// reaped. `spy` checks that neither worker process exposes its environment.
 const SCRIPT: &str = r#"
 case $1 in
 leave) sh -c 'until read -r _ < "$0"; do sleep 0.01; done
@@ -17,26 +17,25 @@ look) echo go > "$2"
 spy) ! grep -q PATH /proc/$PPID/environ && ! grep -q PATH /proc/1/environ ;;
 esac"#;
 
-/// The worker with these words, as the first process of a namespace. `None` where this user may
-/// not make one.
-fn first(words: &[&str]) -> Option<Running> {
+/// Starts a worker as PID 1 of a new namespace. Returns `None` if namespaces are not permitted.
+fn spawn_as_pid_1(arguments: &[&str]) -> Option<Running> {
     if !env::has_program("setpriv") {
         return None;
     }
-    let mut space = vec!["--pid", "--fork", "--kill-child", "--mount-proc"];
+    let mut namespace = vec!["--pid", "--fork", "--kill-child", "--mount-proc"];
     if !rustix::process::geteuid().is_root() {
-        space.extend(["--user", "--map-root-user"]);
+        namespace.extend(["--user", "--map-root-user"]);
     }
-    if !env::may_unshare(&space) {
+    if !env::may_unshare(&namespace) {
         return None;
     }
     let mut command = Command::new("unshare");
-    // Without the rights of root, as in a container.
+    // Drop root's capabilities, as a container does.
     command
-        .args(&space)
+        .args(&namespace)
         .args(["setpriv", "--bounding-set=-all"]);
     command.arg(env!("CARGO_BIN_EXE_worker"));
-    command.args(words);
+    command.args(arguments);
     Some(env::spawn(command))
 }
 
@@ -47,7 +46,7 @@ fn children(pid: u32) -> Vec<u32> {
     text.split_whitespace().flat_map(str::parse).collect()
 }
 
-/// The only child of a process, once it has one.
+/// Waits until `pid` has exactly one child and returns it.
 fn child(pid: u32) -> u32 {
     env::wait_for("a single child", || match children(pid)[..] {
         [child] => Some(child),
@@ -55,17 +54,19 @@ fn child(pid: u32) -> u32 {
     })
 }
 
-/// On the test's queue, with events.
+/// The arguments that select the test's queue and JSON events.
 fn on<'a>(admin: &'a Admin, broker: &'a Broker) -> [&'a str; 6] {
-    let (url, queue) = (&broker.url, &admin.queue);
+    let url = &broker.url;
+    let queue = &admin.queue;
     ["--url", url, "--queue", queue, "--log-format", "json"]
 }
 
 #[test]
-fn the_first_process_reaps_orphans_and_hides_its_environment() {
+fn pid_1_reaps_orphans_and_hides_its_environment() {
     let broker = env::shared();
     let admin = Admin::new(broker, "orphans");
-    let (go, orphan) = (Scratch::path("go"), Scratch::path("orphan"));
+    let go = Scratch::path("go");
+    let orphan = Scratch::path("orphan");
     for body in ["leave", "look", "spy"] {
         env::new_task(broker, &admin.queue, &[body]).expect(0);
     }
@@ -84,19 +85,19 @@ fn the_first_process_reaps_orphans_and_hides_its_environment() {
         go.as_str(),
         orphan.as_str(),
     ];
-    if let Some(worker) = first(&[&on(&admin, broker)[..], &end].concat()) {
+    if let Some(worker) = spawn_as_pid_1(&[&on(&admin, broker)[..], &end].concat()) {
         let ended = worker.ended().expect(0);
         assert_eq!(ended.bodies("done"), ["leave", "look", "spy"]);
     }
 }
 
 #[test]
-fn signals_and_the_exit_code_pass_the_first_process() {
+fn pid_1_forwards_signals_and_the_exit_code() {
     let broker = env::shared();
     let admin = Admin::new(broker, "first");
     env::new_task(broker, &admin.queue, &["running"]).expect(0);
-    let words = [&on(&admin, broker)[..], &["--", "sleep", "1"]].concat();
-    let Some(mut worker) = first(&words) else {
+    let arguments = [&on(&admin, broker)[..], &["--", "sleep", "1"]].concat();
+    let Some(mut worker) = spawn_as_pid_1(&arguments) else {
         return;
     };
     worker.event("received");
@@ -105,15 +106,15 @@ fn signals_and_the_exit_code_pass_the_first_process() {
     let ended = worker.ended().expect(0);
     assert_eq!(ended.bodies("done"), ["running"]);
     assert_eq!(ended.events("stopped")[0]["reason"], "signal");
-    let words = ["--url", "amqp://127.0.0.1:1", "--retry-for", "0s"];
-    let words = [&words[..], &["--", "true"]].concat();
-    first(&words).unwrap().ended().expect(69);
+    let arguments = ["--url", "amqp://127.0.0.1:1", "--retry-for", "0s"];
+    let arguments = [&arguments[..], &["--", "true"]].concat();
+    spawn_as_pid_1(&arguments).unwrap().ended().expect(69);
 }
 
 #[test]
 fn neither_process_shows_the_password() {
     let url = "amqp://me:open-sesame@127.0.0.1:1";
-    let Some(mut worker) = first(&["--url", url, "--", "true"]) else {
+    let Some(mut worker) = spawn_as_pid_1(&["--url", url, "--", "true"]) else {
         return;
     };
     worker.message("retrying");

@@ -1,38 +1,37 @@
-//! The part of nom 4's interface that amq-protocol 1 uses.
+//! The subset of nom 4's API that amq-protocol 1 uses.
 //!
-//! amiquip parses frames by amq-protocol 1.4, and that by nom 4.2.3, whose macros end in semicolons
-//! where an expression is expected. Rust warns of it today and is going to refuse it
-//! (rust-lang/rust#79813); nom 5 has no such macros any more. So `[patch.crates-io]` in the main
-//! `Cargo.toml` puts this crate in its place: the macros and functions that amq-protocol names, with
-//! the results of nom 4.2.3 for every input that does not lie too deep ([`DEEPEST`]). Of errors nobody asks
-//! more than that they are errors.
+//! amiquip parses frames with amq-protocol 1.4, which depends on nom 4.2.3. That version's macros
+//! have trailing semicolons in expression position, which Rust warns about and will reject
+//! (rust-lang/rust#79813), and nom 5 is not a drop-in replacement. `[patch.crates-io]` in the main
+//! `Cargo.toml` therefore substitutes this crate. Its results match nom 4.2.3 for all input within
+//! [`MAX_DEPTH`]. Errors carry less detail, which no caller inspects.
 //!
-//! A parser takes bytes and returns what is left of them, and a value.
+//! A parser takes bytes and returns the remaining input and a value.
 
 mod macros;
 
 use std::cell::Cell;
 
-/// How many lists may lie in each other; what lies deeper is empty. amq-protocol calls itself for each table in
-/// a table, and 5 KB of headers, which any publisher may send, would end a thread's stack, and with it
-/// the process. RabbitMQ's own headers need three.
-pub const DEEPEST: usize = 32;
+/// The maximum nesting of lists; deeper lists parse as empty. amq-protocol recurses for each nested
+/// table, so 5 KB of headers from any publisher could overflow the stack and abort the process.
+/// RabbitMQ's own headers need three levels.
+pub const MAX_DEPTH: usize = 32;
 
 thread_local! {
-    /// How many lists the parser is in.
+    /// The current nesting depth.
     static DEPTH: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Why there is no value.
+/// A parse error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Err<I> {
-    /// There are not enough bytes.
+    /// The input ended too early.
     Incomplete,
-    /// The bytes are wrong from here on.
+    /// The input is invalid from this position.
     Error(I),
 }
 
-/// What is left, and a value.
+/// The remaining input and the parsed value, or an error.
 pub type IResult<I, O> = Result<(I, O), Err<I>>;
 
 macro_rules! numbers {
@@ -40,9 +39,9 @@ macro_rules! numbers {
         $(#[$doc])*
         ///
         /// # Errors
-        /// The bytes end before.
-        pub fn $name(i: &[u8]) -> IResult<&[u8], $number> {
-            match i.split_first_chunk() {
+        /// Fails if the input is too short.
+        pub fn $name(input: &[u8]) -> IResult<&[u8], $number> {
+            match input.split_first_chunk() {
                 Some((bytes, rest)) => Ok((rest, <$number>::from_be_bytes(*bytes))),
                 None => Err(Err::Incomplete),
             }
@@ -51,122 +50,122 @@ macro_rules! numbers {
 }
 
 numbers! {
-    /// Reads an integer of 1 byte.
+    /// Parses an `i8`.
     be_i8: i8;
-    /// Reads an integer of 1 byte without a sign.
+    /// Parses a `u8`.
     be_u8: u8;
-    /// Reads an integer of 2 bytes, the highest first.
+    /// Parses a big-endian `i16`.
     be_i16: i16;
-    /// Reads an integer of 2 bytes without a sign, the highest first.
+    /// Parses a big-endian `u16`.
     be_u16: u16;
-    /// Reads an integer of 4 bytes, the highest first.
+    /// Parses a big-endian `i32`.
     be_i32: i32;
-    /// Reads an integer of 4 bytes without a sign, the highest first.
+    /// Parses a big-endian `u32`.
     be_u32: u32;
-    /// Reads an integer of 8 bytes, the highest first.
+    /// Parses a big-endian `i64`.
     be_i64: i64;
-    /// Reads an integer of 8 bytes without a sign, the highest first.
+    /// Parses a big-endian `u64`.
     be_u64: u64;
-    /// Reads a floating-point number of 4 bytes, the highest first.
+    /// Parses a big-endian `f32`.
     be_f32: f32;
-    /// Reads a floating-point number of 8 bytes, the highest first.
+    /// Parses a big-endian `f64`.
     be_f64: f64;
 }
 
-/// Splits off the first `count` bytes.
+/// Consumes `count` bytes.
 ///
 /// # Errors
-/// There are not as many.
-pub fn taken(i: &[u8], count: usize) -> IResult<&[u8], &[u8]> {
-    match i.split_at_checked(count) {
-        Some((taken, rest)) => Ok((rest, taken)),
+/// Fails if the input is too short.
+pub fn take_bytes(input: &[u8], count: usize) -> IResult<&[u8], &[u8]> {
+    match input.split_at_checked(count) {
+        Some((bytes, rest)) => Ok((rest, bytes)),
         None => Err(Err::Incomplete),
     }
 }
 
-/// Splits off these bytes.
+/// Consumes the literal `tag`.
 ///
 /// # Errors
-/// It begins otherwise, or ends before.
-pub fn tagged<'a>(i: &'a [u8], tag: &[u8]) -> IResult<&'a [u8], &'a [u8]> {
-    let common = i.len().min(tag.len());
-    if i[..common] != tag[..common] {
-        return Err(Err::Error(i));
+/// Fails if the input differs from `tag` or is too short.
+pub fn match_tag<'a>(input: &'a [u8], tag: &[u8]) -> IResult<&'a [u8], &'a [u8]> {
+    let common = input.len().min(tag.len());
+    if input[..common] != tag[..common] {
+        return Err(Err::Error(input));
     }
-    taken(i, tag.len())
+    take_bytes(input, tag.len())
 }
 
-/// Splits off the first `count` bytes, as text.
+/// Consumes `count` bytes as a string.
 ///
 /// # Errors
-/// There are not as many, or they are not UTF-8.
-pub fn taken_str(i: &[u8], count: usize) -> IResult<&[u8], &str> {
-    let (rest, taken) = taken(i, count)?;
-    match std::str::from_utf8(taken) {
+/// Fails if the input is too short or is not UTF-8.
+pub fn take_utf8(input: &[u8], count: usize) -> IResult<&[u8], &str> {
+    let (rest, bytes) = take_bytes(input, count)?;
+    match std::str::from_utf8(bytes) {
         Ok(text) => Ok((rest, text)),
-        Err(_) => Err(Err::Error(i)),
+        Err(_) => Err(Err::Error(input)),
     }
 }
 
-/// Applies a parser as often as it finds something. One that needs no bytes for it is an error. Below
-/// [`DEEPEST`] others it is not applied at all.
+/// Applies `parser` until it fails and folds the values. At [`MAX_DEPTH`], returns `init` without
+/// parsing.
 ///
 /// # Errors
-/// A value needed no bytes, or the last one is not whole.
-pub fn folded<'a, T, A>(
-    i: &'a [u8],
+/// Fails if `parser` succeeds without consuming input, or if the last value is incomplete.
+pub fn fold_many<'a, T, A>(
+    input: &'a [u8],
     parser: impl FnMut(&'a [u8]) -> IResult<&'a [u8], T>,
     init: A,
-    add: impl FnMut(A, T) -> A,
+    combine: impl FnMut(A, T) -> A,
 ) -> IResult<&'a [u8], A> {
     let depth = DEPTH.get();
-    if depth == DEEPEST {
-        return Ok((i, init));
+    if depth == MAX_DEPTH {
+        return Ok((input, init));
     }
     DEPTH.set(depth + 1);
-    let all = repeated(i, parser, init, add);
+    let accumulated = fold_loop(input, parser, init, combine);
     DEPTH.set(depth);
-    all
+    accumulated
 }
 
-fn repeated<'a, T, A>(
-    mut i: &'a [u8],
+fn fold_loop<'a, T, A>(
+    mut input: &'a [u8],
     mut parser: impl FnMut(&'a [u8]) -> IResult<&'a [u8], T>,
-    mut all: A,
-    mut add: impl FnMut(A, T) -> A,
+    mut accumulated: A,
+    mut combine: impl FnMut(A, T) -> A,
 ) -> IResult<&'a [u8], A> {
     loop {
-        match parser(i) {
-            Ok((rest, _)) if rest.len() == i.len() => return Err(Err::Error(i)),
+        match parser(input) {
+            Ok((rest, _)) if rest.len() == input.len() => return Err(Err::Error(input)),
             Ok((rest, value)) => {
-                all = add(all, value);
-                i = rest;
+                accumulated = combine(accumulated, value);
+                input = rest;
             }
-            Err(Err::Error(_)) => return Ok((i, all)),
+            Err(Err::Error(_)) => return Ok((input, accumulated)),
             Err(Err::Incomplete) => return Err(Err::Incomplete),
         }
     }
 }
 
-/// What ends too early is wrong.
+/// Converts [`Err::Incomplete`] to [`Err::Error`].
 ///
 /// # Errors
-/// As `result` has them, but none is [`Err::Incomplete`].
-pub fn completed<I, O>(i: I, result: IResult<I, O>) -> IResult<I, O> {
+/// Fails if `result` is an error.
+pub fn require_complete<I, O>(input: I, result: IResult<I, O>) -> IResult<I, O> {
     match result {
-        Err(Err::Incomplete) => Err(Err::Error(i)),
+        Err(Err::Incomplete) => Err(Err::Error(input)),
         result => result,
     }
 }
 
-/// What is wrong is not there.
+/// Converts [`Err::Error`] to `None` without consuming input.
 ///
 /// # Errors
-/// The bytes end before.
-pub fn optional<I, O>(i: I, result: IResult<I, O>) -> IResult<I, Option<O>> {
+/// Fails if the input is too short.
+pub fn optional<I, O>(input: I, result: IResult<I, O>) -> IResult<I, Option<O>> {
     match result {
         Ok((rest, value)) => Ok((rest, Some(value))),
-        Err(Err::Error(_)) => Ok((i, None)),
+        Err(Err::Error(_)) => Ok((input, None)),
         Err(Err::Incomplete) => Err(Err::Incomplete),
     }
 }

@@ -1,6 +1,6 @@
-//! The macros: each is a parser of the bytes that come first.
+//! The parser combinator macros. Each takes the input as its first argument.
 
-/// Makes a function of a parser.
+/// Defines a parser function.
 #[macro_export]
 macro_rules! named_attr {
     ($(#[$attr:meta])*, pub $name:ident<$o:ty>, $submac:ident!($($args:tt)*)) => {
@@ -28,7 +28,7 @@ macro_rules! apply {
     ($i:expr, $f:expr, $($args:expr),*) => { $f($i, $($args),*) };
 }
 
-/// Changes the value.
+/// Maps a parser's value.
 #[macro_export]
 macro_rules! map {
     ($i:expr, $submac:ident!($($args:tt)*), $g:expr) => {
@@ -37,7 +37,7 @@ macro_rules! map {
     ($i:expr, $f:expr, $g:expr) => { $crate::map!($i, call!($f), $g) };
 }
 
-/// Changes the value, or finds that it is none.
+/// Maps a parser's value, failing if the function returns `None`.
 #[macro_export]
 macro_rules! map_opt {
     ($i:expr, $f:expr, $g:expr) => {
@@ -48,7 +48,7 @@ macro_rules! map_opt {
     };
 }
 
-/// A value that needs no bytes.
+/// Returns a value without consuming input.
 #[macro_export]
 macro_rules! value {
     ($i:expr, $value:expr) => {
@@ -56,27 +56,27 @@ macro_rules! value {
     };
 }
 
-/// The next `count` bytes.
+/// Consumes `count` bytes.
 #[macro_export]
 macro_rules! take {
     ($i:expr, $count:expr) => {
-        $crate::taken($i, $count as usize)
+        $crate::take_bytes($i, $count as usize)
     };
 }
 
-/// The next `count` bytes, as text.
+/// Consumes `count` bytes as a string.
 #[macro_export]
 macro_rules! take_str {
     ($i:expr, $count:expr) => {
-        $crate::taken_str($i, $count as usize)
+        $crate::take_utf8($i, $count as usize)
     };
 }
 
-/// These bytes.
+/// Consumes a literal byte sequence.
 #[macro_export]
 macro_rules! tag {
     ($i:expr, $tag:expr) => {
-        $crate::tagged($i, &$tag[..])
+        $crate::match_tag($i, &$tag[..])
     };
 }
 
@@ -90,24 +90,24 @@ macro_rules! flat_map {
     };
 }
 
-/// Applies a parser as often as it finds something.
+/// Applies a parser until it fails and folds the values.
 #[macro_export]
 macro_rules! fold_many0 {
     ($i:expr, $submac:ident!($($args:tt)*), $init:expr, $f:expr) => {
-        $crate::folded($i, |i| $submac!(i, $($args)*), $init, $f)
+        $crate::fold_many($i, |i| $submac!(i, $($args)*), $init, $f)
     };
 }
 
-/// What ends too early is wrong.
+/// Treats incomplete input as invalid.
 #[macro_export]
 macro_rules! complete {
     ($i:expr, $submac:ident!($($args:tt)*)) => {
-        $crate::completed($i, $submac!($i, $($args)*))
+        $crate::require_complete($i, $submac!($i, $($args)*))
     };
     ($i:expr, $f:expr) => { $crate::complete!($i, call!($f)) };
 }
 
-/// One parser after the other.
+/// Applies two parsers in sequence and returns both values.
 #[macro_export]
 macro_rules! pair {
     ($i:expr, $f:expr, $g:expr) => {
@@ -117,7 +117,7 @@ macro_rules! pair {
     };
 }
 
-/// A parser that is applied if the condition holds, and whose value may be missing then, too.
+/// Applies a parser if the condition holds. Returns `None` otherwise, or if the input is invalid.
 #[macro_export]
 macro_rules! cond {
     ($i:expr, $cond:expr, $f:expr) => {
@@ -129,7 +129,7 @@ macro_rules! cond {
     };
 }
 
-/// The parser that the first value chooses.
+/// Selects the next parser by the first parser's value.
 #[macro_export]
 macro_rules! switch {
     ($i:expr, $f:ident, $($pattern:pat => $submac:ident!($($args:tt)*))|*) => {
@@ -140,14 +140,14 @@ macro_rules! switch {
     };
 }
 
-/// Returns early with what is wrong.
+/// Applies a parser and returns early on error.
 #[macro_export]
 macro_rules! try_parse {
     ($i:expr, $submac:ident!($($args:tt)*)) => { $submac!($i, $($args)*)? };
     ($i:expr, $f:expr) => { $f($i)? };
 }
 
-/// One parser after the other, and what their values make.
+/// Applies parsers in sequence and builds a result from their values.
 #[macro_export]
 macro_rules! do_parse {
     ($i:expr, ($value:expr)) => { ::std::result::Result::Ok(($i, $value)) };

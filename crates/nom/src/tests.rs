@@ -1,9 +1,9 @@
 use super::*;
 
-named_attr!(#[doc = "Text behind its length."], pub text<&str>, do_parse!(
+named_attr!(#[doc = "A length-prefixed string."], pub text<&str>, do_parse!(
     length: be_u8 >> text: take_str!(length) >> (text)
 ));
-named_attr!(#[doc = "Texts in as many bytes as stand before them."], pub texts<Vec<String>>, do_parse!(
+named_attr!(#[doc = "A length-prefixed list of strings."], pub texts<Vec<String>>, do_parse!(
     length: be_u16 >>
     all: flat_map!(take!(length as usize), fold_many0!(complete!(text), Vec::new(), |mut all: Vec<String>, text: &str| {
         all.push(text.to_owned());
@@ -23,7 +23,7 @@ named_attr!(#[doc = "A character."], pub letter<char>, map_opt!(be_u8, |byte: u8
 }));
 
 #[test]
-fn numbers_have_the_highest_byte_first() {
+fn numbers_are_big_endian() {
     assert_eq!(be_i8(&[0xff, 1]), Ok((&[1][..], -1)));
     assert_eq!(be_u16(&[1, 2]), Ok((&[][..], 0x0102)));
     assert_eq!(be_i32(&[0xff, 0xff, 0xff, 0xfe]), Ok((&[][..], -2)));
@@ -38,9 +38,9 @@ fn text_is_utf8() {
     assert!(matches!(text(b"\x01\xff"), Err(Err::Error(_))));
 }
 
-/// What cannot be read to the end of a list is left out without a word, as nom 4 does.
+/// As in nom 4, an unparsable remainder of a list is silently dropped.
 #[test]
-fn a_list_ends_where_nothing_more_is_found() {
+fn list_ends_at_the_first_invalid_item() {
     let all = |bytes| texts(bytes).map(|(rest, all)| (rest.len(), all.concat()));
     assert_eq!(all(b"\x00\x05\x01a\x02bc-"), Ok((1, "abc".to_owned())));
     assert_eq!(all(b"\x00\x04\x01a\x02b"), Ok((0, "a".to_owned())));
@@ -51,7 +51,7 @@ fn a_list_ends_where_nothing_more_is_found() {
 }
 
 #[test]
-fn the_first_value_chooses() {
+fn switch_selects_by_the_first_value() {
     assert_eq!(either(&[1, 0, 9]), Ok((&[][..], 9)));
     assert_eq!(either(&[2]), Ok((&[][..], 7)));
     assert_eq!(either(&[3]), Err(Err::Error(&[3][..])));
@@ -59,7 +59,7 @@ fn the_first_value_chooses() {
 }
 
 #[test]
-fn tags_are_compared_as_far_as_they_go() {
+fn partial_tag_is_incomplete() {
     assert_eq!(
         header(b"AMQP\0\x00\x09\x01!"),
         Ok((&b"!"[..], &[0, 9, 1][..]))
@@ -69,8 +69,8 @@ fn tags_are_compared_as_far_as_they_go() {
 }
 
 #[test]
-fn what_is_wrong_may_be_missing() {
-    let read = |bytes, is_there| cond!(bytes, is_there, letter);
+fn cond_returns_none_for_invalid_input() {
+    let read = |bytes, is_present| cond!(bytes, is_present, letter);
     assert_eq!(read(&b"a1"[..], true), Ok((&b"1"[..], Some('a'))));
     assert_eq!(read(b"1", true), Ok((&b"1"[..], None)));
     assert_eq!(read(b"a", false), Ok((&b"a"[..], None)));
@@ -78,25 +78,25 @@ fn what_is_wrong_may_be_missing() {
 }
 
 #[test]
-fn a_pair_is_both() {
+fn pair_returns_both_values() {
     let both = |bytes| pair!(bytes, letter, be_u8);
     assert_eq!(both(&[b'x', 1][..]), Ok((&[][..], ('x', 1))));
     assert_eq!(both(b"x"), Err(Err::Incomplete));
 }
 
-named_attr!(#[doc = "A list of lists behind its length; how many lie in each other."], pub lists<usize>, do_parse!(
+named_attr!(#[doc = "The depth of nested length-prefixed lists."], pub lists<usize>, do_parse!(
     length: be_u16 >>
     deepest: flat_map!(take!(length), fold_many0!(complete!(lists), 0, |deepest: usize, below: usize| deepest.max(below))) >>
     (deepest + 1)
 ));
 
 #[test]
-fn lists_that_lie_too_deep_are_empty() {
+fn lists_beyond_the_depth_limit_are_empty() {
     let nested = |levels: u16| {
         let lengths = (0..levels).rev().map(|inner| (2 * inner).to_be_bytes());
         lengths.flatten().collect::<Vec<u8>>()
     };
-    for (levels, found) in [(1, 1), (DEEPEST, DEEPEST), (1000, DEEPEST + 1)] {
+    for (levels, found) in [(1, 1), (MAX_DEPTH, MAX_DEPTH), (1000, MAX_DEPTH + 1)] {
         let bytes = nested(u16::try_from(levels).unwrap());
         assert_eq!(lists(&bytes), Ok((&[][..], found)), "{levels} levels");
     }

@@ -8,7 +8,7 @@
 //!   therefore inserted before the reply, and the broker discards them.
 
 use super::early_open::EarlyOpen;
-use super::frames::{BODY, CONTENT_HEADER, Frame, HEADER_LEN, METHOD, frame};
+use super::frames::{BODY, CONTENT_HEADER, Frame, HEADER_LEN, frame};
 use super::start_ok::{self, START_OK};
 
 // Class and method IDs.

@@ -29,7 +29,7 @@ impl<P: Content> Core<P> {
                     republish.push(entry);
                 }
                 EntryState::Withdrawing => {
-                    self.outbox.push_back(withdrawn(entry.number, entry.sent))
+                    self.outbox.push_back(withdrawn(entry.number, entry.sent));
                 }
                 EntryState::ResultReceived => self.confirm(entry),
                 EntryState::Withdrawn => {}

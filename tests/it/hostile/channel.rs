@@ -1,7 +1,7 @@
-//! Once a connection stands: confirms, deliveries, refusals.
+//! Invalid confirms, deliveries and replies on an open connection.
 
 use super::{
-    BOTH, ESCAPES, Turn, endless_bodies, endless_headers, garbage, huge_frame, run, run_all,
+    BOTH, Behaviour, ESCAPES, endless_bodies, endless_headers, garbage, huge_frame, run, run_all,
 };
 use crate::env::fake::{
     BODY, HEARTBEAT, Peer, Step, close, content_header, deliver, deliver_as, fake_broker, frame,
@@ -17,11 +17,11 @@ fn every_step_after_the_handshake() {
         peer.reply(999, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?;
         peer.silence()
     }
-    fn the_wrong_answer(peer: &mut Peer) -> io::Result<()> {
+    fn wrong_reply(peer: &mut Peer) -> io::Result<()> {
         peer.reply(1, [90, 11], b"")?;
         peer.silence()
     }
-    fn a_clients_method(peer: &mut Peer) -> io::Result<()> {
+    fn client_method(peer: &mut Peer) -> io::Result<()> {
         peer.reply(1, [60, 40], &[0; 20])?;
         peer.silence()
     }
@@ -29,29 +29,29 @@ fn every_step_after_the_handshake() {
         peer.send(&content_header(0, 1, b""))?;
         peer.silence()
     }
-    fn answers_cut_short(peer: &mut Peer) -> io::Result<()> {
+    fn truncated_replies(peer: &mut Peer) -> io::Result<()> {
         for id in [[20, 11], [50, 11], [60, 21], [60, 60], [60, 80], [60, 50]] {
             peer.reply(1, id, b"\xff")?;
         }
         peer.silence()
     }
-    let turns: &[(&str, Turn)] = turns![
+    let behaviours: &[(&str, Behaviour)] = behaviours![
         garbage,
         huge_frame,
         endless_headers,
         endless_bodies,
         unknown_channel,
-        the_wrong_answer,
-        a_clients_method,
+        wrong_reply,
+        client_method,
         content_on_channel_0,
-        answers_cut_short,
+        truncated_replies,
     ];
     let steps = [Step::ChannelOpenOk, Step::DeclareOk, Step::Consuming];
-    run_all(&["worker"], &steps, turns, 69);
-    run_all(&["new_task"], &[Step::ChannelOpenOk], turns, 69);
-    for (what, turn) in turns {
-        // Some only keep the confirm from coming.
-        let ended = run("new_task", Step::Confirm, *turn);
+    run_all(&["worker"], &steps, behaviours, 69);
+    run_all(&["new_task"], &[Step::ChannelOpenOk], behaviours, 69);
+    for (what, behaviour) in behaviours {
+        // Some behaviours only withhold the confirm.
+        let ended = run("new_task", Step::Confirm, *behaviour);
         let code = ended.status.code();
         assert!(matches!(code, Some(69 | 75)), "{what}\n{ended}");
         assert_eq!(ended.stdout, "", "{what}");
@@ -59,7 +59,7 @@ fn every_step_after_the_handshake() {
 }
 
 #[test]
-fn what_is_no_confirm_confirms_nothing() {
+fn unknown_tags_confirm_nothing() {
     fn other_tags(peer: &mut Peer) -> io::Result<()> {
         for tag in [0_u64, 2, u64::MAX] {
             for id in [80, 120] {
@@ -73,7 +73,7 @@ fn what_is_no_confirm_confirms_nothing() {
 }
 
 #[test]
-fn the_peers_words_are_shown_harmless() {
+fn peer_text_is_escaped() {
     fn mechanisms(peer: &mut Peer) -> io::Result<()> {
         peer.send(&start(ESCAPES.as_bytes()))?;
         peer.silence()
@@ -99,28 +99,28 @@ fn the_peers_words_are_shown_harmless() {
         peer.reply(1, [60, 80], &[0, 0, 0, 0, 0, 0, 0, 1, 0])?;
         peer.silence()
     }
-    let shown = |ended: env::Ended| ended.says(r"\x1b[2J");
+    let assert_escaped = |ended: env::Ended| ended.says(r"\x1b[2J");
     for name in BOTH {
-        shown(run(name, Step::Start, mechanisms).expect(77));
+        assert_escaped(run(name, Step::Start, mechanisms).expect(77));
         for step in [Step::Tune, Step::OpenOk, Step::ChannelOpenOk] {
-            shown(run(name, step, close_connection).expect(69));
+            assert_escaped(run(name, step, close_connection).expect(69));
         }
     }
-    shown(run("worker", Step::DeclareOk, close_connection).expect(69));
-    shown(run("worker", Step::DeclareOk, close_channel).expect(69));
-    shown(run("worker", Step::Consuming, close_channel).expect(69));
-    shown(run("new_task", Step::Confirm, close_connection).expect(69));
-    shown(run("new_task", Step::Confirm, unroutable).expect(75));
+    assert_escaped(run("worker", Step::DeclareOk, close_connection).expect(69));
+    assert_escaped(run("worker", Step::DeclareOk, close_channel).expect(69));
+    assert_escaped(run("worker", Step::Consuming, close_channel).expect(69));
+    assert_escaped(run("new_task", Step::Confirm, close_connection).expect(69));
+    assert_escaped(run("new_task", Step::Confirm, unroutable).expect(75));
 }
 
 #[test]
-fn deliveries_that_cannot_be() {
-    fn of_no_consumer(peer: &mut Peer) -> io::Result<()> {
+fn rejects_invalid_deliveries() {
+    fn unknown_consumer(peer: &mut Peer) -> io::Result<()> {
         peer.send(&deliver(1, b"other"))?;
         peer.send(&content_header(1, 0, b""))?;
         peer.silence()
     }
-    fn larger_than_any(peer: &mut Peer) -> io::Result<()> {
+    fn oversized_body(peer: &mut Peer) -> io::Result<()> {
         peer.send(&deliver(1, b"tag"))?;
         peer.send(&content_header(1, 1 << 63, b""))?;
         peer.send_for_ever(&frame(BODY, 1, &vec![0; 60_000]))
@@ -141,7 +141,7 @@ fn deliveries_that_cannot_be() {
         peer.send(&deliver(1, b"tag"))?;
         peer.silence()
     }
-    fn more_than_asked_for(peer: &mut Peer) -> io::Result<()> {
+    fn exceeds_prefetch(peer: &mut Peer) -> io::Result<()> {
         let one = [
             deliver(1, b"tag"),
             content_header(1, 10_000, b""),
@@ -149,19 +149,19 @@ fn deliveries_that_cannot_be() {
         ];
         peer.send_for_ever(&one.concat())
     }
-    let turns: &[(&str, Turn)] = turns![
-        of_no_consumer,
-        larger_than_any,
+    let behaviours: &[(&str, Behaviour)] = behaviours![
+        unknown_consumer,
+        oversized_body,
         larger_than_announced,
         announced_and_never_sent,
         two_at_once,
-        more_than_asked_for,
+        exceeds_prefetch,
     ];
-    run_all(&["worker"], &[Step::Consuming], turns, 69);
+    run_all(&["worker"], &[Step::Consuming], behaviours, 69);
 }
 
 #[test]
-fn what_comes_without_end_while_a_confirm_is_awaited() {
+fn survives_floods_while_awaiting_a_confirm() {
     fn heartbeats(peer: &mut Peer) -> io::Result<()> {
         peer.send_for_ever(&frame(HEARTBEAT, 0, b""))
     }
@@ -176,19 +176,20 @@ fn what_comes_without_end_while_a_confirm_is_awaited() {
         let content = [content_header(1, 10_000, b""), frame(BODY, 1, &[0; 10_000])].concat();
         peer.send_for_ever(&[method(1, [60, 50], &arguments), content].concat())
     }
-    run_all(&["new_task"], &[Step::Confirm], turns![heartbeats], 75);
-    // More than was asked for: that connection is given up, and there is no other.
-    let turns = turns![confirms, blocks, returns];
-    run_all(&["new_task"], &[Step::Confirm], turns, 69);
+    run_all(&["new_task"], &[Step::Confirm], behaviours![heartbeats], 75);
+    // Excess replies abort the connection, and the fake broker accepts no second one.
+    let behaviours = behaviours![confirms, blocks, returns];
+    run_all(&["new_task"], &[Step::Confirm], behaviours, 69);
 }
 
 #[test]
-fn a_task_whose_headers_lie_too_deep_ends_no_worker() {
+fn worker_survives_deeply_nested_headers() {
     let broker = env::shared();
     let admin = Admin::new(broker, "deep");
     admin.declare();
-    let (url, queue) = (broker.url.clone(), admin.queue.clone());
-    // amiquip calls itself for each level, on this side too: on a stack of its own.
+    let url = broker.url.clone();
+    let queue = admin.queue.clone();
+    // amiquip's encoder recurses too, so it needs a large stack.
     let publisher = std::thread::Builder::new().stack_size(1 << 29);
     let sending = publisher.spawn(move || {
         let mut value = AmqpValue::Void;
@@ -209,7 +210,7 @@ fn a_task_whose_headers_lie_too_deep_ends_no_worker() {
         connection.close().unwrap();
     });
     sending.unwrap().join().unwrap();
-    // It fails, is tried again, becomes a dead letter, is listed and sent anew.
+    // The task fails, is retried and dead-lettered, and is then listed and replayed.
     let words = ["sh", "-c", "echo $TASK_HEADER_PLAIN; false"].map(str::to_owned);
     let options = ["--retries", "1", "--backoff", "30ms", "--max-tasks", "2"];
     let ended = env::worker_with(broker, &admin.queue, &options, &words)
@@ -217,22 +218,22 @@ fn a_task_whose_headers_lie_too_deep_ends_no_worker() {
         .expect(0);
     assert_eq!(ended.events("dead_lettered").len(), 1, "{ended}");
     assert_eq!(ended.stderr.matches("kept").count(), 2, "{ended}");
-    for looks in ["--list-dead", "--replay-dead"] {
+    for action in ["--list-dead", "--replay-dead"] {
         let mut command = command("worker");
-        command.args(["-u", &broker.url, "-q", &admin.queue, looks]);
+        command.args(["-u", &broker.url, "-q", &admin.queue, action]);
         spawn(command).ended().expect(0);
     }
     assert_eq!(admin.ready(), 1);
-    // What could not be kept is what lay too deep, and nothing else.
+    // Only the header that exceeds the depth limit is truncated.
     let headers = admin.get().unwrap().1.headers().clone().unwrap();
     assert_eq!(headers["plain"], AmqpValue::LongString("kept".to_owned()));
     admin.delete_queue(&format!("{}.delay.30", admin.queue));
 }
 
-/// The worker gives back the task that has not begun, and wants to consume again: neither can be done any
-/// more. Once it then waited for something to happen, and did not reconnect.
+/// The worker can neither requeue its prefetched task nor restart the consumer. It must reconnect
+/// without waiting for another event.
 #[test]
-fn a_connection_that_breaks_as_its_consumer_is_cancelled() {
+fn reconnects_if_the_connection_breaks_during_a_consumer_cancel() {
     fn cancel_and_hang_up(peer: &mut Peer) -> io::Result<()> {
         for number in [1, 2] {
             peer.send(&deliver_as(number, 1, b"tag"))?;
@@ -240,12 +241,12 @@ fn a_connection_that_breaks_as_its_consumer_is_cancelled() {
             peer.send(&frame(BODY, 1, b"x"))?;
         }
         peer.reply(1, [60, 30], b"\x03tag\x01")?;
-        // The worker asks whether the queue is still there.
+        // The worker checks whether the queue still exists.
         loop {
             let (_, channel, payload) = peer.frame()?;
             match payload.get(..4) {
                 Some([0, 20, 0, 10]) => peer.reply(channel, [20, 11], &[0; 4])?,
-                // Nobody has cancelled tasks.
+                // Report that no tasks were cancelled.
                 Some([0, 40, 0, 10]) => peer.reply(channel, [40, 11], &[])?,
                 Some([0, 50, 0, 10]) => {
                     peer.reply(channel, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?;
@@ -258,7 +259,7 @@ fn a_connection_that_breaks_as_its_consumer_is_cancelled() {
     let url = fake_broker(Step::Consuming, cancel_and_hang_up);
     let mut worker = command("worker");
     worker.args(["-u", &url, "--retry-for", "500ms", "--prefetch", "2"]);
-    // The end of the task would wake the worker.
+    // The task must not finish, because that would wake the worker.
     worker.args(["--grace", "0s", "--", "sleep", "600"]);
     spawn(worker)
         .ended()

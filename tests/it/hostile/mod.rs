@@ -1,9 +1,9 @@
-//! Peers that send garbage, too much, too slowly, or what would crash a client. The two commands
-//! must end in time, with a clear error and little memory, and show nothing that a terminal obeys.
+//! Fake brokers that send invalid, excessive or slow input. Both commands must fail promptly with a
+//! clear error, bounded memory and no terminal control characters.
 
-/// Turns with their names.
-macro_rules! turns {
-    ($($turn:ident),* $(,)?) => { &[$((stringify!($turn), $turn as Turn)),*] };
+/// Pairs each behaviour with its name.
+macro_rules! behaviours {
+    ($($behaviour:ident),* $(,)?) => { &[$((stringify!($behaviour), $behaviour as Behaviour)),*] };
 }
 
 mod channel;
@@ -15,19 +15,19 @@ use crate::env::fake::{
 use crate::env::{self, command, spawn};
 use std::io;
 
-/// A task's worth of memory, and far below what a peer could make a careless client reserve.
+/// The memory limit in KiB: enough for a task, and far below the sizes that the peers announce.
 const MEMORY_MAX: u64 = 64 << 10;
 
-/// Tries to write on the terminal: clears it, sets its title, rings, writes from right to left.
+/// Control sequences that clear the screen, set the title, ring the bell and reverse the text.
 const ESCAPES: &str = "\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}\r\n";
 
-/// What a peer does when it is its turn.
-type Turn = fn(&mut Peer) -> io::Result<()>;
+/// What the fake broker does once it reaches the chosen step.
+type Behaviour = fn(&mut Peer) -> io::Result<()>;
 
-/// Runs a command against a peer that turns hostile at `step`. The time-outs that the user can
-/// set are short, so that what is left is those that hold anyway.
-fn run(name: &str, step: Step, turn: Turn) -> env::Ended {
-    let url = fake_broker(step, turn);
+/// Runs a command against a peer that misbehaves at `step`. The configurable timeouts are short, so
+/// that only built-in ones can delay the exit.
+fn run(name: &str, step: Step, behaviour: Behaviour) -> env::Ended {
+    let url = fake_broker(step, behaviour);
     let mut command = command(name);
     command.args(["-u", &url, "--retry-for", "0s", "--heartbeat", "1s"]);
     command.args(["--connect-timeout", "700ms"]);
@@ -53,24 +53,28 @@ fn is_harmless(text: &str) -> bool {
         .any(|c| (c.is_control() && c != '\n') || c == '\u{202e}')
 }
 
-/// All commands, steps and turns, a few at a time. Each must end with `code`.
-fn run_all(names: &[&str], steps: &[Step], turns: &[(&str, Turn)], code: i32) {
+/// Runs every combination of command, step and behaviour, a few at a time, expecting `code`.
+fn run_all(names: &[&str], steps: &[Step], behaviours: &[(&str, Behaviour)], code: i32) {
     let mut runs = Vec::new();
     for step in steps {
         for name in names {
-            runs.extend(turns.iter().map(|turn| (*name, *step, *turn)));
+            runs.extend(
+                behaviours
+                    .iter()
+                    .map(|behaviour| (*name, *step, *behaviour)),
+            );
         }
     }
     run_each(&runs, code);
 }
 
-fn run_each(runs: &[(&str, Step, (&str, Turn))], code: i32) {
+fn run_each(runs: &[(&str, Step, (&str, Behaviour))], code: i32) {
     for some in runs.chunks(4) {
         std::thread::scope(|scope| {
-            for (name, step, (what, turn)) in some {
+            for (name, step, (what, behaviour)) in some {
                 let thread = std::thread::Builder::new().name((*what).to_owned());
                 let started = thread.spawn_scoped(scope, move || {
-                    run(name, *step, *turn).expect(code);
+                    run(name, *step, *behaviour).expect(code);
                 });
                 started.unwrap();
             }
@@ -81,7 +85,7 @@ fn run_each(runs: &[(&str, Step, (&str, Turn))], code: i32) {
 const BOTH: [&str; 2] = ["new_task", "worker"];
 
 fn garbage(peer: &mut Peer) -> io::Result<()> {
-    // Without a pattern, and without chance: a multiplicative generator.
+    // A multiplicative generator gives irregular but reproducible bytes.
     let mut state = 1_u32;
     let bytes: Vec<u8> = std::iter::repeat_with(|| {
         state = state.wrapping_mul(48_271) % 0x7fff_ffff;
@@ -99,7 +103,7 @@ fn half_a_frame(peer: &mut Peer) -> io::Result<()> {
     peer.silence()
 }
 
-fn goodbye(peer: &mut Peer) -> io::Result<()> {
+fn disconnect(peer: &mut Peer) -> io::Result<()> {
     peer.hang_up()
 }
 

@@ -1,4 +1,4 @@
-//! What answers at the URL may be anything.
+//! Unusual and invalid responses from a mock management API.
 
 use super::{NOT_SHOWN, status};
 use crate::env::{self, Admin, Ended, Http, Kind, spawn};
@@ -18,20 +18,21 @@ fn url(server: &Http) -> String {
     format!("http://me:{PASSWORD}@{}", server.address)
 }
 
-/// An answer as HTTP writes it.
+/// Formats an HTTP response.
 fn http(status: &str, body: &str) -> String {
     let length = body.len();
     format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}")
 }
 
-/// Says nothing until the other side hangs up.
+/// Sends nothing until the client disconnects.
 fn silence(_: u32, mut socket: TcpStream) {
     let _ = socket.read(&mut [0]);
 }
 
-/// The status is shown without the number, and why; within the limits of time and memory.
+/// Asserts that the status is printed without the API's counts and with one warning, in bounded
+/// time and memory.
 fn expect_failure(queue: &str, server: &Http) -> Ended {
-    let begun = Instant::now();
+    let started = Instant::now();
     let command = status(env::shared(), queue, &["--management", &url(server)]);
     let (ended, peak) = spawn(command).ended_with_peak();
     let line = format!("queue {queue}: ready 0, consumers 0, retries 0, dead 0\n");
@@ -39,17 +40,17 @@ fn expect_failure(queue: &str, server: &Http) -> Ended {
     assert_eq!(ended.stderr.matches(NOT_SHOWN).count(), 1, "{ended}");
     assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
     assert!(!ended.stderr.contains(PASSWORD), "{ended}");
-    // Five seconds, and what a busy machine adds.
-    assert!(begun.elapsed() < Duration::from_secs(25), "{ended}");
+    // The timeout is five seconds; the rest is margin for a loaded machine.
+    assert!(started.elapsed() < Duration::from_secs(25), "{ended}");
     assert!(peak < 64 * 1024, "{peak} KiB\n{ended}");
     ended.expect(0)
 }
 
 #[test]
-fn bad_answers_are_told_and_the_rest_is_shown() {
+fn invalid_response_warns_and_keeps_the_status() {
     let admin = admin("bad-answers");
     let reason = "{\"error\":\"x\",\"reason\":\"no\\u001b[2J such luck\"}";
-    for (answer, told) in [
+    for (response, expected) in [
         (http("401 No", "{}"), "refuses user `me` (HTTP 401)"),
         (http("403 No", reason), r"(HTTP 403: no\x1b[2J such luck)"),
         (
@@ -75,14 +76,14 @@ fn bad_answers_are_told_and_the_rest_is_shown() {
         ),
     ] {
         let server = Http::serve(move |_, mut socket| {
-            let _ = socket.write_all(answer.as_bytes());
+            let _ = socket.write_all(response.as_bytes());
         });
-        expect_failure(&admin.queue, &server).says(told);
+        expect_failure(&admin.queue, &server).says(expected);
     }
 }
 
 #[test]
-fn answers_without_end_are_left() {
+fn endless_responses_are_abandoned() {
     let admin = admin("endless");
     let drip = |_, mut socket: TcpStream| {
         let _ = socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
@@ -95,27 +96,31 @@ fn answers_without_end_are_left() {
         while socket.write_all(&[b' '; 4096]).is_ok() {}
     };
     thread::scope(|scope| {
-        for (server, told) in [
+        for (server, expected) in [
             (Http::serve(silence), "does not answer in time"),
             (Http::serve(drip), "does not answer in time"),
             (Http::serve(flood), "its answer is too large"),
         ] {
             let queue = &admin.queue;
-            scope.spawn(move || expect_failure(queue, &server).says(told));
+            scope.spawn(move || expect_failure(queue, &server).says(expected));
         }
     });
 }
 
 #[test]
-fn where_nothing_answers_the_plugin_is_named() {
+fn refused_connection_mentions_the_plugin() {
     let admin = admin("no-api");
     let free = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let url = format!("http://{}", free.local_addr().unwrap());
     drop(free);
-    let asked = status(env::shared(), &admin.queue, &["--management", &url]);
-    let told = "nothing listens there; is the port right, and is the plugin enabled \
+    let command = status(env::shared(), &admin.queue, &["--management", &url]);
+    let expected = "nothing listens there; is the port right, and is the plugin enabled \
                 (rabbitmq-plugins enable rabbitmq_management)?";
-    spawn(asked).ended().expect(0).says(NOT_SHOWN).says(told);
+    spawn(command)
+        .ended()
+        .expect(0)
+        .says(NOT_SHOWN)
+        .says(expected);
 }
 
 #[test]
@@ -129,7 +134,7 @@ fn neither_proxies_nor_redirects_get_the_password() {
     let server = Http::serve(move |_, mut socket| {
         let _ = socket.write_all(to.as_bytes());
     });
-    let mut asked = status(
+    let mut command = status(
         env::shared(),
         &admin.queue,
         &["--management", &url(&server)],
@@ -142,23 +147,23 @@ fn neither_proxies_nor_redirects_get_the_password() {
         "all_proxy",
         "ALL_PROXY",
     ] {
-        asked.env(name, format!("http://{}", other.address));
+        command.env(name, format!("http://{}", other.address));
     }
-    let told = "redirects (HTTP 302), which is not followed";
-    spawn(asked).ended().expect(0).says(told);
+    let expected = "redirects (HTTP 302), which is not followed";
+    spawn(command).ended().expect(0).says(expected);
     assert_eq!(other.requests(), [""; 0]);
     assert_eq!(server.requests().len(), 1);
 }
 
 #[test]
-fn while_it_is_watched_a_failure_is_told_once_and_may_pass() {
+fn watch_warns_once_and_recovers() {
     let admin = admin("watch-api");
     let server = Http::serve(|number, mut socket| {
-        let answer = match number {
+        let response = match number {
             0 | 1 => http("500 Oh", "{}"),
             _ => http("200 OK", "{\"messages_unacknowledged\":7}"),
         };
-        let _ = socket.write_all(answer.as_bytes());
+        let _ = socket.write_all(response.as_bytes());
     });
     let arguments = [
         "--watch",
@@ -181,35 +186,35 @@ fn while_it_is_watched_a_failure_is_told_once_and_may_pass() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn while_it_asks_the_password_is_not_among_the_arguments_and_ctrl_c_ends_it() {
+fn pending_request_hides_the_password_and_is_interruptible() {
     let admin = admin("ps-api");
     let server = Http::serve(silence);
     let joined = format!("--management={}", url(&server));
     for arguments in [&["--management", &url(&server)][..], &[&joined]] {
         let before = server.requests().len();
-        let asking = spawn(status(env::shared(), &admin.queue, arguments));
+        let running = spawn(status(env::shared(), &admin.queue, arguments));
         env::wait_for("the question", || {
             (server.requests().len() > before).then_some(())
         });
-        let shown = std::fs::read(format!("/proc/{}/cmdline", asking.id())).unwrap();
+        let shown = std::fs::read(format!("/proc/{}/cmdline", running.id())).unwrap();
         let shown = String::from_utf8(shown).unwrap();
         assert!(shown.contains("http://me:***@"), "{shown}");
         assert!(!shown.contains(PASSWORD), "{shown}");
-        let begun = Instant::now();
-        asking.signal(Signal::INT);
-        asking.ended().expect(130).says("interrupted");
-        assert!(begun.elapsed() < Duration::from_secs(4));
+        let started = Instant::now();
+        running.signal(Signal::INT);
+        running.ended().expect(130).says("interrupted");
+        assert!(started.elapsed() < Duration::from_secs(4));
     }
 }
 
 #[test]
-fn mistakes_are_told_at_once() {
+fn invalid_url_fails_immediately() {
     let wrong = ["--management", "http://me:hunter2#@h"];
     let ended = spawn(status(env::shared(), "any", &wrong)).ended();
     let ended = ended.expect(78);
     assert!(!ended.stderr.contains(PASSWORD), "{ended}");
     ended.says("the URL of the management API cannot be used");
-    // The variable may be set for all commands, and is for --status alone.
+    // The variable may be set globally, but only `--status` reads it.
     let admin = admin("no-status");
     let mut worker = env::on("worker", &env::shared().url, &admin.queue);
     worker

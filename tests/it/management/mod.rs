@@ -1,4 +1,4 @@
-//! `worker --status --management URL`: the number that AMQP does not tell.
+//! `worker --status --management URL`: the counts that AMQP does not report.
 
 mod answers;
 mod real;
@@ -6,7 +6,7 @@ mod real;
 use crate::env::{self, Broker};
 use std::process::Command;
 
-/// `worker --status` of a queue.
+/// Builds a `worker --status` command for `queue`.
 fn status(broker: &Broker, queue: &str, arguments: &[&str]) -> Command {
     let mut worker = env::on("worker", &broker.url, queue);
     worker.args(["--status"]);
@@ -14,5 +14,5 @@ fn status(broker: &Broker, queue: &str, arguments: &[&str]) -> Command {
     worker
 }
 
-/// What every failure begins with.
+/// The prefix of every warning about the API.
 const NOT_SHOWN: &str = "warning: unacknowledged tasks are not shown: cannot ";

@@ -7,14 +7,14 @@ use std::thread;
 use std::time::Duration;
 
 #[test]
-fn tasks_that_a_worker_holds_are_unacknowledged() {
+fn reports_counts_from_a_real_broker() {
     let broker = Tls::shared().0.plain();
     let ca = broker.certificates().join("ca.pem").display().to_string();
     let [http, https] = broker.management_urls();
     a_held_task_is_counted(&broker, &http, &https, &ca);
     queues_of_any_name_are_found(&broker, &http);
     untrusted_apis_get_no_password(&broker, &https);
-    users_who_may_not_ask_are_told_why(&broker, &http);
+    explains_missing_permissions(&broker, &http);
 }
 
 fn a_held_task_is_counted(broker: &Broker, http: &str, https: &str, ca: &str) {
@@ -30,33 +30,33 @@ fn a_held_task_is_counted(broker: &Broker, http: &str, https: &str, ca: &str) {
         worker.event("received");
         let line =
             format!("queue {queue}: ready 1, unacknowledged 2, consumers 1, delayed 0, dead 0\n");
-        // A quorum queue learns of deliveries a moment later.
+        // A quorum queue updates its counts with a delay.
         wait_until(&line, || {
             let found = spawn(status(broker, queue, &["--management", http])).ended();
             if found.stdout == line {
                 return Ok(());
             }
-            // Each look is a connection, which keeps the API busy.
+            // Poll slowly, because each connection adds load to the API.
             thread::sleep(Duration::from_millis(500));
             Err(found)
         });
         let slash = format!("{http}/");
         let mut by_variable = status(broker, queue, &[]);
         by_variable.env("AMQP_MANAGEMENT_URL", http);
-        for asked in [
+        for command in [
             status(broker, queue, &["--management", https, "--cacert", ca]),
             status(broker, queue, &["--management", &slash]),
             by_variable,
         ] {
-            assert_eq!(silent(asked).stdout, line);
+            assert_eq!(run_cleanly(command).stdout, line);
         }
         let json = ["--management", http, "--log-format", "json"];
-        let event = &silent(status(broker, queue, &json)).events("status")[0];
+        let event = &run_cleanly(status(broker, queue, &json)).events("status")[0];
         assert_eq!(
             (&event["ready"], &event["unacknowledged"]),
             (&1.into(), &2.into())
         );
-        let event = &silent(status(broker, queue, &json[2..])).events("status")[0];
+        let event = &run_cleanly(status(broker, queue, &json[2..])).events("status")[0];
         assert!(event["unacknowledged"].is_null(), "{event}");
         worker.kill();
     }
@@ -78,7 +78,7 @@ fn queues_of_any_name_are_found(broker: &Broker, http: &str) {
     let mut inside = broker.plain();
     inside.url = broker.url_with("guest:guest", "/v%2F%C3%A9%20%25");
     let queues = ["..", "a.b", "(x[$^|?&=#%41+ é", "axb", "AXB"];
-    // All at once: each waits until its queue for delays is safe.
+    // Run the senders in parallel, because each waits for its new delay queue to be durable.
     let mut sending = Vec::new();
     for queue in queues {
         for delay in [&[][..], &["--delay", "1h"], &["--delay", "90m"]] {
@@ -91,11 +91,11 @@ fn queues_of_any_name_are_found(broker: &Broker, http: &str) {
         sent.ended().expect(0);
     }
     for queue in queues {
-        // The API hears of a quorum queue's tasks seconds later.
+        // The API's counts for a quorum queue lag by seconds.
         wait_until("all to be counted", || {
-            let ended = silent(status(&inside, queue, &["--management", http]));
-            let told = "ready 1, unacknowledged 0, consumers 0, delayed 2, ";
-            if ended.stdout.contains(told) {
+            let ended = run_cleanly(status(&inside, queue, &["--management", http]));
+            let expected = "ready 1, unacknowledged 0, consumers 0, delayed 2, ";
+            if ended.stdout.contains(expected) {
                 return Ok(());
             }
             thread::sleep(Duration::from_millis(500));
@@ -107,15 +107,15 @@ fn queues_of_any_name_are_found(broker: &Broker, http: &str) {
 fn untrusted_apis_get_no_password(broker: &Broker, https: &str) {
     let admin = Admin::new(broker, "untrusted");
     admin.declare();
-    let asked = status(broker, &admin.queue, &["--management", https]);
-    spawn(asked)
+    let command = status(broker, &admin.queue, &["--management", https]);
+    spawn(command)
         .ended()
         .expect(0)
         .says("cannot connect to https://localhost:")
         .says("is signed by no CA that this system trusts; name its CA with --cacert");
 }
 
-fn users_who_may_not_ask_are_told_why(broker: &Broker, http: &str) {
+fn explains_missing_permissions(broker: &Broker, http: &str) {
     let admin = Admin::new(broker, "refused");
     admin.declare();
     let refused = |credentials: &str| {
@@ -132,13 +132,13 @@ fn users_who_may_not_ask_are_told_why(broker: &Broker, http: &str) {
         .says("check the password");
     broker.ctl(&["-q", "set_user_tags", "plain", "management"]);
     let url = http.replace("//", "//plain:hunter2@");
-    silent(status(broker, &admin.queue, &["--management", &url]));
+    run_cleanly(status(broker, &admin.queue, &["--management", &url]));
     broker.ctl(&["-q", "clear_permissions", "plain"]);
     refused("plain:hunter2").says("vhost");
 }
 
-/// Runs it to a good end, without a word on stderr.
-fn silent(command: Command) -> Ended {
+/// Runs `command` and asserts success with an empty stderr.
+fn run_cleanly(command: Command) -> Ended {
     let ended = spawn(command).ended().expect(0);
     assert_eq!(ended.stderr, "", "{ended}");
     ended

@@ -1,11 +1,11 @@
-//! What the commands say.
+//! Passwords never appear in the commands' output.
 
 use super::{User, address, assert_silent, encoded, password};
 use crate::env::fake::{Step, fake_broker};
 use crate::env::{self, Admin, Kind, command, spawn};
 
 #[test]
-fn where_no_broker_can_be_reached() {
+fn unreachable_broker() {
     let user = User::unknown();
     user.expect_failure("localhost:1", &[], 69);
     user.expect_failure("no.such.host.invalid", &[], 69);
@@ -23,7 +23,7 @@ fn where_no_broker_can_be_reached() {
 }
 
 #[test]
-fn where_the_broker_refuses() {
+fn refused_access() {
     let broker = env::shared();
     let user = User::new(broker);
     let at = address(broker);
@@ -37,7 +37,7 @@ fn where_the_broker_refuses() {
 }
 
 #[test]
-fn where_the_set_up_is_wrong() {
+fn invalid_configuration() {
     let user = User::unknown();
     for url in [
         format!("amqp://me:{}@host", password()),
@@ -56,7 +56,7 @@ fn where_the_set_up_is_wrong() {
             }
         }
     }
-    // Where no URL is expected, and a password file that cannot be one.
+    // A URL in an unrelated option, and an invalid password file.
     let url = format!("amqp://me:{}@host", encoded());
     std::fs::write(&user.file, password() + "\0").unwrap();
     let file = user.file.to_str().unwrap();

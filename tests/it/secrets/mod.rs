@@ -1,5 +1,5 @@
-//! Passwords, which must not show anywhere: not in what the commands say on any failing path, not
-//! in their arguments once they have started, and not to the commands that a worker runs.
+//! Passwords must not appear in error output, in a running process's arguments, or in anything that
+//! a worker's commands can read.
 
 mod messages;
 mod processes;
@@ -10,10 +10,10 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Whatever form it is shown in, this part of it stays recognizable.
+/// The part of the password that survives every encoding.
 const CORE: &str = "hunter2";
 
-/// All that is special in URLs, shells, JSON and Rust.
+/// A password with the special characters of URLs, shells, JSON and Rust.
 fn password() -> String {
     format!("p%4ss:w/ö@rd?#[]& \"'\\`$<>{CORE}")
 }
@@ -22,16 +22,16 @@ fn encoded() -> String {
     utf8_percent_encode(&password(), NON_ALPHANUMERIC).to_string()
 }
 
-/// A user of the broker's with this password, and how the password reaches the commands.
+/// A broker user with the test password and a password file.
 struct User {
     name: String,
     file: PathBuf,
-    /// Where the user is known.
+    /// The broker on which the user exists, if any.
     broker: Option<&'static Broker>,
 }
 
 impl User {
-    /// One that the broker knows, and who may do anything.
+    /// Creates a user with full permissions on `broker`.
     fn new(broker: &'static Broker) -> Self {
         let mut user = Self::unknown();
         broker.add_users([(user.name.as_str(), password().as_str(), [".*"; 3])]);
@@ -39,7 +39,7 @@ impl User {
         user
     }
 
-    /// One that no broker knows.
+    /// Describes a user that exists on no broker.
     fn unknown() -> Self {
         let name = env::unique("user");
         let file = std::env::temp_dir().join(&name);
@@ -48,7 +48,7 @@ impl User {
         Self { name, file, broker }
     }
 
-    /// The two commands, at `address`, with the password given in each of the ways there are.
+    /// Builds both commands for `address`, once for each way of passing the password.
     fn commands(&self, address: &str) -> Vec<Command> {
         let with = format!("amqp://{}:{}@{address}", self.name, encoded());
         let without = format!("amqp://{}@{address}", self.name);
@@ -69,7 +69,7 @@ impl User {
         commands
     }
 
-    /// In both formats, with everything that can be told.
+    /// Runs the commands verbosely in both log formats, expecting `code` and no password.
     fn expect_failure(&self, address: &str, arguments: &[&str], code: i32) {
         for format in ["text", "json"] {
             let mut running = Vec::new();
@@ -96,7 +96,7 @@ impl Drop for User {
     }
 }
 
-/// Fails the test if `text` holds the password, in whatever form.
+/// Fails the test if `text` contains the password in any encoding.
 fn expect_no_secret(what: &str, text: &str, user: &str) {
     let base64 = |text: &str| base64::engine::general_purpose::STANDARD.encode(text);
     let log_in = base64(&format!("\0{user}\0{}", password()));
@@ -107,7 +107,7 @@ fn expect_no_secret(what: &str, text: &str, user: &str) {
 
 fn assert_silent(ended: &Ended) {
     for text in [&ended.stdout, &ended.stderr] {
-        // The command line as the test gave it is not part of what the command said.
+        // Check only the output, not the command line that the test supplied.
         expect_no_secret(&format!("{}", ended.status), text, "");
     }
 }

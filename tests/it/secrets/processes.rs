@@ -1,10 +1,10 @@
-//! What other processes can see.
+//! Passwords are hidden from other processes.
 
 use super::{User, address, assert_silent, encoded, expect_no_secret};
 use crate::env::fake::{Step, fake_broker};
 use crate::env::{self, Admin, spawn};
 
-/// What other users of the machine can see of a running process.
+/// The command line of `pid` as other local users see it.
 #[cfg(target_os = "linux")]
 fn command_line(pid: u32) -> String {
     let bytes = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap();
@@ -16,7 +16,7 @@ fn command_line(pid: u32) -> String {
 fn arguments_of_a_running_command() {
     let user = User::unknown();
     for index in 0..user.commands("").len() {
-        // Held in the handshake, as by a broker that hangs.
+        // A stalled handshake keeps the process running.
         let (sender, connected) = std::sync::mpsc::channel();
         let url = fake_broker(Step::Start, move |peer| {
             let _ = sender.send(());
@@ -27,7 +27,7 @@ fn arguments_of_a_running_command() {
         connected.recv_timeout(env::DEADLINE).unwrap();
         let shown = command_line(running.id());
         expect_no_secret("the command line", &shown, &user.name);
-        // It still is what it was, under the same name.
+        // Re-executing preserves the process name.
         let name = std::fs::read_to_string(format!("/proc/{}/comm", running.id())).unwrap();
         assert!(shown.contains(name.trim()), "{shown}: {name}");
     }
@@ -35,7 +35,7 @@ fn arguments_of_a_running_command() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn what_a_workers_commands_can_see() {
+fn commands_cannot_read_the_password() {
     let broker = env::shared();
     let user = User::new(broker);
     let admin = Admin::new(broker, "secret");
@@ -55,13 +55,13 @@ fn what_a_workers_commands_can_see() {
 }
 
 #[test]
-fn the_password_is_used_as_it_was_given() {
+fn masking_preserves_the_original_arguments() {
     let broker = env::shared();
     let user = User::new(broker);
     let admin = Admin::new(broker, "secret");
     let url = format!("amqp://me:{}@host", encoded());
     for mut new_task in user.commands(&address(broker)).drain(..4) {
-        // A body that looks like a URL is a body, all the same.
+        // A task body that looks like a URL is sent unmasked.
         new_task.args(["-q", &admin.queue, "--log-format", "json", &url]);
         let sent = spawn(new_task).ended().expect(0);
         assert_eq!(sent.bodies("sent"), [url.as_str()]);

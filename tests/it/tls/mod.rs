@@ -1,19 +1,19 @@
-//! TLS: trust, client certificates, versions, and all that must hold over it as well.
+//! TLS: trust, client certificates, protocol versions and traffic.
 
-/// What is refused, by either side, and what is said then.
+/// Failed handshakes and their error messages.
 mod refusals;
 
-/// Tasks on their way, long connections, and broken ones.
+/// Publishing, consuming and reconnecting over TLS.
 mod traffic;
 
 use crate::env::{Ended, command, spawn};
 
-/// Where the tests' own listeners are.
+/// The address of the tests' listeners.
 const LOCAL: &str = "127.0.0.1";
-/// Erlang's options for a listener that wants to see a certificate.
-const WANTED: &str = ", {verify, verify_peer}, {fail_if_no_peer_cert, true}";
+/// Erlang's options for a listener that requires a client certificate.
+const REQUIRE_CLIENT_CERT: &str = ", {verify, verify_peer}, {fail_if_no_peer_cert, true}";
 
-/// `new_task` with these arguments, to its end.
+/// Runs `new_task` with `arguments` to completion.
 fn send(arguments: &[&str]) -> Ended {
     let mut command = command("new_task");
     command.args(arguments);

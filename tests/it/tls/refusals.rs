@@ -1,12 +1,12 @@
-//! What is refused, by either side, and what is said then.
+//! Failed handshakes and their error messages.
 
-use super::{LOCAL, WANTED, send, url};
+use super::{LOCAL, REQUIRE_CLIENT_CERT, send, url};
 use crate::env::{self, Admin, Certificates, Tls, command, spawn};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
-/// A server that treats its connections so, one at a time.
+/// Starts a server that passes one connection at a time to `serve`.
 fn server(serve: impl Fn(TcpStream) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -15,16 +15,17 @@ fn server(serve: impl Fn(TcpStream) + Send + 'static) -> String {
 }
 
 #[test]
-fn a_broker_that_is_not_trusted_or_too_old_ends_it_at_once() {
+fn untrusted_or_outdated_broker_fails_without_retries() {
     let tls = Tls::shared();
-    let (ca, stranger) = (tls.path("ca.pem"), tls.path("stranger-ca.pem"));
+    let ca = tls.path("ca.pem");
+    let stranger = tls.path("stranger-ca.pem");
     let weak = ", {versions, ['tlsv1.2']}, {ciphers, [\"ECDHE-ECDSA-AES128-SHA\"]}";
     let [expired, early, elsewhere, of_stranger, is_ca, old, weak] = tls.listen([
         (LOCAL, "expired.pem", ""),
         (LOCAL, "early.pem", ""),
         (LOCAL, "elsewhere.pem", ""),
         (LOCAL, "stranger.pem", ""),
-        // The key does not belong to it, but that shows only later.
+        // The key does not match this certificate, but verification fails before that matters.
         (LOCAL, "ca.pem", ", {versions, ['tlsv1.3']}"),
         (LOCAL, "server.pem", ", {versions, ['tlsv1.1']}"),
         (LOCAL, "server.pem", weak),
@@ -52,7 +53,7 @@ fn a_broker_that_is_not_trusted_or_too_old_ends_it_at_once() {
         (old, &ca, nothing),
         (weak, &ca, nothing),
     ] {
-        // Were it tried again, then this would take ten seconds and more.
+        // Retrying would take at least ten seconds.
         let url = url("localhost", port);
         let arguments = ["-u", &url, "--cacert", ca, "--retry-for", "10m"];
         for name in ["new_task", "worker"] {
@@ -72,24 +73,26 @@ fn a_broker_that_is_not_trusted_or_too_old_ends_it_at_once() {
 }
 
 #[test]
-fn a_broker_that_wants_a_certificate() {
+fn broker_requires_a_client_certificate() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
-    let (client, key) = (tls.path("client.pem"), tls.path("client.key"));
-    let (both, queue) = (tls.path("client+key.pem"), env::unique("wanted"));
+    let client = tls.path("client.pem");
+    let key = tls.path("client.key");
+    let both = tls.path("client+key.pem");
+    let queue = env::unique("wanted");
     let [old, new] = tls.listen([
         (
             LOCAL,
             "server.pem",
-            &format!("{WANTED}, {{versions, ['tlsv1.2']}}"),
+            &format!("{REQUIRE_CLIENT_CERT}, {{versions, ['tlsv1.2']}}"),
         ),
         (
             LOCAL,
             "server.pem",
-            &format!("{WANTED}, {{versions, ['tlsv1.3']}}"),
+            &format!("{REQUIRE_CLIENT_CERT}, {{versions, ['tlsv1.3']}}"),
         ),
     ]);
-    // With TLS 1.3 the refusal comes when our side has done with the handshake.
+    // With TLS 1.3, the rejection arrives after the client has finished the handshake.
     for port in [old, new] {
         let url = url(LOCAL, port);
         let common = [
@@ -126,8 +129,10 @@ fn a_broker_that_wants_a_certificate() {
 #[test]
 fn log_in_by_certificate() {
     let tls = Tls::shared();
-    let (ca, key) = (tls.path("ca.pem"), tls.path("client.key"));
-    let (both, nobody) = (tls.path("client+key.pem"), tls.path("client-nobody.pem"));
+    let ca = tls.path("ca.pem");
+    let key = tls.path("client.key");
+    let both = tls.path("client+key.pem");
+    let nobody = tls.path("client-nobody.pem");
     let queue = env::unique("external");
     let (_, address) = tls.0.url.rsplit_once('@').unwrap();
     let url = format!("amqps://{address}?auth_mechanism=external");
@@ -153,7 +158,7 @@ fn log_in_by_certificate() {
 }
 
 #[test]
-fn files_that_cannot_be_used() {
+fn rejects_invalid_pem_files() {
     let files = Certificates::new();
     let [ca, client, key] = ["ca.pem", "client.pem", "client.key"].map(|name| files.path(name));
     let [other, encrypted, own] =
@@ -187,7 +192,7 @@ fn files_that_cannot_be_used() {
         ),
         (&["--cert", &broken, "--key", &key], "cannot use --cert"),
     ] {
-        // Nothing listens there, which is not even tried.
+        // The file error is reported before any attempt to connect.
         let url = [
             "-u",
             "amqps://guest:secret@localhost:1",
@@ -224,9 +229,10 @@ fn files_that_cannot_be_used() {
 }
 
 #[test]
-fn a_port_with_tls_and_one_without_mixed_up() {
+fn detects_a_scheme_that_does_not_match_the_port() {
     let tls = Tls::shared();
-    let (ca, plain) = (tls.path("ca.pem"), tls.0.plain());
+    let ca = tls.path("ca.pem");
+    let plain = tls.0.plain();
     let to_plain = plain.url.replace("amqp:", "amqps:");
     send(&["-u", &to_plain, "--cacert", &ca, "--retry-for", "10m", "x"])
         .expect(69)
@@ -246,7 +252,7 @@ fn a_port_with_tls_and_one_without_mixed_up() {
 }
 
 #[test]
-fn a_peer_that_speaks_no_tls_or_never_gets_done() {
+fn fails_on_a_non_tls_or_stalled_server() {
     let files = Certificates::new();
     let ca = files.path("ca.pem");
     let attempt = |url: &str, retry_for: &str| {
@@ -260,7 +266,7 @@ fn a_peer_that_speaks_no_tls_or_never_gets_done() {
     attempt(&web, "10m").says("what answers there does not speak TLS");
     let rude = server(drop);
     attempt(&rude, "0s").says("closed during the TLS handshake");
-    // One that says nothing, and one that sends a byte at a time.
+    // One server is silent, and the other sends a byte at a time.
     let silent = server(|mut socket| while socket.read(&mut [0; 64]).is_ok_and(|n| n > 0) {});
     let slow = server(|mut socket| {
         // A handshake record of 4 KiB, a new byte each 20 ms.

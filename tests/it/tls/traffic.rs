@@ -1,12 +1,13 @@
-//! Tasks on their way, long connections, and broken ones.
+//! Publishing, consuming and reconnecting over TLS.
 
-use super::{LOCAL, WANTED, send, url};
+use super::{LOCAL, REQUIRE_CLIENT_CERT, send, url};
 use crate::env::{self, Admin, Certificates, Proxy, Scratch, Tls, command, spawn};
 
 #[test]
-fn tasks_pass_whatever_the_version_and_the_name() {
+fn works_with_each_tls_version_and_host_form() {
     let tls = Tls::shared();
-    let (ca, queue) = (tls.path("ca.pem"), env::unique("tls"));
+    let ca = tls.path("ca.pem");
+    let queue = env::unique("tls");
     let [old, new, six] = tls.listen([
         (LOCAL, "server.pem", ", {versions, ['tlsv1.2']}"),
         (LOCAL, "server.pem", ", {versions, ['tlsv1.3']}"),
@@ -21,7 +22,7 @@ fn tasks_pass_whatever_the_version_and_the_name() {
     for url in &urls {
         send(&["-u", url, "--cacert", &ca, "-q", &queue, url]).expect(0);
     }
-    // The system's CA certificates are those that this variable names.
+    // `SSL_CERT_FILE` replaces the system's CA certificates.
     let mut system = command("new_task");
     system.env("SSL_CERT_FILE", &ca);
     system.args(["-u", &tls.0.url, "-q", &queue, "last"]);
@@ -39,7 +40,7 @@ fn tasks_pass_whatever_the_version_and_the_name() {
 }
 
 #[test]
-fn ca_files_are_read_as_people_save_and_join_them() {
+fn reads_concatenated_ca_files() {
     let tls = Tls::shared();
     let queue = env::unique("joined");
     let [ours, other] = ["ca.pem", "stranger-ca.pem"].map(|name| {
@@ -61,23 +62,25 @@ fn ca_files_are_read_as_people_save_and_join_them() {
 }
 
 #[test]
-fn large_tasks_arrive_whole() {
+fn large_tasks_arrive_intact() {
     let tls = Tls::shared();
-    let (ca, queue) = (tls.path("ca.pem"), env::unique("large"));
-    // No piece is like another one, and none fits the records of TLS.
+    let ca = tls.path("ca.pem");
+    let queue = env::unique("large");
+    // The content never repeats, and the sizes do not align with TLS records.
     let all: Vec<u8> = (0..3_000_001_u32).flat_map(u32::to_le_bytes).collect();
     let body = |number: usize| match number {
         19 => &all[..],
         _ => &all[number..][..1_000_001 + number],
     };
-    // The kernel takes the first ones whole. The last one is more than that, and has to wait for a
-    // slow network time and again.
+    // The first bodies fit into the socket buffer. The last does not, so the slow proxy blocks its
+    // writes repeatedly.
     let slow = Proxy::slow(&tls.0.url);
     for number in 0..20 {
-        let (id, file) = (number.to_string(), Scratch::file("body", body(number)));
+        let id = number.to_string();
+        let file = Scratch::file("body", body(number));
         let url = if number < 19 { &tls.0.url } else { &slow.url };
         let task = ["--id", &id, "--body-file", file.as_str()];
-        // No heartbeat sets free what got stuck.
+        // A long interval keeps heartbeats from flushing stuck data.
         let broker = ["-u", url, "--cacert", &ca, "-q", &queue, "--heartbeat"];
         send(&[&broker[..], &["2m"], &task].concat()).expect(0);
     }
@@ -96,9 +99,10 @@ fn large_tasks_arrive_whole() {
 }
 
 #[test]
-fn an_idle_connection_is_kept_up_by_heartbeats() {
+fn heartbeats_keep_an_idle_connection_open() {
     let tls = Tls::shared();
-    let (ca, queue) = (tls.path("ca.pem"), env::unique("idle"));
+    let ca = tls.path("ca.pem");
+    let queue = env::unique("idle");
     let options = ["--cacert", &ca, "--heartbeat", "1s", "--dot", "4s"];
     let mut worker = env::worker(&tls.0, &queue, &options);
     let sent = env::new_task(&tls.0, &queue, &["--cacert", &ca, "four heartbeats."]);
@@ -110,13 +114,14 @@ fn an_idle_connection_is_kept_up_by_heartbeats() {
 }
 
 #[test]
-fn a_worker_takes_renewed_certificates_up() {
+fn worker_reloads_certificates_on_reconnect() {
     let tls = Tls::shared();
     let files = Certificates::new();
-    let [wanted] = tls.listen([(LOCAL, "server.pem", WANTED)]);
+    let [wanted] = tls.listen([(LOCAL, "server.pem", REQUIRE_CLIENT_CERT)]);
     let own = files.path("own.pem");
     std::fs::copy(tls.path("client+key.pem"), &own).unwrap();
-    let (url, ca) = (url(LOCAL, wanted), tls.path("ca.pem"));
+    let url = url(LOCAL, wanted);
+    let ca = tls.path("ca.pem");
     let queue = env::unique("renewed");
     let start = || {
         let mut worker = env::on("worker", &url, &queue);
@@ -137,12 +142,12 @@ fn a_worker_takes_renewed_certificates_up() {
         }
     };
     let mut worker = start();
-    // In the middle of being replaced: what was read at first still holds.
+    // While the file is being replaced, its initial content is used.
     std::fs::write(&own, "").unwrap();
     close();
     worker.event("disconnected");
     worker.event("reconnected");
-    // Replaced by one that the broker does not take: it is the one that is shown.
+    // The broker rejects the new certificate, which proves that it was loaded.
     std::fs::copy(files.path("client+key.pem"), &own).unwrap();
     close();
     worker

@@ -1,4 +1,5 @@
 use super::*;
+use crate::amqp::wire::frames::METHOD;
 
 fn publish(body: usize) -> Vec<Vec<u8>> {
     let mut header = EMPTY_HEADER;
