@@ -144,12 +144,17 @@ fn describe_mismatch(mismatch: &Mismatch) -> String {
         (_, "") => format!("has another `{argument}`"),
         (_, current) => format!("has `{argument}` set to {current}"),
     };
-    let advice = match argument.as_str() {
-        "x-queue-type" => "omit --queue-type to use it as it is",
-        name if name.starts_with("x-") => {
-            "use --no-declare to use it as it is, or another name with --queue"
+    let advice = match (argument.as_str(), current.as_str()) {
+        ("x-queue-type", _) => "omit --queue-type to use it as it is".into(),
+        ("x-max-priority", "none") => {
+            "omit --max-priority, or use another name with --queue".into()
         }
-        _ => "use another name with --queue, or delete that queue first",
+        ("x-max-priority", "") => "give the --max-priority that it was created with".into(),
+        ("x-max-priority", current) => format!("use --max-priority {current}"),
+        (name, _) if name.starts_with("x-") => {
+            "use --no-declare to use it as it is, or another name with --queue".into()
+        }
+        _ => "use another name with --queue, or delete that queue first".into(),
     };
     format!(
         "queue `{queue}` exists and {state}; a queue's properties cannot be changed afterwards \

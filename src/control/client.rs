@@ -1,5 +1,6 @@
 //! Broadcasts a request to the workers of a queue and collects their replies by direct reply-to.
 
+use super::headcount::{Headcount, Replied};
 use super::message::{Reply, Request};
 use super::names;
 use super::status::WorkerStatus;
@@ -9,7 +10,7 @@ use crate::amqp::{
     PublishNews, Waited, check_name,
 };
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
-use crate::queues::{QueueName, inspect};
+use crate::queues::QueueName;
 use crossbeam_channel::never;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -23,6 +24,9 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
 /// the broker until its heartbeat fails.
 const ALARM_RECHECK: Duration = Duration::from_secs(5);
+
+/// How long an unavailable roster is left alone. Each attempt stalls a channel for a minute.
+const ROSTER_RECHECK: Duration = Duration::from_secs(30);
 
 /// Workers beyond this number count as silent.
 const MAX_REPLIES: usize = 10_000;
@@ -52,6 +56,8 @@ pub struct Client {
     connection: Option<Connection>,
     /// The last alarm, and when it was seen.
     alarm: Option<(String, Instant)>,
+    /// When the roster last could not be inspected.
+    roster_failed: Option<Instant>,
 }
 
 impl Client {
@@ -62,6 +68,7 @@ impl Client {
             queue,
             connection: None,
             alarm: None,
+            roster_failed: None,
         }
     }
 
@@ -94,7 +101,7 @@ impl Client {
     ) -> Result<Survey, Fault> {
         let queue = self.queue.clone();
         let interrupt = self.connector.options.when_cancelled.clone();
-        let expected = Expected::count(self.connection()?, &queue)?;
+        let headcount = self.count()?;
         let mut broadcast = Broadcast {
             queue: &queue,
             id: uuid::Uuid::now_v7().to_string(),
@@ -102,7 +109,8 @@ impl Client {
             timeout,
             last_reply: Instant::now(),
             interrupt: &interrupt,
-            expected,
+            headcount,
+            replied: Replied::default(),
             replies: BTreeMap::new(),
             on_reply: &mut on_reply,
         };
@@ -131,36 +139,30 @@ impl Client {
             alarm,
         })
     }
+
+    fn count(&mut self) -> Result<Headcount, Fault> {
+        self.roster_failed
+            .take_if(|failed| failed.elapsed() > ROSTER_RECHECK);
+        let mut headcount = match self.roster_failed {
+            Some(_) => Headcount::without_roster(),
+            None => Headcount::with_roster(),
+        };
+        let queue = self.queue.clone();
+        headcount.update(self.connection()?, &queue)?;
+        if !headcount.has_roster() {
+            self.roster_failed.get_or_insert_with(Instant::now);
+        }
+        Ok(headcount)
+    }
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
-        if let Some(connection) = &mut self.connection {
+        // A channel that is stalled on the roster would delay the close.
+        if let (Some(connection), None) = (&mut self.connection, self.roster_failed) {
             // A clean close only keeps a warning out of the broker's log.
             let _ = connection.close();
         }
-    }
-}
-
-/// The broker's counts of those who should reply.
-#[derive(Clone, Copy)]
-struct Expected {
-    /// Consumers of the work queue.
-    consumers: u64,
-    /// Workers on the roster; `None` if the roster cannot be inspected.
-    listeners: Option<u64>,
-}
-
-impl Expected {
-    fn count(connection: &mut Connection, queue: &QueueName) -> Result<Self, Fault> {
-        let mut consumers_of = |name: &str| {
-            let found = inspect(connection, name);
-            found.map(|found| found.map_or(0, |found| u64::from(found.consumers)))
-        };
-        Ok(Self {
-            consumers: consumers_of(queue.as_str())?,
-            listeners: consumers_of(&names::roster(queue)).ok(),
-        })
     }
 }
 
@@ -179,7 +181,8 @@ struct Broadcast<'a> {
     /// When the last reply arrived or, before that, when the broadcast began.
     last_reply: Instant,
     interrupt: &'a WhenCancelled,
-    expected: Expected,
+    headcount: Headcount,
+    replied: Replied,
     /// Replies by worker ID.
     replies: BTreeMap<String, Reply>,
     on_reply: &'a mut dyn FnMut(&Reply) -> ControlFlow<()>,
@@ -193,11 +196,12 @@ impl Broadcast<'_> {
                 Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
                 result => return result,
             }
+            self.headcount.set_routed(false);
             if self.silent() == 0 || self.has_timed_out() {
                 return Ok(Ending::Finished);
             }
             let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
-            self.expected = Expected::count(connection, self.queue)?;
+            self.headcount.update(connection, self.queue)?;
         }
     }
 
@@ -212,13 +216,14 @@ impl Broadcast<'_> {
             self.publish(&channel)?;
             if let Some(ending) = self.collect(&mut confirms)? {
                 if matches!(ending, Ending::Alarm(_)) {
+                    self.headcount.set_routed(false);
                     // A blocked connection can neither cancel its consumer nor close its channel.
                     connection.give_up();
                 }
                 return Ok(ending);
             }
             // Workers may have exited or stopped consuming since the last count.
-            self.expected = Expected::count(connection, self.queue)?;
+            self.headcount.update(connection, self.queue)?;
             if self.is_complete() || self.has_timed_out() {
                 return Ok(Ending::Finished);
             }
@@ -237,6 +242,7 @@ impl Broadcast<'_> {
 
     /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
     fn collect(&mut self, confirms: &mut Confirms<'_>) -> Result<Option<Ending>, Fault> {
+        self.headcount.set_routed(true);
         let mut is_confirmed = false;
         let mut deadline = Instant::now() + PUBLISH_TIMEOUT;
         while !(is_confirmed && self.is_complete()) {
@@ -257,6 +263,7 @@ impl Broadcast<'_> {
                 Waited::News(PublishNews::Blocked(reason)) => {
                     return Ok(Some(Ending::Alarm(reason)));
                 }
+                Waited::News(PublishNews::Returned { .. }) => self.headcount.set_routed(false),
                 Waited::News(_) | Waited::Inbox(_) => {}
                 Waited::Timeout => return Ok(None),
                 Waited::Cancelled => return Err(interrupted()),
@@ -277,25 +284,19 @@ impl Broadcast<'_> {
             return ControlFlow::Continue(());
         }
         self.last_reply = Instant::now();
+        self.replied.workers += 1;
+        self.replied.consumers += reply.status.consumers;
         let flow = (self.on_reply)(&reply);
         self.replies.insert(reply.status.id.clone(), reply);
         flow
     }
 
-    /// A lower bound: a silent worker may be on the roster, consume from the work queue, or both.
     fn silent(&self) -> u64 {
-        let known_consumers = self
-            .replies
-            .values()
-            .map(|reply| reply.status.consumers)
-            .sum();
-        let consumers = self.expected.consumers.saturating_sub(known_consumers);
-        let listeners = self.expected.listeners.unwrap_or(0);
-        consumers.max(listeners.saturating_sub(self.replies.len() as u64))
+        self.headcount.silent(self.replied)
     }
 
     fn is_complete(&self) -> bool {
-        self.expected.listeners.is_some() && self.silent() == 0
+        self.headcount.is_complete(self.replied)
     }
 
     fn has_timed_out(&self) -> bool {

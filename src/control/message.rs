@@ -11,7 +11,10 @@ use std::num::NonZeroU16;
 use std::str::FromStr;
 
 const PROTOCOL: u32 = 1;
-const MAX_REQUEST_BYTES: usize = 4096;
+const MAX_REQUEST_BYTES: usize = 512 << 10;
+
+/// How many targets fit into a request.
+pub const MAX_TARGETS: usize = 1000;
 
 /// Fits the largest bounded reply, even if JSON escapes every byte of its texts.
 const MAX_REPLY_BYTES: usize = 1 << 20;
@@ -25,7 +28,8 @@ const MAX_LISTED_TASKS: usize = 128;
 /// Numbers in a reply are capped, so that sums over all workers cannot overflow.
 const MAX_NUMBER: u64 = 1 << 44;
 
-/// A request to all workers of a queue. No request carries a command to run.
+/// A request to all workers of a queue. An empty list of targets means every worker.
+/// No request carries a command to run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "request", rename_all = "kebab-case")]
 pub enum Request {
@@ -36,10 +40,10 @@ pub enum Request {
     /// Change the number of slots.
     Concurrency {
         slots: NonZeroU16,
-        target: Option<Target>,
+        targets: Vec<Target>,
     },
     /// Finish the running tasks and exit.
-    Stop { target: Option<Target> },
+    Stop { targets: Vec<Target> },
     /// A worker has hit a broker limit: release the optional resources of that kind.
     Release { resource: Resource },
 }
@@ -72,8 +76,8 @@ pub struct Target {
 }
 
 impl Target {
-    pub fn matches(&self, worker: &WorkerStatus) -> bool {
-        self.host.eq_ignore_ascii_case(&worker.host) && self.pid.is_none_or(|pid| pid == worker.pid)
+    pub fn matches(&self, host: &str, pid: u32) -> bool {
+        self.host.eq_ignore_ascii_case(host) && self.pid.is_none_or(|wanted| wanted == pid)
     }
 }
 
@@ -215,13 +219,18 @@ mod tests {
     #[test]
     fn only_well_formed_requests_of_this_version_are_accepted() {
         let decoded = |text: &str| Request::decode(text.as_bytes());
-        let stop = r#"{"protocol":1,"request":"stop","new_field":1}"#;
-        assert_eq!(decoded(stop), Some(Request::Stop { target: None }));
+        let stop = r#"{"protocol":1,"request":"stop","targets":[],"new_field":1}"#;
+        assert_eq!(
+            decoded(stop),
+            Some(Request::Stop {
+                targets: Vec::new()
+            })
+        );
         for text in [
-            r#"{"protocol":2,"request":"stop"}"#,
-            r#"{"request":"stop"}"#,
+            r#"{"protocol":2,"request":"stop","targets":[]}"#,
+            r#"{"request":"stop","targets":[]}"#,
             r#"{"protocol":1,"request":"run"}"#,
-            r#"{"protocol":1,"request":"concurrency","slots":0}"#,
+            r#"{"protocol":1,"request":"concurrency","slots":0,"targets":[]}"#,
             &"[".repeat(4000),
             &(stop.to_owned() + &" ".repeat(MAX_REQUEST_BYTES)),
         ] {
@@ -256,14 +265,9 @@ mod tests {
 
     #[test]
     fn a_target_is_a_whole_host_name_with_an_optional_pid() {
-        let worker = WorkerStatus {
-            host: "gpu10".to_owned(),
-            pid: 7,
-            ..WorkerStatus::default()
-        };
         let matches = |text: &str| {
             text.parse::<Target>()
-                .map(|target| target.matches(&worker))
+                .map(|target| target.matches("gpu10", 7))
                 .ok()
         };
         assert_eq!(["GPU10", "gpu10:7"].map(matches), [Some(true); 2]);

@@ -5,11 +5,12 @@
 //! - [`names`] lists the exchanges and queues involved.
 
 mod client;
+mod headcount;
 mod message;
 pub mod names;
 mod status;
 pub mod stream;
 
 pub use client::{Client, Survey};
-pub use message::{Reply, Request, Resource, Target, TerminatedTask};
+pub use message::{MAX_TARGETS, Reply, Request, Resource, Target, TerminatedTask};
 pub use status::{RunningTask, WorkerState, WorkerStatus};

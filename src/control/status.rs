@@ -34,8 +34,6 @@ pub struct WorkerStatus {
     pub recent_ms: u64,
     /// Different tasks that have failed since the last success.
     pub failures_in_a_row: u64,
-    /// The time since the last success.
-    pub last_success_ms: Option<u64>,
     /// Tasks that were delivered and have not started.
     pub prefetched: u64,
     pub running: u64,

@@ -7,8 +7,10 @@
 use super::durability::{make_durable, may_forget};
 use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
 use crate::base::refusal::{Mismatch, is_missing};
-use crate::base::{Fault, Kind};
+use crate::base::{Fault, Kind, escape, within};
 use crate::task::SHORT_STRING_MAX;
+use crossbeam_channel::never;
+use std::time::Duration;
 
 /// One declare request. A refusal closes the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,6 +132,21 @@ pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declar
         Err(fault) if reports_missing(&fault, queue) => Ok(None),
         Err(fault) => Err(fault),
     }
+}
+
+/// Like [`inspect`], for an optional queue: fails after a second and leaves the connection usable.
+/// RabbitMQ 4.3 takes a minute to report that a classic queue's node is down.
+pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    let mut shared = connection.share();
+    let name = queue.to_owned();
+    within(TIMEOUT, &never(), move || inspect(&mut shared, &name)).unwrap_or_else(|| {
+        let text = format!(
+            "queue `{}` does not respond; its node may be down",
+            escape(queue.as_bytes())
+        );
+        Err(Fault::new(Kind::Lost, text))
+    })
 }
 
 /// The conflicting argument, if `fault` is a refused redeclaration.

@@ -1,9 +1,9 @@
 //! The channel through which other threads reach the event loop.
 
 use super::core::{CannotRun, Input, Moment};
+use super::fleet::Notice;
 use super::slots::RunOutput;
 use crate::base::Fault;
-use crate::control::WorkerStatus;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
 /// A message to the event loop.
@@ -18,10 +18,10 @@ pub enum Incoming {
     Finished(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
-    /// The event loop replies with the worker's status.
-    StatusRequest(Sender<WorkerStatus>),
-    /// The listener with this number has replayed all earlier cancellations.
-    CaughtUp(u64),
+    /// A message from one of the fleet's threads.
+    Fleet(Notice),
+    /// A broker limit has refused a connection, channel or queue that the work needs.
+    LimitReached(Fault),
 }
 
 /// The sending end of the event loop's inbox.

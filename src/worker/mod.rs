@@ -7,6 +7,7 @@
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
 //! - `executor` does the tasks, in `slots` or in the `simulator`.
 //! - `publishing` sends retries, dead letters and results.
+//! - `fleet` answers control requests, and reads cancellations and pauses.
 //! - `host`, `peers` and `rate_limit` help decide whether a task may start.
 //! - `reporter` and `monitoring` render events and `counters`.
 //!
@@ -14,17 +15,16 @@
 
 mod admin;
 mod args;
-mod cancelled;
 mod config;
 mod connection;
 pub mod core;
 mod counters;
 mod event_loop;
 mod executor;
+mod fleet;
 mod host;
 mod inbox;
 mod monitoring;
-mod paused_mark;
 mod peers;
 mod publishing;
 mod rate_limit;

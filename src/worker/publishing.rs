@@ -5,7 +5,7 @@
 //! reported only after its confirm, so the worker can then safely acknowledge the original task.
 
 use super::core::{Outgoing, PublishOutcome};
-use super::inbox::Outbox;
+use super::inbox::{Incoming, Outbox};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, refusal, spawn};
 use crate::publisher::core::{Config, Core, Input, Notice, Scope, Sent, Size, Upkeep};
@@ -147,6 +147,7 @@ impl Relay {
     }
 
     fn limit_reached(&mut self, fault: &Fault) {
+        self.outbox.send(Incoming::LimitReached(fault.clone()));
         if !self.has_reported_limit {
             self.has_reported_limit = true;
             self.outbox

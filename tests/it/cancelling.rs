@@ -44,7 +44,7 @@ fn tasks_that_wait_are_delayed_or_are_to_be_retried_do_not_run() {
     sent(broker, queue, &["second"]);
     worker(broker, queue, &["--cancel", &first, &late, &failed])
         .expect(0)
-        .says("3 tasks cancelled");
+        .says("recorded the cancellation of 3 task IDs");
     let mut working = env::worker_with(broker, queue, &[], &env::words(&["true"]));
     for _ in 0..3 {
         working.event("cancelled");
@@ -128,8 +128,6 @@ fn what_is_sent_or_replayed_after_a_cancellation_runs() {
     worker(broker, queue, &options).expect(0);
     sent(broker, queue, &["--id", "job", "first"]);
     worker(broker, queue, &["--cancel", "job", &letter]).expect(0);
-    // Times are told in seconds.
-    std::thread::sleep(Duration::from_secs(1));
     sent(broker, queue, &["--id", "job", "second"]);
     worker(broker, queue, &["--replay-dead"]).expect(0);
     assert_eq!(

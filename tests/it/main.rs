@@ -44,6 +44,9 @@ mod tls;
 /// Ctrl+C, SIGTERM, `--grace`, and a stdout that nobody reads.
 mod stopping;
 
+/// Pausing, resizing and stopping workers, and cancelling tasks, from another terminal.
+mod steering;
+
 /// Ctrl+C and SIGTERM while one task is sent.
 mod interrupting;
 

@@ -9,12 +9,16 @@
 use crate::amqp::{Delivery, Properties};
 use crate::control::message;
 use crate::queues::Cancelled;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
 const BATCH_HEADER: &str = "task-batch";
 const JSON_MARKER: &str = "-";
 const IDS_PER_MESSAGE: usize = 1000;
-const MAX_JSON_BYTES: usize = 1 << 20;
+
+/// Fits any body that can be a command-line argument, in base64.
+const MAX_JSON_BYTES: usize = 4 << 20;
 
 /// One change to the state that all workers of a queue share.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +52,7 @@ pub struct Pause {
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "record", rename_all = "kebab-case")]
 enum Json {
+    CancelBody { body_base64: String },
     Pause { host: String },
     Resume,
 }
@@ -71,6 +76,11 @@ impl Record {
                 .map(|ids| (properties.clone(), ids.join("\0").into_bytes()))
                 .collect(),
             Change::Cancel(Cancelled::Batch(id)) => vec![(batch(id), Vec::new())],
+            Change::Cancel(Cancelled::Bodies(bodies)) => bodies
+                .iter()
+                .map(|body| BASE64_STANDARD.encode(body))
+                .flat_map(|body_base64| json(Json::CancelBody { body_base64 }))
+                .collect(),
             Change::Pause { host } => json(Json::Pause { host: host.clone() }),
             Change::Resume => json(Json::Resume),
         };
@@ -93,6 +103,10 @@ impl Record {
                 Json::Pause { mut host } => {
                     message::truncate(&mut host);
                     Change::Pause { host }
+                }
+                Json::CancelBody { body_base64 } => {
+                    let body = BASE64_STANDARD.decode(body_base64).ok()?;
+                    Change::Cancel(Cancelled::Bodies(vec![body]))
                 }
                 Json::Resume => Change::Resume,
             },

@@ -1,9 +1,16 @@
-//! `worker cancel`.
+//! `worker cancel`, and the flags `--cancel` and `--cancel-batch`.
+
+mod id_list;
 
 use super::config::Config;
-use crate::base::{Fault, Kind, counted, interruptible};
+use super::recording::{record, unconfirmed, worker_name};
+use crate::base::{Fault, counted, escape, interruptible};
+use crate::control::Survey;
+use crate::control::stream::Change;
 use crate::output::Report;
 use crate::queues::Cancelled;
+use crate::task;
+use id_list::IdList;
 use serde_json::json;
 use std::io;
 
@@ -16,65 +23,131 @@ pub enum CancelTarget {
     Bodies(Vec<Vec<u8>>),
 }
 
+/// How the user has asked for the cancellation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CancelSyntax {
+    Subcommand,
+    /// Scripts rely on the flags' stdout, so terminated tasks are listed on stderr.
+    Flag,
+}
+
 /// Whether `text` has the form of a batch ID.
 pub fn is_batch_id(text: &str) -> bool {
     text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Tells all workers that these tasks are not to be done.
-///
-/// # Errors
-/// [`Kind::Queue`] if there is no such work queue: its name may be wrong.
-pub(super) fn run(config: &Config, target: CancelTarget, report: &mut Report) -> Result<(), Fault> {
-    let mut tasks = match target {
-        CancelTarget::Ids(ids) => Cancelled::Ids(ids),
-        CancelTarget::Batch(batch) => Cancelled::Batch(batch),
-        CancelTarget::Bodies(_) => {
-            return Err(Fault::new(Kind::Other, "--body is not supported yet"));
+/// Records the cancellation, and reports the running tasks that it has terminated.
+pub(super) fn run(
+    config: &Config,
+    target: CancelTarget,
+    syntax: CancelSyntax,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let (subject, fields, tasks) = match target {
+        CancelTarget::Ids(arguments) => {
+            let ids = collect_ids(config, arguments)?;
+            warn_of_batch_id(&ids, syntax, report);
+            let subject = counted(ids.count as u64, "task ID");
+            (
+                subject,
+                json!({ "tasks": ids.count }),
+                Cancelled::Ids(ids.spellings),
+            )
         }
-    };
-    if let Cancelled::Ids(ids) = &mut tasks {
-        if *ids == ["-"] {
-            *ids = interruptible(config.interrupt(), read_ids)?;
-        }
-        if let Some(mark) = ids.iter().find(|id| is_batch_id(id)) {
-            report.warn(&format!(
-                "`{mark}` looks like a batch; --cancel-batch cancels all of its tasks"
-            ));
-        }
-    }
-    let queue = &config.queue.name;
-    let is_none = matches!(&tasks, Cancelled::Ids(ids) if ids.is_empty());
-    config.connect(report, |mut connection| {
-        config.existing_queue(&mut connection)?;
-        if !is_none {
-            tasks.tell(&mut connection, queue)?;
-        }
-        // All is confirmed.
-        let _ = connection.close();
-        Ok(())
-    })?;
-    let (what, fields) = match &tasks {
-        Cancelled::Ids(ids) => (
-            counted(ids.len() as u64, "task"),
-            json!({ "tasks": ids.len() }),
+        CancelTarget::Batch(batch) => (
+            format!("batch {batch}"),
+            json!({ "batch": batch }),
+            Cancelled::Batch(batch),
         ),
-        Cancelled::Batch(mark) => (format!("batch {mark}"), json!({ "batch": mark })),
+        CancelTarget::Bodies(bodies) => {
+            let subject = match bodies.as_slice() {
+                [body] => format!("body `{}`", task::line(body)),
+                _ => format!("{} bodies", bodies.len()),
+            };
+            (
+                subject,
+                json!({ "bodies": bodies.len() }),
+                Cancelled::Bodies(bodies),
+            )
+        }
     };
+    let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
+    let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
+    if tasks == Cancelled::Ids(Vec::new()) {
+        config.connect(report, |mut connection| {
+            config.existing_queue(&mut connection)
+        })?;
+        report.silent("cancel", || fields);
+        report.note("no IDs were given, so nothing was cancelled");
+        return Ok(());
+    }
+    let survey = record(config, &Change::Cancel(tasks), report)?;
     report.silent("cancel", || fields);
     report.flush();
     report.note(&format!(
-        "{what} cancelled in queue `{queue}`; workers end what runs, and begin none of the rest"
+        "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",
+        config.queue.name
     ));
+    let terminated = survey.map_or(0, |survey| report_replies(&survey, syntax, report));
+    if needs_hint && terminated == 0 {
+        report.note("this matches task IDs only; to match a body, use `worker cancel --body TEXT`");
+    }
     Ok(())
 }
 
-/// The lines of stdin.
-fn read_ids() -> Result<Vec<String>, Fault> {
-    let text = io::read_to_string(io::stdin()).map_err(|error| {
-        let text = format!("cannot read IDs from stdin: {error}");
-        Fault::new(Kind::InputOutput, text)
-    })?;
-    let ids = text.lines().filter(|id| !id.is_empty());
-    Ok(ids.map(str::to_owned).collect())
+/// The IDs among `arguments`, and those on stdin if one argument is `-`.
+fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fault> {
+    let mut ids = IdList::default();
+    if arguments.iter().any(|argument| argument == "-") {
+        arguments.retain(|argument| argument != "-");
+        ids = interruptible(config.interrupt(), || id_list::read(io::stdin().lock()))?;
+    }
+    ids.count += arguments.len();
+    ids.spellings.extend(arguments);
+    Ok(ids)
+}
+
+fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
+    let option = match syntax {
+        CancelSyntax::Subcommand => "--batch",
+        CancelSyntax::Flag => "--cancel-batch",
+    };
+    if let Some(batch) = ids.spellings.iter().find(|id| is_batch_id(id)) {
+        report.warn(&format!(
+            "`{batch}` looks like a batch; {option} cancels all of its tasks"
+        ));
+    }
+}
+
+/// Lists the terminated tasks, and returns their number.
+fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) -> usize {
+    let mut count = 0;
+    for reply in &survey.replies {
+        let worker = &reply.status;
+        for task in &reply.terminated {
+            let line = format!(
+                "terminated on {}: {} ({})",
+                worker_name(worker),
+                task::line(task.body.as_bytes()),
+                escape(task.id.as_bytes())
+            );
+            let fields =
+                json!({ "id": task.id, "body": task.body, "host": worker.host, "pid": worker.pid });
+            match syntax {
+                CancelSyntax::Subcommand => report.event("terminated", || Some(line), || fields),
+                CancelSyntax::Flag => report.note(&line),
+            }
+            count += 1;
+        }
+    }
+    report.flush();
+    match unconfirmed(survey) {
+        0 if count == 0 => report.note("no running task was terminated"),
+        0 => {}
+        consumers => report.warn(&format!(
+            "{} did not confirm the cancellation and may still run these tasks",
+            counted(consumers, "consumer")
+        )),
+    }
+    count
 }

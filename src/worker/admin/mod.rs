@@ -6,12 +6,13 @@ mod dead;
 mod delete;
 mod observe;
 mod purge;
+mod recording;
 mod status;
 mod status_line;
 mod steer;
 mod wait;
 
-pub use cancel::{CancelTarget, is_batch_id};
+pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
 pub use steer::Steering;
@@ -28,7 +29,7 @@ pub enum Action {
     /// The one line of `--status`.
     StatusLine(Refresh),
     Steer(Steering),
-    Cancel(CancelTarget),
+    Cancel(CancelTarget, CancelSyntax),
     SummarizeDead(Selection),
     ListDead(Selection),
     ReplayDead(Selection),
@@ -44,7 +45,7 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
         Action::StatusLine(refresh) => status_line::run(config, refresh, report),
         Action::Steer(steering) => steer::run(config, &steering, report),
-        Action::Cancel(target) => cancel::run(config, target, report),
+        Action::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
         Action::SummarizeDead(selection) => dead::summarize(config, &selection, report),
         Action::ListDead(selection) => dead::list(config, &selection, report),
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),

@@ -1,9 +1,11 @@
 //! The subcommands of `worker`.
 
 use crate::cli::positive;
+use crate::control::Target;
 use crate::task::ShortString;
 use crate::worker::admin::{
-    Action, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering, is_batch_id,
+    Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
+    is_batch_id,
 };
 use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
@@ -117,7 +119,7 @@ pub enum DeadCommand {
 pub struct TargetArgs {
     /// Only the workers on HOST, or the one with this PID; may be repeated
     #[arg(long = "worker", value_name = "HOST[:PID]")]
-    workers: Vec<String>,
+    workers: Vec<Target>,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -184,7 +186,7 @@ impl AdminCommand {
                 workers: target.workers,
             }),
             Self::Stop(TargetArgs { workers }) => Action::Steer(Steering::Stop { workers }),
-            Self::Cancel(args) => Action::Cancel(args.into_target()),
+            Self::Cancel(args) => Action::Cancel(args.into_target(), CancelSyntax::Subcommand),
             Self::Dead { command, selection } => {
                 let selection = Selection {
                     ids: selection.ids,

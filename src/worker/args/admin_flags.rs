@@ -1,7 +1,7 @@
 //! The flags that preceded the subcommands. Scripts use them, but the help does not list them.
 
 use super::admin::{batch_id, consent, refresh, task_id};
-use crate::worker::admin::{Action, CancelTarget, Selection};
+use crate::worker::admin::{Action, CancelSyntax, CancelTarget, Selection};
 use clap::Args;
 
 #[derive(Args, Clone, Debug)]
@@ -68,9 +68,12 @@ impl AdminFlags {
         } else if self.drop_dead {
             Action::DropDead(selection, consent(self.yes))
         } else if self.cancel.is_empty() {
-            Action::Cancel(CancelTarget::Batch(self.cancel_batch.clone()?))
+            Action::Cancel(
+                CancelTarget::Batch(self.cancel_batch.clone()?),
+                CancelSyntax::Flag,
+            )
         } else {
-            Action::Cancel(CancelTarget::Ids(self.cancel.clone()))
+            Action::Cancel(CancelTarget::Ids(self.cancel.clone()), CancelSyntax::Flag)
         })
     }
 }

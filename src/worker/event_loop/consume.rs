@@ -6,7 +6,6 @@ use super::actions::Transition;
 use crate::amqp::connector::Connecting;
 use crate::amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use crate::base::{Backoff, Fault};
-use crate::worker::cancelled::Listening;
 use crate::worker::connection::{QueueConnection, Subscription};
 use crate::worker::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
 use crate::worker::inbox::Incoming;
@@ -34,7 +33,9 @@ impl EventLoop<'_> {
                     let fault = connection.diagnose(fault);
                     self.reconnector.disconnected(fault.clone());
                     self.statistics.forget_queue_length();
-                    self.input(Input::ConnectionLost(fault));
+                    self.input(Input::ConnectionLost(fault.clone()));
+                    self.fleet.disconnected();
+                    self.check_limit(&fault);
                 }
             }
         }
@@ -45,6 +46,7 @@ impl EventLoop<'_> {
         let mut attempt_timer = never();
         let mut progress = never();
         loop {
+            self.tick_fleet();
             while let Some(transition) = self.execute_without_consumer() {
                 match transition {
                     Transition::Connect => match self.reconnector.exhausted() {
@@ -96,9 +98,8 @@ impl EventLoop<'_> {
         }
         let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
         let mut channel = self.open_channel(&mut connection)?;
-        let before = self.listening.take();
-        self.listening = Listening::begin(self.config, &self.outbox, connection.amqp(), before)?;
-        self.awaited_listener = self.listening.as_ref().map(|new| new.number);
+        self.fleet.connected(connection.amqp(), self.queue_type);
+        self.apply_fleet_effects();
         loop {
             match self.run_consumer(&mut connection, &channel)? {
                 Transition::Exit(exit) => return Ok(exit),
@@ -114,6 +115,11 @@ impl EventLoop<'_> {
     fn open_channel(&mut self, connection: &mut QueueConnection) -> Result<Channel, Fault> {
         let (channel, known) = connection.open_channel()?;
         self.queue_type = connection.queue_type();
+        if known.was_created && !self.config.core.is_simulated && !self.core.has_consumed() {
+            let queue = &self.config.queue.name;
+            self.reporter
+                .note(&format!("created queue `{queue}`, which did not exist"));
+        }
         self.input(connection.opened(known));
         Ok(channel)
     }
@@ -143,6 +149,7 @@ impl EventLoop<'_> {
             self.on_consumer_event(&mut subscription, event)?;
             self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
             self.drain_inbox();
+            self.tick_fleet();
         }
     }
 
@@ -193,10 +200,7 @@ impl EventLoop<'_> {
         event: ConsumerEvent<Incoming>,
     ) -> Result<(), Fault> {
         match event {
-            ConsumerEvent::Delivery(delivery) => {
-                self.await_cancellations();
-                self.on_delivery(delivery);
-            }
+            ConsumerEvent::Delivery(delivery) => self.on_delivery(delivery),
             ConsumerEvent::Inbox(incoming) => self.receive(incoming),
             ConsumerEvent::Timeout => self.input(Input::Time),
             ConsumerEvent::Ended(fault) => return Err(fault),
@@ -205,16 +209,6 @@ impl EventLoop<'_> {
             )),
         }
         Ok(())
-    }
-
-    /// Delays the first task until earlier cancellations are known.
-    fn await_cancellations(&mut self) {
-        let is_known = |this: &Self| this.awaited_listener.is_none() || this.core.is_stopping();
-        if !is_known(self) && !self.wait_until(Duration::from_secs(10), is_known) {
-            self.awaited_listener = None;
-            let text = "the broker does not say which tasks are cancelled; some may run";
-            self.reporter.warn(text);
-        }
     }
 
     pub(super) fn on_delivery(&mut self, delivery: Delivery) {

@@ -5,6 +5,7 @@
 //!
 //! - `consume` holds the nested loops over connections, channels and consumers.
 //! - `actions` executes what the core decides.
+//! - `steering` applies control requests, cancellations and pauses.
 //! - `observe` feeds the reporter, monitoring and `worker status`.
 //! - `preflight` and `shutdown` run before the first task and after the last.
 
@@ -13,15 +14,15 @@ mod consume;
 mod observe;
 mod preflight;
 mod shutdown;
+mod steering;
 
-use super::cancelled::Listening;
 use super::config::Config;
-use super::core::{HoldCause, Input, Moment, Worker};
+use super::core::{Ack, HoldCause, Input, Moment, Worker};
 use super::executor::Executor;
+use super::fleet::{Fleet, FleetConfig};
 use super::host;
 use super::inbox::{Incoming, Outbox};
 use super::monitoring::Monitoring;
-use super::paused_mark::PausedMark;
 use super::peers::Peers;
 use super::publishing::Publishing;
 use super::rate_limit::RateLimiter;
@@ -49,10 +50,7 @@ pub struct EventLoop<'a> {
     reporter: Reporter<'a>,
     monitoring: Monitoring,
     statistics: Statistics,
-    outbox: Outbox,
-    paused_mark: Option<PausedMark>,
-    listening: Option<Listening>,
-    awaited_listener: Option<u64>,
+    fleet: Fleet,
 }
 
 impl<'a> EventLoop<'a> {
@@ -87,6 +85,13 @@ impl<'a> EventLoop<'a> {
             ack: config.core.ack,
             dot: config.core.is_simulated.then_some(config.dot),
         };
+        let fleet_config = FleetConfig {
+            connector: connector.clone(),
+            queue: queue.name.clone(),
+            declare: queue.declare,
+            host: config.core.host.clone(),
+            obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
+        };
         let statistics = Statistics::new();
         Ok(Self {
             config,
@@ -106,10 +111,9 @@ impl<'a> EventLoop<'a> {
             reporter: Reporter::new(reporter_settings, report),
             monitoring,
             statistics,
-            outbox,
-            paused_mark: None,
-            listening: None,
-            awaited_listener: None,
+            fleet: Fleet::new(fleet_config, move |notice| {
+                outbox.send(Incoming::Fleet(notice))
+            }),
         })
     }
 
@@ -140,12 +144,10 @@ impl<'a> EventLoop<'a> {
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));
                 self.set_concurrency(slots.unwrap_or(NonZeroU16::MIN));
             }
-            Incoming::StatusRequest(reply) => {
-                // The requester may have given up waiting.
-                let _ = reply.send(self.status());
-            }
-            Incoming::CaughtUp(by) => {
-                self.awaited_listener.take_if(|number| *number == by);
+            Incoming::LimitReached(fault) => self.check_limit(&fault),
+            Incoming::Fleet(notice) => {
+                self.fleet.handle(notice);
+                self.apply_fleet_effects();
             }
             Incoming::Finished(_) => {}
         }
@@ -187,6 +189,7 @@ impl<'a> EventLoop<'a> {
             self.core.wakes_at(),
             self.executor.wakes_at(),
             self.monitoring.wakes_at(),
+            self.fleet.wakes_at(),
             self.next_redraw(),
         ];
         let earliest = timers.into_iter().flatten().min();

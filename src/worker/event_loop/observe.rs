@@ -8,7 +8,6 @@ use crate::worker::connection::Subscription;
 use crate::worker::core::{Event, Job, Outcome, TaskEvent, messages};
 use crate::worker::counters::{Counters, Throughput};
 use crate::worker::monitoring::Snapshot;
-use crate::worker::paused_mark;
 use crate::worker::reporter::Progress;
 use crate::worker::slots::RunOutput;
 use std::collections::BTreeSet;
@@ -85,10 +84,10 @@ impl EventLoop<'_> {
                     self.reporter.reconnected(broker, outage);
                 }
             }
-            Event::Paused { .. } => self.paused_mark = paused_mark::set(self.config),
-            Event::Draining { .. } => self.paused_mark = None,
+            Event::Paused { .. } => self.fleet.mark_paused(true),
+            Event::Draining { .. } => self.fleet.mark_paused(false),
             Event::Resumed => {
-                self.paused_mark = None;
+                self.fleet.mark_paused(false);
                 self.statistics.throughput.reset();
             }
             Event::CircuitClosed { .. } => self.statistics.throughput.reset(),

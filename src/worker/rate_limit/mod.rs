@@ -7,7 +7,7 @@
 mod lock;
 
 use super::core::Input;
-use super::inbox::Outbox;
+use super::inbox::{Incoming, Outbox};
 use crate::amqp::Connection;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Backoff, Fault, Kind, spawn};
@@ -123,6 +123,7 @@ impl Pacer {
             };
             // Optional features give up their connections and queues when they learn of a limit.
             let may_pass = if fault.is_limit() {
+                self.outbox.send(Incoming::LimitReached(fault.clone()));
                 limit_retries -= 1;
                 limit_retries > 0
             } else {

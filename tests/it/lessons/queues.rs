@@ -10,6 +10,7 @@ fn lesson_9_a_queue_with_other_properties_is_refused() {
     let broker = env::shared();
     for (kind, why) in [
         (Kind::Priorities(5), "has `x-max-priority` set to 5"),
+        (Kind::Priorities(4), "use --max-priority 4"),
         (Kind::Full(3), "use --no-declare to use it as it is"),
     ] {
         refuse_both(broker, &Admin::with_queue(broker, "differs", kind), why);

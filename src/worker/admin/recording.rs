@@ -1,0 +1,76 @@
+//! Stores a cancellation, pause or resume, and waits for the running workers to confirm it.
+
+use super::config::Config;
+use crate::amqp::Connection;
+use crate::base::{Fault, Kind, Limit, escape};
+use crate::control::stream::{Appended, Change, append};
+use crate::control::{Client, Request, Resource, Survey, WorkerStatus};
+use crate::output::Report;
+use crate::queues::IndexWriter;
+use std::time::Duration;
+
+/// How long a command waits for the next reply while some are missing.
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Stores `change` durably. Returns the workers' replies, or `None` if they could not be asked.
+pub(super) fn record(
+    config: &Config,
+    change: &Change,
+    report: &Report,
+) -> Result<Option<Survey>, Fault> {
+    let queue = &config.queue.name;
+    let (appended, connection) = config.connect(report, |mut connection| {
+        config.existing_queue(&mut connection)?;
+        let appended = append_making_room(config, &mut connection, change)?;
+        Ok((appended, connection))
+    })?;
+    let mut client =
+        Client::new(config.connector.clone(), queue.clone()).with_connection(connection);
+    let survey = client.broadcast(
+        &Request::Refresh {
+            record: appended.id,
+        },
+        REPLY_TIMEOUT,
+    );
+    config.sleep_until(appended.final_at)?;
+    match survey {
+        Ok(survey) => Ok(Some(survey)),
+        Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
+        Err(fault) => {
+            report.note(&format!(
+                "workers will notice within five seconds, but cannot be asked to confirm: {fault}"
+            ));
+            Ok(None)
+        }
+    }
+}
+
+/// Appends `change`. If `max-queues` leaves no room for the stream, optional queues are released first.
+fn append_making_room(
+    config: &Config,
+    connection: &mut Connection,
+    change: &Change,
+) -> Result<Appended, Fault> {
+    let queue = &config.queue.name;
+    match append(connection, queue, change.clone()) {
+        Err(fault) if fault.limit() == Some(Limit::Queues) => {}
+        result => return result,
+    }
+    IndexWriter::new(&config.connector, &config.queue).release();
+    let request = Request::Release {
+        resource: Resource::Queues,
+    };
+    // If this fails, the second attempt reports the limit.
+    let _ = Client::new(config.connector.clone(), queue.clone()).broadcast(&request, REPLY_TIMEOUT);
+    append(connection, queue, change.clone())
+}
+
+/// How many consumers did not reply, or could not read the record.
+pub(super) fn unconfirmed(survey: &Survey) -> u64 {
+    survey.silent + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
+}
+
+/// `HOST:PID`, escaped.
+pub(super) fn worker_name(worker: &WorkerStatus) -> String {
+    format!("{}:{}", escape(worker.host.as_bytes()), worker.pid)
+}

@@ -1,0 +1,155 @@
+//! The thread that reads the stream of cancellations and pauses.
+
+use super::notice::{Notice, Notify, StreamNews};
+use crate::amqp::Connection;
+use crate::amqp::connector::Connector;
+use crate::base::{
+    Backoff, Cancellation, Fault, Kind, WhenCancelled, cancellation, jittered, spawn,
+};
+use crate::control::stream::{self, Pause, Reader, Record};
+use crate::queues::QueueName;
+use crossbeam_channel::RecvTimeoutError;
+use std::time::Duration;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(200);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+
+/// The wait after a failure that only an administrator can fix.
+const PERMANENT_FAILURE_WAIT: Duration = Duration::from_secs(60);
+
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How the follower reaches the stream.
+pub enum Access {
+    /// Over a connection of its own. This is the default, since RabbitMQ 4.3 closes the whole
+    /// connection of a client that reads a stream too soon after a restart.
+    Dedicated,
+    /// Over the worker's consuming connection, when connections are scarce.
+    Shared(Box<Connection>),
+    /// Over a brief connection every few seconds, when channels are scarce.
+    Polling,
+}
+
+/// Whether retrying soon is pointless: the stream was deleted, or the user may not read it.
+pub fn is_permanent(fault: &Fault) -> bool {
+    is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::SetUp)
+}
+
+/// A stream that is still recovering also causes a 404, but a transient one.
+pub fn is_deleted(fault: &Fault) -> bool {
+    !fault.is_transient() && fault.reply().is_some_and(|reply| reply.code == 404)
+}
+
+/// Starts the thread, which ends when the returned handle is dropped.
+pub fn start(
+    connector: Connector,
+    queue: QueueName,
+    access: Access,
+    generation: u64,
+    notify: Notify,
+) -> Result<Cancellation, Fault> {
+    let (handle, stop) = cancellation();
+    let follower = Follower {
+        connector,
+        queue,
+        generation,
+        notify,
+        stop,
+        backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+        last_node: None,
+    };
+    spawn("stream", move || follower.run(access))?;
+    Ok(handle)
+}
+
+struct Follower {
+    connector: Connector,
+    queue: QueueName,
+    generation: u64,
+    notify: Notify,
+    stop: WhenCancelled,
+    backoff: Backoff,
+    /// The next attempt prefers another node, which may have the replica that this one lacks.
+    last_node: Option<String>,
+}
+
+impl Follower {
+    fn run(mut self, mut access: Access) {
+        loop {
+            let result = match &mut access {
+                Access::Dedicated => self.with_own_connection(Self::follow),
+                Access::Shared(connection) => self.follow(connection),
+                Access::Polling => self.with_own_connection(Self::poll),
+            };
+            let wait = match &result {
+                Ok(()) => POLL_INTERVAL,
+                Err(fault) if is_permanent(fault) => PERMANENT_FAILURE_WAIT,
+                Err(_) => self.backoff.step(),
+            };
+            if let Err(fault) = result {
+                self.report(StreamNews::Unreadable(fault));
+            }
+            if self.stop.recv_timeout(jittered(wait)) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
+        }
+    }
+
+    fn with_own_connection(
+        &mut self,
+        read: fn(&mut Self, &mut Connection) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let mut connection = self
+            .connector
+            .begin(self.last_node.as_deref(), Ok, |_| {})?;
+        self.last_node = Some(connection.address().to_owned());
+        let result = read(self, &mut connection).map_err(|fault| connection.diagnose(fault));
+        // Nothing depends on a clean close.
+        let _ = connection.close();
+        result
+    }
+
+    /// Reports the stored records, and then new ones until the follower is stopped.
+    fn follow(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        let channel = connection.channel()?;
+        let mut pause = None;
+        let mut reader = Reader::replay(connection, &channel, &self.queue, |record| {
+            self.forward(record, &mut pause)
+        })?;
+        self.backoff.reset();
+        loop {
+            self.report(StreamNews::UpToDate(pause.clone()));
+            match reader.next(&self.stop)? {
+                Some(record) => self.forward(record, &mut pause),
+                None => return Ok(()),
+            }
+        }
+    }
+
+    /// Reports the stored records once.
+    fn poll(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        if !stream::exists(&connection.channel()?, &self.queue)? {
+            self.report(StreamNews::Absent);
+            return Ok(());
+        }
+        self.report(StreamNews::Exists);
+        let channel = connection.channel()?;
+        let mut pause = None;
+        Reader::replay(connection, &channel, &self.queue, |record| {
+            self.forward(record, &mut pause)
+        })?;
+        self.backoff.reset();
+        self.report(StreamNews::UpToDate(pause));
+        Ok(())
+    }
+
+    fn forward(&self, record: Record, pause: &mut Option<Pause>) {
+        record.update(pause);
+        self.report(StreamNews::Record(record));
+    }
+
+    fn report(&self, news: StreamNews) {
+        let generation = self.generation;
+        (self.notify)(Notice::Stream { generation, news });
+    }
+}

@@ -1,0 +1,143 @@
+//! The thread that publishes control messages.
+//!
+//! An alarm blocks a connection that publishes, acknowledgements included. The responder therefore
+//! opens a connection of its own, and closes it when requests stop coming.
+
+use super::notice::{Notice, Notify, ReplyAddress};
+use crate::amqp::connector::Connector;
+use crate::amqp::{Channel, Connection, Properties};
+use crate::base::{Backoff, Fault, spawn};
+use crate::control::{Request, names};
+use crate::queues::QueueName;
+use crossbeam_channel::{Receiver, Sender, bounded};
+use std::thread;
+use std::time::Duration;
+
+/// Longer than the interval of `worker status --watch`, which thus reuses the connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A broker limit may refuse the first attempts, until other threads have released their resources.
+const ATTEMPTS: usize = 3;
+
+/// Messages beyond this backlog are dropped, and the worker counts as silent.
+const MAX_BACKLOG: usize = 256;
+
+pub enum Job {
+    Reply {
+        to: ReplyAddress,
+        body: Vec<u8>,
+    },
+    /// Send a request to all workers, expecting no reply.
+    Broadcast(Request),
+    /// Close the connection now.
+    Disconnect,
+    /// Flush earlier replies, and report [`Notice::StopAcknowledged`].
+    AcknowledgeStop,
+}
+
+/// Starts the thread, which ends when the returned sender is dropped.
+pub fn start(
+    connector: Connector,
+    queue: &QueueName,
+    notify: Notify,
+) -> Result<Sender<Job>, Fault> {
+    let (sender, jobs) = bounded(MAX_BACKLOG);
+    let responder = Responder {
+        connector,
+        exchange: names::exchange(queue),
+        notify,
+        open: None,
+    };
+    spawn("responder", move || responder.run(&jobs))?;
+    Ok(sender)
+}
+
+struct Responder {
+    connector: Connector,
+    exchange: String,
+    notify: Notify,
+    open: Option<(Connection, Channel)>,
+}
+
+impl Responder {
+    fn run(mut self, jobs: &Receiver<Job>) {
+        while let Ok(first) = jobs.recv() {
+            self.perform(first);
+            while let Ok(job) = jobs.recv_timeout(IDLE_TIMEOUT) {
+                self.perform(job);
+            }
+            self.disconnect();
+        }
+    }
+
+    fn perform(&mut self, job: Job) {
+        match job {
+            Job::Reply { to, body } => {
+                let properties = Properties::default().with_correlation_id(to.correlation_id);
+                self.publish("", &to.routing_key, &properties, &body);
+            }
+            Job::Broadcast(request) => {
+                let exchange = self.exchange.clone();
+                self.publish(&exchange, "", &Properties::default(), &request.encode());
+                self.disconnect();
+            }
+            Job::Disconnect => self.disconnect(),
+            Job::AcknowledgeStop => {
+                self.disconnect();
+                (self.notify)(Notice::StopAcknowledged);
+            }
+        }
+    }
+
+    fn publish(&mut self, exchange: &str, key: &str, properties: &Properties, body: &[u8]) {
+        let mut backoff = Backoff::default();
+        for _ in 0..ATTEMPTS {
+            let result = self.channel().and_then(|channel| {
+                channel.burst(PUBLISH_TIMEOUT).publish_through(
+                    exchange,
+                    key,
+                    properties.clone(),
+                    body,
+                )
+            });
+            let Err(fault) = result else {
+                return;
+            };
+            self.disconnect();
+            if !fault.is_transient() {
+                return;
+            }
+            (self.notify)(Notice::Failed(fault));
+            thread::sleep(backoff.step());
+        }
+    }
+
+    fn channel(&mut self) -> Result<&Channel, Fault> {
+        let open = match self
+            .open
+            .take()
+            .filter(|(connection, _)| connection.is_alive())
+        {
+            Some(open) => open,
+            None => self.connect()?,
+        };
+        let (_, channel) = self.open.insert(open);
+        Ok(channel)
+    }
+
+    fn connect(&self) -> Result<(Connection, Channel), Fault> {
+        let mut connection = self.connector.begin(None, Ok, |_| {})?;
+        let channel = connection.channel()?;
+        Ok((connection, channel))
+    }
+
+    fn disconnect(&mut self) {
+        if let Some((mut connection, channel)) = self.open.take() {
+            // Closing the channel waits until the broker has routed its messages.
+            drop(channel);
+            let _ = connection.close();
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Decides whether tasks must wait for the stream of cancellations and pauses. No I/O.
+
+use std::time::{Duration, Instant};
+
+/// How long tasks wait for the broker to say whether there is a stream.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long tasks wait for a stream that exists but cannot be read.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// What the worker knows about the stream.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StreamState {
+    /// Tasks wait until the broker says whether the stream exists.
+    Probing {
+        deadline: Instant,
+    },
+    /// No stream is known to exist.
+    Absent,
+    /// Tasks wait until the stream has been read.
+    Reading {
+        deadline: Instant,
+    },
+    UpToDate,
+    /// The stream cannot be read, and tasks run regardless.
+    Unavailable,
+}
+
+impl StreamState {
+    pub fn probing(now: Instant) -> Self {
+        Self::Probing {
+            deadline: now + PROBE_TIMEOUT,
+        }
+    }
+
+    pub fn reading(now: Instant) -> Self {
+        Self::Reading {
+            deadline: now + READ_TIMEOUT,
+        }
+    }
+
+    /// Until when tasks wait; `None` if they may start.
+    pub fn deadline(self) -> Option<Instant> {
+        match self {
+            Self::Probing { deadline } | Self::Reading { deadline } => Some(deadline),
+            Self::Absent | Self::UpToDate | Self::Unavailable => None,
+        }
+    }
+
+    pub fn is_known_to_exist(self) -> bool {
+        !matches!(self, Self::Probing { .. } | Self::Absent)
+    }
+
+    /// The state after a temporary failure. Repeated failures do not extend the wait.
+    pub fn after_failure(self, now: Instant) -> Self {
+        match self {
+            Self::UpToDate => Self::reading(now),
+            Self::Probing { .. } => Self::Absent,
+            Self::Absent | Self::Reading { .. } | Self::Unavailable => self,
+        }
+    }
+
+    /// The state in which tasks run regardless, once the deadline has passed.
+    pub fn expired(self, now: Instant) -> Option<Self> {
+        match self {
+            Self::Probing { deadline } if now >= deadline => Some(Self::Absent),
+            Self::Reading { deadline } if now >= deadline => Some(Self::Unavailable),
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_stream_holds_tasks_for_one_minute_in_total() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let state = StreamState::UpToDate
+            .after_failure(at(0))
+            .after_failure(at(50));
+        assert_eq!(state.expired(at(59)), None);
+        let state = state.expired(at(60)).unwrap();
+        assert_eq!(state.after_failure(at(70)).deadline(), None);
+    }
+}

@@ -1,0 +1,96 @@
+//! Declares and deletes the queues that the listener consumes from.
+
+use crate::amqp::Channel;
+use crate::amqp::connector::Connector;
+use crate::base::Fault;
+use crate::control::names;
+use crate::queues::{QueueName, QueueType, inspect_briefly};
+use std::collections::BTreeSet;
+
+pub struct Topology {
+    connector: Connector,
+    queue: QueueName,
+    request_queue: String,
+    /// The work is expected to survive the loss of a broker node.
+    may_be_clustered: bool,
+    /// Declared queues that outlive their consumer.
+    declared: BTreeSet<String>,
+    to_delete: BTreeSet<String>,
+}
+
+impl Topology {
+    pub fn new(connector: Connector, queue: QueueName) -> Self {
+        Self {
+            request_queue: names::new_request_queue(&queue),
+            connector,
+            queue,
+            may_be_clustered: false,
+            declared: BTreeSet::new(),
+            to_delete: BTreeSet::new(),
+        }
+    }
+
+    pub fn reconnected(&mut self, queue_type: Option<QueueType>) {
+        self.may_be_clustered =
+            queue_type == Some(QueueType::Quorum) || self.connector.endpoints.len() > 1;
+        // The broker may still hold the previous connection, and with it the exclusive queue.
+        self.declared.remove(&self.request_queue);
+        self.request_queue = names::new_request_queue(&self.queue);
+    }
+
+    pub fn request_queue(&self) -> &str {
+        &self.request_queue
+    }
+
+    pub fn declare_request_queue(&mut self, channel: &Channel) -> Result<String, Fault> {
+        let name = self.request_queue.clone();
+        let exchange = names::exchange(&self.queue);
+        channel.declare_exclusive_with(&name, &names::request_queue_arguments())?;
+        self.declared.insert(name.clone());
+        channel.declare_auto_delete_fanout(&exchange)?;
+        channel.bind(&name, &exchange)?;
+        Ok(name)
+    }
+
+    pub fn declare_roster(&self, channel: &Channel) -> Result<String, Fault> {
+        let name = names::roster(&self.queue);
+        self.check_node(&name)?;
+        channel.declare_auto_delete(&name, &names::counter_arguments())?;
+        Ok(name)
+    }
+
+    pub fn declare_paused_mark(&mut self, channel: &Channel) -> Result<String, Fault> {
+        let name = names::paused(&self.queue);
+        self.check_node(&name)?;
+        channel.declare(&name, &names::counter_arguments())?;
+        self.declared.insert(name.clone());
+        Ok(name)
+    }
+
+    /// Fails if the node of a shared queue is down. Declaring the queue would stall the listener's
+    /// channel for a minute, so a disposable connection goes first.
+    fn check_node(&self, queue: &str) -> Result<(), Fault> {
+        if !self.may_be_clustered {
+            return Ok(());
+        }
+        let mut connection = self.connector.begin(None, Ok, |_| {})?;
+        inspect_briefly(&connection, queue)?;
+        connection.close()
+    }
+
+    pub fn schedule_deletions(&mut self) {
+        self.to_delete.append(&mut self.declared);
+    }
+
+    pub fn has_deletions(&self) -> bool {
+        !self.to_delete.is_empty()
+    }
+
+    /// Deletes the scheduled queues. Each is tried once.
+    pub fn delete_scheduled(&mut self, channel: &Channel) -> Result<(), Fault> {
+        while let Some(queue) = self.to_delete.pop_first() {
+            channel.delete(&queue)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,58 @@
+//! `worker concurrency` and `worker stop`.
+
+use super::Job;
+use crate::env::{self, Gate};
+use rustix::process::Signal;
+
+#[test]
+fn slots_are_added_and_neither_shrinking_nor_stopping_kills_a_task() {
+    let (job, admin) = Job::new(env::shared());
+    let gate = Gate::new();
+    let mut worker = env::worker_with(env::shared(), &job.queue, &[], &gate.before("true"));
+    job.await_workers(1);
+    job.send(&["--each", "a", "b", "c", "d"]);
+    job.run(&["concurrency", "3"]).expect(0);
+    for _ in 0..3 {
+        worker.event("received");
+    }
+    let reply = &job
+        .run(&["concurrency", "1"])
+        .expect(0)
+        .events("concurrency")[0];
+    assert_eq!(reply["slots"], 1);
+    assert_eq!(reply["running"], 3);
+    job.run(&["stop"]).expect(0);
+    // Unlike a second TERM, a second request does not terminate the commands.
+    job.run(&["stop"]).expect(0);
+    gate.open();
+    assert_eq!(worker.ended().expect(0).events("done").len(), 3);
+    admin.wait_for_ready(1);
+}
+
+#[test]
+fn only_the_selected_worker_stops_and_a_frozen_one_is_reported() {
+    let (job, _admin) = Job::new(env::shared());
+    let mut selected = job.start(&[]);
+    let name = selected.event("waiting")["worker"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let mut other = job.consumer(&[]);
+    job.await_workers(2);
+    job.run(&["stop", "--worker", "elsewhere"])
+        .expect(1)
+        .says("no worker replied as `elsewhere`");
+    let replies = job
+        .run(&["stop", "--worker", &name])
+        .expect(0)
+        .events("stop");
+    assert_eq!(replies.len(), 1);
+    assert_eq!(replies[0]["pid"], selected.id());
+    selected.ended().expect(0);
+    job.send(&["x"]);
+    other.event("done");
+    other.signal(Signal::STOP);
+    job.run(&["stop"])
+        .expect(1)
+        .says("1 consumer did not reply");
+}
