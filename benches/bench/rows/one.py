@@ -75,7 +75,7 @@ def rows(_quick: bool) -> list[Row]:
         "celery": (3, 2),
     }
     near = [Contender(name, send(name, *sizes[name]), lacks.get(name, ""), name in {FRAMES, LIBRARY}) for name in sizes]
-    far = [Contender(name, send_far(name), lacks.get(name, ""), name in {FRAMES, LIBRARY}) for name in sizes]
+    far = [Contender(name, send_far(name), lacks.get(name, "")) for name in ["new_task", *lacks]]
     peers = [name for name in sizes if name not in {"new_task", FRAMES, LIBRARY}]
     return [
         Row(
