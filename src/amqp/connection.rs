@@ -3,9 +3,9 @@
 use super::channel::Channel;
 use super::watchdog::Watchdog;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
-use crate::base::{Fault, Kind};
+use crate::base::{Fault, Kind, escape, spawn};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, bounded, select};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -89,6 +89,33 @@ impl Connection {
             Ok(channel) => Ok(channel.aside()),
             Err(error) => Err(self.diagnose(error.into())),
         }
+    }
+
+    /// Like [`Connection::channel`], but aborts the connection if the broker blocks it meanwhile:
+    /// a blocked connection gets no reply until the alarm clears.
+    pub fn channel_unless_blocked(&mut self) -> Result<Channel, Fault> {
+        let (finished, when_finished) = bounded::<()>(0);
+        let (report_alarm, alarm) = bounded(1);
+        let blocked = self.blocked.clone();
+        let watchdog = Arc::clone(&self.watchdog);
+        spawn("alarm", move || {
+            select! {
+                recv(blocked) -> event => {
+                    if let Ok(ConnectionBlockedNotification::Blocked(reason)) = event {
+                        watchdog.abort();
+                        let _ = report_alarm.send(escape(reason.as_bytes()));
+                    }
+                }
+                recv(when_finished) -> _ => {}
+            }
+        })?;
+        let opened = self.channel();
+        drop(finished);
+        let Ok(reason) = alarm.recv() else {
+            return opened;
+        };
+        let text = format!("the broker has blocked the connection ({reason})");
+        Err(Fault::new(Kind::Lost, text))
     }
 
     /// Returns the most specific cause of a `fault` on this connection. amiquip reports a cause

@@ -43,6 +43,10 @@ impl<C: Client> Driver<'_, C> {
             // The connection will be dropped without a close handshake, so let the acks out first.
             await_write(connection, before);
         }
+        if exit.is_err() && self.core.is_blocked() {
+            // A blocked connection would never reply to closing the channel.
+            connection.give_up();
+        }
         drained?;
         if consumer.is_some() {
             if let Ok(Exit::Broken(fault)) = &mut exit {

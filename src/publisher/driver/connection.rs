@@ -27,7 +27,7 @@ impl<C: Client> Driver<'_, C> {
                 }
                 NextStep::Connect { pause, look_for } => {
                     let mut connector = self.connector.clone();
-                    connector.options.expected_queue = look_for;
+                    connector.options.expected_queue = look_for.filter(|_| !self.has_seen_alarm);
                     let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
                     if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
                         // Nothing else needs attention, so save the cost of starting a thread.
@@ -121,15 +121,43 @@ impl<C: Client> Driver<'_, C> {
                     needs_channel = true;
                     None
                 }
-                Exit::Abandoned => {
+                Exit::Abandoned | Exit::Blocked(_) => {
                     connection.give_up();
-                    return Ok(Exit::Abandoned);
+                    return Ok(exit);
                 }
             };
             notify_results(self.client, ResultEvent::ChannelClosed)?;
-            if let Some(exit) = fault.and_then(|fault| self.channel_failed(connection, fault)) {
+            let Some(fault) = fault else {
+                continue;
+            };
+            let needs_declaration = fault.kind == Kind::Queue;
+            if let Some(exit) = self.channel_failed(connection, fault) {
                 return Ok(exit);
             }
+            if needs_declaration {
+                if let Some(exit) = self.reserve_channel(connection) {
+                    return Ok(exit);
+                }
+            }
+        }
+    }
+
+    /// Opens the channel for declaring a queue that turned out to be missing or different.
+    ///
+    /// The first publish does not wait for that finding, and during an alarm it gets the connection
+    /// blocked. Only a new connection can then declare the queue.
+    fn reserve_channel(&self, connection: &mut Connection) -> Option<Exit> {
+        if self.core.is_blocked() {
+            let text = "the broker has blocked the connection";
+            return Some(Exit::Blocked(Fault::new(Kind::Lost, text)));
+        }
+        match connection.channel_unless_blocked() {
+            Ok(channel) => {
+                connection.spare = Some(channel);
+                None
+            }
+            Err(fault) if fault.reply().is_some() => Some(Exit::Broken(fault)),
+            Err(fault) => Some(Exit::Blocked(fault)),
         }
     }
 

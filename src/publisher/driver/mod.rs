@@ -48,6 +48,8 @@ enum Exit {
     Done,
     /// The channel or connection failed.
     Broken(Fault),
+    /// An alarm keeps the connection from opening a channel.
+    Blocked(Fault),
     /// The core wants another channel.
     Replaced,
     /// The core wants another connection.
@@ -70,6 +72,8 @@ pub struct Driver<'a, C: Client> {
     /// The delivery tag of the latest result on the current channel.
     last_result_tag: u64,
     queue_limit_refusals: u32,
+    /// Whether an alarm has cost a connection. From then on, queues are declared before publishing.
+    has_seen_alarm: bool,
 }
 
 impl<'a, C: Client> Driver<'a, C> {
@@ -90,6 +94,7 @@ impl<'a, C: Client> Driver<'a, C> {
             results_queue_exists: false,
             last_result_tag: 0,
             queue_limit_refusals: 0,
+            has_seen_alarm: false,
         }
     }
 
@@ -121,6 +126,12 @@ impl<'a, C: Client> Driver<'a, C> {
                 Exit::Broken(fault) => {
                     let fault = connection.diagnose(fault);
                     report_limit(self.client, &fault);
+                    self.core
+                        .handle(Input::ConnectionLost(fault), Instant::now());
+                }
+                Exit::Blocked(fault) => {
+                    connection.give_up();
+                    self.has_seen_alarm = true;
                     self.core
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
