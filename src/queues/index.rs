@@ -5,7 +5,7 @@
 //! index: a failed write is ignored, and the indexes are deleted when `max-queues` is reached.
 
 use super::name::QueueName;
-use super::request::{Ask, What, inspect};
+use super::request::{Ask, What, inspect_briefly};
 use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
@@ -13,7 +13,7 @@ use crate::amqp::{
     QueueArguments,
 };
 use crate::base::refusal::is_missing;
-use crate::base::{Fault, Kind, Limit};
+use crate::base::{Fault, Kind, Limit, within};
 use crossbeam_channel::never;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -63,7 +63,7 @@ impl Index {
         work: &QueueName,
     ) -> Result<Option<BTreeSet<String>>, Fault> {
         let queue = self.queue(work);
-        if inspect(connection, &queue)?.is_none() {
+        if inspect_briefly(connection, &queue)?.is_none() {
             return Ok(None);
         }
         let busy = || {
@@ -116,8 +116,17 @@ impl IndexWriter {
         }
     }
 
-    /// Appends `entry`, if the broker allows it.
+    /// Appends `entry`, if the broker allows it. Waits only briefly, as the index's node may be down.
     pub fn record(&self, index: Index, entry: &str) {
+        let writer = self.clone();
+        let entry = entry.to_owned();
+        within(TIMEOUT, &self.connector.options.when_cancelled, move || {
+            writer.append(index, &entry);
+            Ok(())
+        });
+    }
+
+    fn append(&self, index: Index, entry: &str) {
         let queue = index.queue(&self.work.name);
         self.try_with_connection(|connection| {
             connection.channel()?.declare(&queue, &Index::arguments())?;
@@ -164,7 +173,7 @@ impl IndexWriter {
         let mut has_deleted = false;
         for queue in Index::ALL.map(|index| index.queue(&self.work.name)) {
             self.try_with_connection(|connection| {
-                if inspect(connection, &queue)?.is_some() {
+                if inspect_briefly(connection, &queue)?.is_some() {
                     let channel = connection.channel()?;
                     // The declaration fails if this is somebody else's queue.
                     channel.declare(&queue, &Index::arguments())?;

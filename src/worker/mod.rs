@@ -40,7 +40,7 @@ pub use args::WorkerArgs;
 use slots::TaskCommand;
 use std::io::{self, Write as _};
 
-/// Takes tasks and does them until it is told or set to stop.
+/// Runs a subcommand, a dry run, or the worker itself.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     let command = args.command.find(&args.common)?;
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
@@ -54,7 +54,7 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     startup::run(args, command, report)
 }
 
-/// Prints what would run for a list's first task, with this body, as a line for a shell.
+/// Prints the command for a task with this body and position 1, quoted for a shell.
 fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Result<ExitCode> {
     let words = command.words(body, Some(1));
     let words = words.map_err(|why| Fault::new(Kind::Other, why))?;

@@ -8,6 +8,7 @@ use crate::control::names;
 use crate::output::Report;
 use crate::queues::{Destination, Index, QueueName, QueueType, ResultsName, inspect};
 use crate::worker::core::messages;
+use crate::worker::rate_limit;
 use serde_json::json;
 
 /// What shows that a queue belongs to the work queue, and is not merely named like one that does.
@@ -190,6 +191,7 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
     for (name, arguments) in [
         (names::stream(work), names::stream_arguments()),
         (names::paused(work), names::counter_arguments()),
+        (rate_limit::queue_name(work), rate_limit::queue_arguments()),
         (Index::Delays.queue(work), Index::arguments()),
         (Index::Results.queue(work), Index::arguments()),
     ] {

@@ -9,7 +9,7 @@
 //! leaves a worker is never missed: the worker reports it until the broker has confirmed its copy.
 
 use super::config::Config;
-use super::observe::{Count, Observer, Poller, Snapshot};
+use super::observe::{Count, Observer, Poller, Snapshot, work_queue};
 use crate::base::{Fault, Kind, counted};
 use crate::output::Report;
 use serde_json::json;
@@ -17,6 +17,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// While tasks are ready, snapshots serve only for warnings and are taken this rarely. Each one
+/// queries all workers, and leaves a line in the broker's log for every missing auxiliary queue.
+const BACKLOG_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How long a queue without delay queues must stay idle.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
@@ -61,6 +65,7 @@ pub(super) fn run(
         }
         if is_blind || has_tasks(&snapshot) {
             idle = None;
+            sleep_during_backlog(config, &mut poller, report)?;
         } else {
             let current = IdlePeriod::new(&snapshot, poller.reconnects());
             idle.take_if(|period| !period.continues_with(&current));
@@ -76,6 +81,25 @@ pub(super) fn run(
                 .map_or(next_poll, |period| period.ends_at.min(next_poll)),
         )?;
     }
+}
+
+/// Returns when no task is ready, or when the next snapshot is due.
+fn sleep_during_backlog(
+    config: &Config,
+    poller: &mut Poller,
+    report: &Report,
+) -> Result<(), Fault> {
+    let started = Instant::now();
+    while started.elapsed() < BACKLOG_SNAPSHOT_INTERVAL {
+        let counts = poller.poll(report, |connection| {
+            work_queue(connection, &config.queue.name)
+        })?;
+        if counts.ready == 0 {
+            break;
+        }
+        config.sleep_until(Instant::now() + POLL_INTERVAL)?;
+    }
+    Ok(())
 }
 
 fn has_tasks(snapshot: &Snapshot) -> bool {

@@ -9,7 +9,7 @@ use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::control::{Client, Request, WorkerState, WorkerStatus, names, stream};
 use crate::output::Report;
-use crate::queues::{QueueName, inspect};
+use crate::queues::{QueueName, inspect, inspect_briefly};
 use crate::worker::admin::config::Config;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -156,11 +156,11 @@ pub fn work_queue(connection: &mut Connection, name: &QueueName) -> Result<Decla
     })
 }
 
-/// The number of workers that have registered as paused, as far as the user may see them.
-pub fn paused_workers(connection: &mut Connection, work: &QueueName) -> Result<u32, Fault> {
-    match inspect(connection, &names::paused(work)) {
+/// The number of workers that have registered as paused, as far as permissions and nodes allow.
+pub fn paused_workers(connection: &Connection, work: &QueueName) -> Result<u32, Fault> {
+    match inspect_briefly(connection, &names::paused(work)) {
         Ok(found) => Ok(found.unwrap_or_default().consumers),
-        Err(fault) if fault.kind == Kind::Refused => Ok(0),
+        Err(_) if connection.is_alive() => Ok(0),
         Err(fault) => Err(fault),
     }
 }
