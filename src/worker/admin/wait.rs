@@ -51,7 +51,7 @@ pub(super) fn run(
     let mut poller = Poller::new(config);
     let mut observer = Observer::new(config);
     let mut idle: Option<IdlePeriod> = None;
-    let mut warnings = Vec::new();
+    let mut previous = Snapshot::default();
     loop {
         let started = Instant::now();
         let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
@@ -59,10 +59,7 @@ pub(super) fn run(
         if is_blind {
             check_permissions(&snapshot)?;
         }
-        let previous = std::mem::replace(&mut warnings, warnings_for(&snapshot, on_unknown));
-        for warning in warnings.iter().filter(|text| !previous.contains(text)) {
-            report.warn(warning);
-        }
+        warn_about_changes(&previous, &snapshot, on_unknown, report);
         if is_blind || has_tasks(&snapshot) {
             idle = None;
             sleep_during_backlog(config, &mut poller, report)?;
@@ -75,6 +72,7 @@ pub(super) fn run(
             }
             observer.guess_delays_again();
         }
+        previous = snapshot;
         let next_poll = started + POLL_INTERVAL;
         config.sleep_until(
             idle.as_ref()
@@ -122,6 +120,19 @@ fn check_permissions(snapshot: &Snapshot) -> Result<(), Fault> {
     };
     let text = format!("cannot see all tasks: {fault}; or use --management or --ignore-unknown");
     Err(Fault::new(Kind::Refused, text))
+}
+
+fn warn_about_changes(before: &Snapshot, now: &Snapshot, on_unknown: OnUnknown, report: &Report) {
+    let printed = warnings_for(before, on_unknown);
+    for warning in warnings_for(now, on_unknown) {
+        if !printed.contains(&warning) {
+            report.warn(&warning);
+        }
+    }
+    let has_left = now.silent < before.silent && now.workers.len() <= before.workers.len();
+    if has_left && now.stats.is_none() {
+        report.warn("a consumer that did not reply has stopped consuming; if it still runs tasks, only --management sees them");
+    }
 }
 
 fn warnings_for(snapshot: &Snapshot, on_unknown: OnUnknown) -> Vec<String> {

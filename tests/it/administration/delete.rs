@@ -49,9 +49,10 @@ fn delete_leaves_nothing_on_the_broker() {
     }
     let deleted = run(&admin, "delete --yes").expect(0).stdout;
     assert_eq!(deleted, preview.replace("Would delete", "Deleted"));
-    let names =
-        "io:format(\"~p\", [rabbit_amqqueue:list_names() ++ rabbit_exchange:list_names()]).";
-    let left = env::shared().ctl(&["eval", names]);
+    let names = r#"iolist_to_binary([[Name, " "] || {resource, _, _, Name}
+        <- rabbit_amqqueue:list_names() ++ rabbit_exchange:list_names(),
+        re:run(Name, "^(amq.direct|QUEUE)") /= nomatch])."#;
+    let left = env::shared().ctl(&["eval", &names.replace("QUEUE", queue)]);
     assert!(
         left.contains("amq.direct") && !left.contains(queue),
         "{left}"
