@@ -28,6 +28,9 @@ mod busy;
 mod cancelling;
 mod deadly;
 
+/// Broken hosts, outages and steering.
+mod fleet;
+
 /// What became of every task.
 mod ledger;
 

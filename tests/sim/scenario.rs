@@ -4,6 +4,7 @@ use crate::actors::{Kind, Mode, Order, SenderPlan, WorkerPlan};
 use crate::broker::declaration::Kind as QueueKind;
 use crate::broker::{ASKS, DIRECT_REPLY, Series};
 use crate::fault::{Fault, Queue, RESULTS};
+use crate::fleet::FleetPlan;
 use crate::ledger::{Ledger, Make, body};
 use crate::random::Random;
 use crate::{busy, cancelling, deadly, kept};
@@ -14,7 +15,7 @@ use work_queue::amqp::Properties;
 use work_queue::publisher::core::Destination;
 use work_queue::queues::{Care, QueueType};
 use work_queue::task::Task;
-use work_queue::worker::core::{OnFailure, PrefetchMode};
+use work_queue::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 
 /// All that a seed decides beforehand.
 #[derive(Clone, Debug)]
@@ -169,6 +170,10 @@ impl Scenario {
         let is_slow = self.senders.iter().any(|sender| sender.rate.is_some());
         !has_address
             && !is_slow
+            && self
+                .workers
+                .iter()
+                .all(|worker| worker.fleet.breaker == BreakerMode::Off)
             && self.faults.is_empty()
             && self.consumer_timeout > Duration::from_secs(1000)
     }
@@ -296,5 +301,6 @@ fn worker(random: &mut Random, queue_type: Option<QueueType>, retries: u32) -> W
         rate: random.chance(10).then(|| 500 << random.below(6)),
         reads_lines: false,
         scarcity: 0,
+        fleet: FleetPlan::default(),
     }
 }

@@ -6,6 +6,8 @@ use crate::queues::Destination;
 use crate::task::Task;
 use std::time::Duration;
 
+mod admission;
+mod breaker;
 mod cancelling;
 mod failing;
 mod lost;

@@ -5,6 +5,7 @@ mod tests;
 use crate::actors::{Kind, Mode, Order, Sender, SenderPlan, WorkerActor, WorkerPlan};
 use crate::broker::{Broker, Series, Settings};
 use crate::fault::WORK;
+use crate::fleet::FleetPlan;
 use crate::ledger::{Ledger, Make, body};
 use crate::random::Random;
 use crate::world::{Mark, Trace, Turn, World};
@@ -50,6 +51,7 @@ impl Workers {
             rate: None,
             reads_lines: false,
             scarcity: 0,
+            fleet: FleetPlan::default(),
         };
         Self {
             count,

@@ -1,6 +1,7 @@
 //! One run: a world, its actors, the faults, and the verdict at the end.
 
 mod checks;
+mod coordination;
 mod plan;
 
 use crate::actors::{Sender, WorkerActor};
@@ -53,7 +54,8 @@ pub struct Report {
 /// Runs the schedule of a seed.
 pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     let mut random = Random::new(seed);
-    let (scenario, ledger) = Scenario::new(&mut random);
+    let (mut scenario, ledger) = Scenario::new(&mut random);
+    crate::fleet::extend(&mut scenario, seed);
     let mut run = Run::new(scenario, ledger, random, sabotage, record);
     run.go();
     Report {
@@ -151,6 +153,7 @@ impl Run {
             Course::Any if run.scenario.is_calm() => Duration::ZERO,
             Course::Any => MENDED,
         };
+        run.plan_resizes();
         run.plan(mended, Plan::MendAll);
         run
     }
@@ -174,6 +177,7 @@ impl Run {
                 Turn::Fault(number) => self.happen(number),
                 Turn::Happens(port, happening) => self.turn(port, happening),
             }
+            self.serve_requests();
             if self.is_mended && self.is_quiet() {
                 break;
             }

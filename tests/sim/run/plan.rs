@@ -9,6 +9,7 @@ use crate::sabotage::Sabotage;
 use crate::world::ActorId;
 use std::time::Duration;
 use work_queue::queues::{Cancellation, Cancelled};
+use work_queue::worker::core::Input;
 
 /// Something to happen at its time.
 pub enum Plan {
@@ -16,6 +17,12 @@ pub enum Plan {
     Repair(Repair),
     /// The client side of a connection to a broker that is frozen gives up.
     HeartbeatMissed(ConnectionId),
+    /// An input for the worker with this index, unless it has been restarted since.
+    Input {
+        worker: usize,
+        life: u32,
+        input: Input,
+    },
     MendAll,
 }
 
@@ -77,6 +84,17 @@ impl Run {
                 if self.world.broker.power() == Power::Frozen {
                     let none = Duration::ZERO;
                     self.world.cut(id, none, none);
+                }
+            }
+            Plan::Input {
+                worker,
+                life,
+                input,
+            } => {
+                let actor = &mut self.workers[worker];
+                if actor.life == Life::Runs && actor.life_number() == life {
+                    actor.steer(&mut self.world, &mut self.ledger, input);
+                    self.after_life(self.senders.len() + worker, &Life::Runs);
                 }
             }
             Plan::MendAll => {

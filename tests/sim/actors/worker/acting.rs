@@ -29,7 +29,7 @@ impl WorkerActor {
                 ledger.wrong(format!("{:?} begins a task on a busy host", self.port));
             }
             Action::Start(slot, job) => self.start(world, ledger, slot, &job),
-            Action::CheckPeers | Action::RequestPermit => {}
+            Action::CheckPeers | Action::RequestPermit => self.requests.push(action),
             Action::Signal(urgency) => {
                 self.is_signalled = true;
                 world
@@ -119,6 +119,10 @@ impl WorkerActor {
         let (mut took, mut outcome) = kind.run(before, &mut world.random);
         if self.plan.reads_lines {
             took /= 100;
+        }
+        if self.plan.fleet.broken.contains(&world.now) {
+            took = Duration::from_millis(1);
+            outcome = Some(ExitStatus::Exit(1).into());
         }
         if self.is_signalled {
             (took, outcome) = (Duration::ZERO, Some(Outcome::from(ExitStatus::Signal(15))));

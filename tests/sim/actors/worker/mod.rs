@@ -6,17 +6,19 @@ mod settings;
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
+use crate::fleet::FleetPlan;
 use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
 use crate::world::{ActorId, Happening, Line, Mark, Port, Rest, Wakes, World};
 use settings::{config, settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use work_queue::control::WorkerStatus;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::{Cancellation, QueueType};
 use work_queue::worker::core::{
-    Event, ExitStatus, HoldCause, Input, Moment, OnFailure, Outcome, PrefetchMode, PublishOutcome,
-    TaskEvent, Worker,
+    Action, Event, ExitStatus, HoldCause, Input, Moment, OnFailure, Outcome, PrefetchMode,
+    PublishOutcome, TaskEvent, Worker,
 };
 
 /// What a worker is started with.
@@ -37,6 +39,7 @@ pub struct WorkerPlan {
     pub reads_lines: bool,
     /// In how many of a hundred cases a command cannot be started because something is lacking.
     pub scarcity: u64,
+    pub fleet: FleetPlan,
 }
 
 impl WorkerPlan {
@@ -64,6 +67,10 @@ pub struct WorkerActor {
     pub life: Life,
     host: Host,
     wakes: Wakes,
+    /// Peer checks and permit requests that the run has not served yet.
+    requests: Vec<Action>,
+    /// A permit is being handled and no task has used it.
+    has_permit: bool,
 }
 
 /// How a worker stands.
@@ -121,6 +128,8 @@ impl WorkerActor {
             life: Life::Runs,
             host: Host::Free,
             wakes: Wakes::default(),
+            requests: Vec::new(),
+            has_permit: false,
         }
     }
 
@@ -130,6 +139,22 @@ impl WorkerActor {
 
     pub fn plan(&self) -> &WorkerPlan {
         &self.plan
+    }
+
+    pub fn status(&self, world: &World) -> WorkerStatus {
+        self.core.status(world.instant())
+    }
+
+    pub fn take_requests(&mut self) -> Vec<Action> {
+        std::mem::take(&mut self.requests)
+    }
+
+    /// Passes an input from a peer or an operator to the core.
+    pub fn steer(&mut self, world: &mut World, ledger: &mut Ledger, input: Input) {
+        self.has_permit = matches!(input, Input::Permit { expires } if expires >= world.instant());
+        self.tell(world, input);
+        self.go_on(world, ledger);
+        self.has_permit = false;
     }
 
     pub fn signal(&mut self, world: &mut World, ledger: &mut Ledger) {
@@ -292,6 +317,12 @@ impl WorkerActor {
             format!("{:?} reports {event:.200?}", self.port)
         });
         match event {
+            Event::Task(_, TaskEvent::Received) if self.plan.fleet.start_interval.is_some() => {
+                if !self.has_permit {
+                    ledger.wrong(format!("{:?} starts a task without a permit", self.port));
+                }
+                self.has_permit = false;
+            }
             Event::Task(of, TaskEvent::Skipped) => ledger.skipped(&of.task),
             Event::Task(of, TaskEvent::Dropped) => ledger.dropped(&of.task),
             Event::Task(of, TaskEvent::Cancelled) => ledger.cancelled(&of.task),

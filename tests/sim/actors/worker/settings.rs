@@ -8,7 +8,7 @@ use std::time::Duration;
 use work_queue::amqp::Prefetch;
 use work_queue::publisher::core::{Config, Size, Upkeep};
 use work_queue::queues::{QueueType, ReplyPolicy};
-use work_queue::worker::core::{Ack, BreakerMode, ExitSettings, FailurePolicy, Settings};
+use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
 
 pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
     let queue = work_queue(queue, None).name;
@@ -39,8 +39,8 @@ pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
         },
         loss_detection_time: Duration::from_secs(40),
         is_simulated: false,
-        breaker: BreakerMode::Off,
-        start_interval: None,
+        breaker: plan.fleet.breaker,
+        start_interval: plan.fleet.start_interval,
     }
 }
 

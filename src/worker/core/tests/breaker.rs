@@ -1,0 +1,209 @@
+//! The circuit breaker.
+
+use super::super::testing::task;
+use super::*;
+use crate::control::{WorkerState, WorkerStatus};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn with_breaker(breaker: BreakerMode) -> Settings {
+    Settings {
+        breaker,
+        ..settings()
+    }
+}
+
+fn peers(any_healthy: bool) -> Input {
+    Input::Peers(PeerHealth {
+        any_healthy,
+        replies: 2,
+    })
+}
+
+impl Script {
+    /// Runs a task that exits with 1, and returns whether the worker then checks its peers.
+    fn fails(&mut self, task: &Task) -> bool {
+        self.fresh(task);
+        let actions = self.ends(0, 1);
+        self.confirmed(self.worker.history.messages);
+        actions.contains(&"check peers".to_owned())
+    }
+
+    /// Waits for the next probe and starts it. Returns the backoff.
+    fn probes(&mut self, task: &Task) -> Duration {
+        let (waited, actions) = self.waits_until_due();
+        assert_eq!(actions, ["consume"]);
+        assert_eq!(self.worker.prefetch(), prefetch(1));
+        self.on(Input::Consuming);
+        assert_eq!(
+            self.fresh(task),
+            [format!("start {} in 0", body(task)), "cancel".to_owned()]
+        );
+        self.on(Input::ConsumerStopped);
+        waited
+    }
+
+    /// Lets the running probe fail, and returns the copy that replaces it.
+    fn probe_fails(&mut self) -> Outgoing {
+        self.worker
+            .handle(self.now, Input::Finished(0, ExitStatus::Exit(1).into()));
+        let mut actions = std::iter::from_fn(|| self.worker.poll());
+        let copy = actions.find_map(|action| match action {
+            Action::Publish(copy) => Some(*copy),
+            _ => None,
+        });
+        self.confirmed(self.worker.history.messages);
+        copy.unwrap()
+    }
+}
+
+fn tripped(settings: Settings) -> Script {
+    let mut script = Script::new(settings);
+    let checks = ["a", "b", "c", "d", "e"].map(|body| script.fails(&task(body)));
+    assert_eq!(checks, [false, false, false, false, true]);
+    script
+}
+
+fn opened(settings: Settings, has_healthy_peer: bool) -> Script {
+    let mut script = tripped(settings);
+    assert_eq!(
+        script.on(peers(has_healthy_peer)),
+        ["circuit opened", "cancel"]
+    );
+    script.on(Input::ConsumerStopped);
+    script
+}
+
+#[test]
+fn prefetched_tasks_wait_for_the_check_and_then_go_to_healthy_peers() {
+    let mut script = tripped(with_breaker(BreakerMode::Peers));
+    assert_eq!(script.fresh(&task("next")), [""; 0]);
+    assert_eq!(script.on(peers(true)), ["circuit opened", "cancel"]);
+    assert_eq!(
+        script.on(Input::ConsumerStopped),
+        ["publish 6 next to work"]
+    );
+    assert_eq!(script.worker.state(), WorkerState::BackingOff);
+    assert_eq!(script.worker.state_reason(), "exit code 1");
+}
+
+#[test]
+fn probes_back_off_use_no_retries_and_one_success_closes_the_circuit() {
+    let mut script = opened(
+        Settings {
+            breaker: BreakerMode::Peers,
+            ..slots(4)
+        },
+        true,
+    );
+    for expected in [250, 500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000] {
+        assert_eq!(script.probes(&task("probe")).as_millis(), expected);
+        let copy = script.probe_fails();
+        assert_eq!(copy.to, Destination::Work);
+        assert_eq!(messages::attempt(&copy.payload), 1);
+        assert_eq!(script.on(peers(true)), [""; 0]);
+    }
+    script.probes(&task("good"));
+    assert_eq!(
+        script.ends(0, 0),
+        ["done good", "circuit closed", "ack 15", "consume"]
+    );
+    assert_eq!(script.worker.prefetch(), prefetch(4));
+}
+
+#[test]
+fn a_lone_worker_continues_and_notices_a_peer_that_joins() {
+    let mut script = tripped(with_breaker(BreakerMode::Peers));
+    assert_eq!(script.on(peers(false)), [""; 0]);
+    assert!(!script.fails(&task("f")));
+    script.passes(0.5);
+    assert!(script.fails(&task("g")));
+    assert_eq!(
+        script.fresh(&task("h")),
+        ["start h in 0"],
+        "later checks do not block"
+    );
+    assert_eq!(script.on(peers(true)), ["circuit opened", "cancel"]);
+}
+
+#[test]
+fn the_circuit_closes_when_the_peers_fail_too() {
+    let mut script = opened(with_breaker(BreakerMode::Peers), true);
+    assert!(!is_healthy(&script.worker.status(script.now.instant)));
+    script.probes(&task("probe"));
+    script.probe_fails();
+    assert_eq!(script.on(peers(false)), ["circuit closed", "consume"]);
+}
+
+#[test]
+fn an_outage_is_waited_out_for_the_given_time_only() {
+    let mut script = opened(with_breaker(BreakerMode::Outage(MINUTE)), false);
+    let mut waited = Duration::ZERO;
+    while script.worker.state() == WorkerState::BackingOff && waited < 2 * MINUTE {
+        waited += script.probes(&task("probe"));
+        script.probe_fails();
+        script.on(peers(false));
+    }
+    assert_eq!(waited, MINUTE);
+    script.on(Input::Consuming);
+    script.passes(1.0);
+    assert!(script.fails(&task("later")));
+    assert_eq!(script.on(peers(false)), [""; 0]);
+}
+
+#[test]
+fn retries_at_the_end_of_a_job_are_no_outage() {
+    let mut script = Script::new(with_breaker(BreakerMode::Outage(MINUTE)));
+    for _ in 0..100 {
+        if script.fails(&messages::with_failed_attempt(&task("bad"))) {
+            script.on(peers(false));
+        }
+        assert_eq!(script.worker.state(), WorkerState::Active);
+    }
+}
+
+#[test]
+fn an_urgent_task_does_not_stay_the_probe() {
+    let mut script = opened(with_breaker(BreakerMode::Outage(MINUTE)), false);
+    let mut urgent = task("urgent");
+    urgent.properties = urgent.properties.with_priority(5);
+    script.probes(&urgent);
+    assert_eq!(script.probe_fails().to, Destination::Delay(MINUTE));
+}
+
+#[test]
+fn fatal_exit_codes_and_a_disabled_breaker_never_trip() {
+    let mut fatal = with_breaker(BreakerMode::Outage(MINUTE));
+    fatal.policy.fatal_exit = vec![1];
+    for settings in [fatal, with_breaker(BreakerMode::Off)] {
+        let mut script = Script::new(settings);
+        assert!(!(0..30).any(|_| script.fails(&task("bad"))));
+    }
+}
+
+#[test]
+fn a_cancelled_probe_is_replaced_at_once() {
+    let mut script = opened(with_breaker(BreakerMode::Peers), true);
+    let probe = task("probe");
+    script.probes(&probe);
+    script.on(cancelling::cancelled(&[&probe]));
+    assert_eq!(script.ends(0, 0), ["cancelled probe", "ack 6", "consume"]);
+    assert_eq!(script.worker.state(), WorkerState::BackingOff);
+}
+
+#[test]
+fn simulating_and_draining_workers_are_not_healthy_peers() {
+    let active = WorkerStatus {
+        state: WorkerState::Active,
+        ..WorkerStatus::default()
+    };
+    assert!(is_healthy(&active));
+    assert!(!is_healthy(&WorkerStatus {
+        simulated: true,
+        ..active.clone()
+    }));
+    assert!(!is_healthy(&WorkerStatus {
+        state: WorkerState::Draining,
+        ..active
+    }));
+}

@@ -1,0 +1,92 @@
+//! Cases in which a worker must not appear to have done work that it has not.
+
+use crate::env::{self, Admin, Broker, Gate, Terminal, sh, spawn, words, worker_with};
+use rustix::process::Signal;
+
+fn queue_with(tasks: u32) -> Admin {
+    let admin = Admin::new(env::shared(), "forgotten");
+    admin.declare();
+    admin.publish(&env::numbered(tasks).lines().collect::<Vec<_>>());
+    admin.wait_for_ready(tasks);
+    admin
+}
+
+#[test]
+fn a_worker_without_a_command_warns_before_emptying_a_long_queue() {
+    for (tasks, options, warns) in [
+        (101, &[][..], true),
+        (100, &[], false),
+        (101, &["--dot", "1s"], false),
+    ] {
+        let admin = queue_with(tasks);
+        let mut command = env::on("worker", &env::shared().url, &admin.queue);
+        command.args(["--quiet", "--exit-when-empty"]).args(options);
+        let ended = spawn(command).ended().expect(0);
+        assert_eq!(ended.stderr.contains("without being run"), warns, "{ended}");
+    }
+}
+
+#[test]
+fn interrupting_the_countdown_keeps_all_tasks() {
+    let admin = queue_with(101);
+    let mut terminal = Terminal::run(&env::on("worker", &env::shared().url, &admin.queue), 80, 24);
+    terminal.shows("starting in 5s");
+    terminal.press("\x03");
+    assert_eq!(terminal.ended().0, 0);
+    assert_eq!(admin.ready(), 101);
+}
+
+#[test]
+fn a_cancelled_command_that_exits_with_0_is_not_done() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "trap");
+    let script = sh("trap 'exit 0' TERM; echo trapping >&2; sleep 600 & wait");
+    let mut worker = worker_with(broker, &admin.queue, &[], &script);
+    env::new_task(broker, &admin.queue, &["--id", "job", "x"]).expect(0);
+    worker.message("trapping");
+    let mut cancel = env::on("worker", &broker.url, &admin.queue);
+    cancel.args(["--cancel", "job"]);
+    spawn(cancel).ended().expect(0);
+    admin.wait_for_unsettled(broker, 0);
+    let worker = worker.stopped().expect(0);
+    assert_eq!(worker.bodies("cancelled"), ["x"]);
+    assert!(worker.events("done").is_empty());
+}
+
+#[test]
+fn a_draining_worker_starts_no_prefetched_task_after_a_long_one() {
+    let admin = queue_with(2);
+    let gate = Gate::new();
+    let mut worker = worker_with(
+        env::shared(),
+        &admin.queue,
+        &["-p", "2"],
+        &gate.before("sleep 0.3"),
+    );
+    worker.event("received");
+    admin.wait_for_ready(0);
+    worker.signal(Signal::TERM);
+    worker.event("draining");
+    gate.open();
+    assert_eq!(worker.ended().expect(0).bodies("received"), ["1"]);
+    admin.wait_for_ready(1);
+}
+
+#[test]
+fn a_worker_stopped_during_an_alarm_says_which_done_tasks_run_again() {
+    let broker = Broker::private("", "");
+    let admin = Admin::new(&broker, "alarm-done");
+    env::new_task(
+        &broker,
+        &admin.queue,
+        &["--results", "run", "--each", "a", "b", "c", "d"],
+    )
+    .expect(0);
+    broker.set_short_of_memory(true);
+    let mut worker = worker_with(&broker, &admin.queue, &[], &words(&["true"]));
+    worker.event_of("done", "d");
+    let worker = worker.stopped();
+    broker.set_short_of_memory(false);
+    let requeued = admin.unsettled(&broker);
+    worker.says(&format!("{requeued} of 4 done will run again"));
+}

@@ -1,0 +1,94 @@
+//! `--rate`. The tests check only lower bounds on time, which hold however slow the machine is.
+
+use crate::env::{self, Admin, Running, sh, words, worker_with};
+use std::time::{Duration, Instant};
+
+fn worker(admin: &Admin, options: &[&str], command: &[String]) -> Running {
+    worker_with(env::shared(), &admin.queue, options, command)
+}
+
+#[test]
+fn workers_share_the_rate_and_retries_count() {
+    let admin = Admin::new(env::shared(), "rate");
+    let options = [
+        "--rate",
+        "5/s",
+        "-j",
+        "4",
+        "--on-failure",
+        "requeue",
+        "--circuit-breaker",
+        "off",
+    ];
+    let second_attempt = sh("test $TASK_ATTEMPT = 2");
+    let _workers = [(); 3].map(|()| worker(&admin, &options, &second_attempt));
+    let start = Instant::now();
+    env::asking(
+        env::shared(),
+        &admin.queue,
+        &["--each", "a", "b", "c", "d", "e", "f"],
+    )
+    .ended()
+    .expect(0);
+    // Twelve starts have eleven intervals, of which one may be short.
+    assert!(start.elapsed() >= Duration::from_secs(2));
+}
+
+#[test]
+fn short_lived_workers_and_persistent_commands_keep_the_rate() {
+    let admin = Admin::new(env::shared(), "rate-short");
+    admin.declare();
+    admin.publish(&["a", "b", "c"]);
+    let start = Instant::now();
+    for _ in 0..3 {
+        let options = ["--rate", "1/s", "--max-tasks", "1", "--lines"];
+        let ended = worker(&admin, &options, &words(&["cat"])).ended().expect(0);
+        assert_eq!(ended.events("done").len(), 1);
+    }
+    assert!(start.elapsed() >= Duration::from_secs(2));
+}
+
+#[test]
+fn a_signal_ends_the_wait_and_a_killed_holder_frees_the_turn() {
+    let admin = Admin::new(env::shared(), "rate-signal");
+    admin.declare();
+    admin.publish(&["a", "b", "c"]);
+    let start = || worker(&admin, &["--rate", "1/h"], &words(&["true"]));
+    let mut holder = start();
+    holder.event("done");
+    let waiting = start();
+    admin.wait_for_ready(0);
+    assert!(waiting.stopped().expect(0).events("received").is_empty());
+    let mut next = start();
+    holder.kill();
+    next.event("done");
+    assert_eq!(next.stopped().expect(0).events("received").len(), 1);
+    admin.wait_for_ready(1);
+}
+
+#[test]
+fn waiting_does_not_count_towards_the_timeout_and_a_deleted_lock_is_replaced() {
+    let admin = Admin::new(env::shared(), "rate-timeout");
+    let options = ["--rate", "1/3s", "--timeout", "2s"];
+    let mut worker = worker(&admin, &options, &words(&["true"]));
+    admin.publish(&["a", "b"]);
+    worker.event("done");
+    admin.delete_queue(&format!("{}.rate", admin.queue));
+    assert_eq!(worker.event("done")["attempt"], 1);
+}
+
+#[test]
+fn a_worker_exits_rather_than_run_unlimited() {
+    let admin = Admin::new(env::shared(), "rate-refused");
+    admin.declare();
+    admin.publish(&["a"]);
+    admin.declare_named(&format!("{}.rate", admin.queue));
+    let mut command = env::on("worker", &env::shared().url, &admin.queue);
+    command.args(["--rate", "5/s", "--log-format", "json", "--", "true"]);
+    let ended = env::spawn(command)
+        .ended()
+        .expect(73)
+        .says("cannot set up --rate");
+    assert!(ended.events("received").is_empty());
+    admin.wait_for_ready(1);
+}

@@ -1,0 +1,73 @@
+//! Schedules with broken hosts, outages, circuit breakers, rate limits and concurrency changes.
+
+use crate::random::Random;
+use crate::scenario::{Course, Scenario};
+use std::num::NonZeroU16;
+use std::ops::Range;
+use std::time::Duration;
+use work_queue::worker::core::BreakerMode;
+
+/// How one worker is steered, and when its host is broken.
+#[derive(Clone, Debug)]
+pub struct FleetPlan {
+    pub breaker: BreakerMode,
+    /// Every command that starts in this period fails at once.
+    pub broken: Range<Duration>,
+    pub start_interval: Option<Duration>,
+    /// When the number of slots changes, and to what.
+    pub resizes: Vec<(Duration, NonZeroU16)>,
+}
+
+impl Default for FleetPlan {
+    fn default() -> Self {
+        Self {
+            breaker: BreakerMode::Off,
+            broken: Duration::ZERO..Duration::ZERO,
+            start_interval: None,
+            resizes: Vec::new(),
+        }
+    }
+}
+
+/// Adds a fleet plan for some seeds. The remainders leave the schedules of older kept seeds intact.
+pub fn extend(scenario: &mut Scenario, seed: u64) {
+    if ![0, 5, 6, 7, 15, 20, 22].contains(&(seed % 23)) || scenario.course != Course::Any {
+        return;
+    }
+    let random = &mut Random::new(!seed);
+    let breaker = if random.chance(50) {
+        BreakerMode::Peers
+    } else {
+        BreakerMode::Outage(seconds(random, 300))
+    };
+    let outage = random.chance(40).then(|| period(random));
+    let start_interval = random.chance(20).then(|| seconds(random, 3));
+    for worker in &mut scenario.workers {
+        let own_fault = random.chance(50).then(|| period(random));
+        worker.fleet = FleetPlan {
+            breaker,
+            broken: outage.clone().or(own_fault).unwrap_or_default(),
+            start_interval,
+            resizes: (0..random.below(4)).map(|_| resize(random)).collect(),
+        };
+    }
+}
+
+fn seconds(random: &mut Random, max: u64) -> Duration {
+    random.between(Duration::from_millis(10), Duration::from_secs(max))
+}
+
+/// A period of failures, which may never end.
+fn period(random: &mut Random) -> Range<Duration> {
+    let start = seconds(random, 20);
+    if random.chance(50) {
+        start..Duration::MAX
+    } else {
+        start..start + 10 * seconds(random, 20)
+    }
+}
+
+fn resize(random: &mut Random) -> (Duration, NonZeroU16) {
+    let slots = *random.pick(&[1, 2, 3, 5]);
+    (seconds(random, 60), NonZeroU16::new(slots).unwrap())
+}

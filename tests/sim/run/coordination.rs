@@ -1,0 +1,71 @@
+//! Stands in for the control exchange and the rate lock, through which workers coordinate.
+
+use super::Run;
+use super::plan::Plan;
+use crate::actors::{Life, WorkerActor};
+use std::time::Duration;
+use work_queue::worker::core::{Action, Input, PeerHealth, is_healthy};
+
+impl Run {
+    pub(super) fn plan_resizes(&mut self) {
+        for worker in 0..self.workers.len() {
+            for (at, slots) in self.scenario.workers[worker].fleet.resizes.clone() {
+                self.plan_input(at, worker, Input::Concurrency(slots));
+            }
+        }
+    }
+
+    /// Schedules the replies to all pending peer checks and permit requests.
+    pub(super) fn serve_requests(&mut self) {
+        for worker in 0..self.workers.len() {
+            for request in self.workers[worker].take_requests() {
+                let latency = self
+                    .world
+                    .random
+                    .between(Duration::from_millis(1), Duration::from_secs(2));
+                match request {
+                    Action::CheckPeers => {
+                        let health = self.peer_health(worker);
+                        self.plan_input(self.world.now + latency, worker, Input::Peers(health));
+                    }
+                    _ => self.plan_permit(worker, latency),
+                }
+            }
+        }
+    }
+
+    /// The peers' health now. It is outdated when it arrives, so two workers can trust each other.
+    fn peer_health(&self, asker: usize) -> PeerHealth {
+        let is_helpful = |worker: &WorkerActor| {
+            worker.life == Life::Runs && is_healthy(&worker.status(&self.world))
+        };
+        let mut workers = self.workers.iter().enumerate();
+        PeerHealth {
+            any_healthy: workers.any(|(index, worker)| index != asker && is_helpful(worker)),
+            replies: self.workers.len().try_into().unwrap(),
+        }
+    }
+
+    /// Grants a permit after one interval. A slow one has expired when it arrives.
+    fn plan_permit(&mut self, worker: usize, latency: Duration) {
+        let interval = self.scenario.workers[worker].fleet.start_interval.unwrap();
+        let expires = self.world.instant() + interval + Duration::from_secs(1);
+        self.plan_input(
+            self.world.now + interval + latency,
+            worker,
+            Input::Permit { expires },
+        );
+    }
+
+    fn plan_input(&mut self, at: Duration, worker: usize, input: Input) {
+        let life = self.workers[worker].life_number();
+        self.plan(
+            at,
+            Plan::Input {
+                worker,
+                life,
+                input,
+            },
+        );
+    }
+}
