@@ -44,6 +44,7 @@ spec:
             - --log-format=json
             - --concurrency=2
             - --timeout=5m
+            - --circuit-breaker=10m
             - --grace=9m
             - --
             # Your command. `{}` is the task.

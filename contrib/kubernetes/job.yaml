@@ -56,6 +56,7 @@ spec:
             - --log-format=json
             - --exit-when-empty
             - --timeout=5m
+            - --circuit-breaker=10m
             - --grace=9m
             - --retry-for=5m
             - --

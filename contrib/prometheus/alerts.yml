@@ -42,11 +42,18 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the attempts on queue {{ $labels.queue }} fail"
 
+      - alert: TaskWorkerBacksOff
+        expr: task_worker_circuit_open == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "All tasks of queue {{ $labels.queue }} fail on {{ $labels.instance }}; worker status shows the last error"
+
       - alert: TaskWorkerDeadLetters
         expr: sum by (queue) (increase(task_worker_tasks_total{outcome="dead_lettered"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Tasks of queue {{ $labels.queue }} became dead letters; worker --list-dead tells why"
+          summary: "Tasks of queue {{ $labels.queue }} became dead letters; worker dead shows the causes"
 
       - alert: TaskWorkerTasksReturn
         expr: sum by (queue) (increase(task_worker_redeliveries_total[1h])) > 10

@@ -27,7 +27,7 @@ fn expect_events(worker: &mut Running, name: &str, count: usize) {
 
 #[test]
 fn a_broken_host_leaves_the_job_to_a_busy_peer() {
-    for kind in [Kind::Classic, Kind::Quorum] {
+    for kind in [Kind::Plain, Kind::Quorum] {
         let broker = env::shared();
         let admin = Admin::with_queue(broker, "broken-host", kind);
         let queue = &admin.queue;

@@ -167,3 +167,12 @@ mod help;
 
 /// README and the help texts.
 mod readme;
+
+/// Broken hosts and outages.
+mod circuit_breaker;
+
+/// `--rate` across workers.
+mod rate_limit;
+
+/// Work that must not appear to be done.
+mod false_success;

@@ -44,10 +44,12 @@ pub enum Sabotage {
     TakesLineForAnswer,
     /// Tasks are cancelled that no user has named.
     CancelsOthers,
+    /// A worker backs off although no peer is healthy, so that all wait for each other.
+    TrustsFailingPeers,
 }
 
 impl Sabotage {
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::ForgetsInFlight,
         Self::TakesNackForAck,
         Self::IgnoresMultiple,
@@ -68,6 +70,7 @@ impl Sabotage {
         Self::LosesResults,
         Self::TakesLineForAnswer,
         Self::CancelsOthers,
+        Self::TrustsFailingPeers,
     ];
 
     /// The name on the command line.

@@ -3,6 +3,7 @@
 use super::Run;
 use super::plan::Plan;
 use crate::actors::{Life, WorkerActor};
+use crate::sabotage::Sabotage;
 use std::time::Duration;
 use work_queue::worker::core::{Action, Input, PeerHealth, is_healthy};
 
@@ -25,7 +26,9 @@ impl Run {
                     .between(Duration::from_millis(1), Duration::from_secs(2));
                 match request {
                     Action::CheckPeers => {
-                        let health = self.peer_health(worker);
+                        let mut health = self.peer_health(worker);
+                        health.any_healthy |=
+                            self.world.sabotage == Some(Sabotage::TrustsFailingPeers);
                         self.plan_input(self.world.now + latency, worker, Input::Peers(health));
                     }
                     _ => self.plan_permit(worker, latency),
