@@ -5,5 +5,5 @@ use work_queue::cli;
 use work_queue::worker;
 
 fn main() -> ExitCode {
-    cli::main(worker::run)
+    worker::run_if_watchdog().unwrap_or_else(|| cli::main(worker::run))
 }

@@ -2,40 +2,35 @@
 
 use super::core::{Job, StopSignal};
 use super::simulator::Simulator;
-use super::slots::{SlotRequest, Slots};
+use super::slots::Slots;
 use crate::base::Fault;
 use crate::task::Task;
 use std::sync::Arc;
 use std::time::Instant;
 
 pub enum Executor {
-    Commands {
-        slots: Slots,
-        /// The highest number of slots so far. Surplus slots stay idle.
-        count: usize,
-        is_persistent: bool,
-    },
+    Commands(Slots),
     Simulated(Simulator),
 }
 
 impl Executor {
     pub fn slots(&self) -> Option<&Slots> {
         match self {
-            Self::Commands { slots, .. } => Some(slots),
+            Self::Commands(slots) => Some(slots),
             Self::Simulated(_) => None,
         }
     }
 
     pub fn start(&mut self, slot: usize, job: Job) {
         match self {
-            Self::Commands { slots, .. } => slots.order(slot, SlotRequest::Start(job)),
+            Self::Commands(slots) => slots.start(slot, job),
             Self::Simulated(simulator) => simulator.start(slot, &job.task.body),
         }
     }
 
     pub fn terminate_task(&mut self, slot: usize, task: Arc<Task>) {
         match self {
-            Self::Commands { slots, .. } => slots.terminate_task(slot, task),
+            Self::Commands(slots) => slots.terminate_task(slot, task),
             Self::Simulated(simulator) => simulator.interrupt(|running| running == slot),
         }
     }
@@ -43,39 +38,31 @@ impl Executor {
     /// Signals all running commands.
     pub fn signal(&mut self, signal: StopSignal) {
         match self {
-            Self::Commands { slots, .. } => slots.signal(signal),
+            Self::Commands(slots) => slots.signal(signal),
             Self::Simulated(simulator) => simulator.interrupt(|_| true),
         }
     }
 
     /// Prepares for running `wanted` tasks at once.
     pub fn resize(&mut self, wanted: usize) -> Result<(), Fault> {
-        if let Self::Commands { slots, count, .. } = self {
-            slots.grow(wanted)?;
-            *count = wanted.max(*count);
+        match self {
+            Self::Commands(slots) => slots.resize(wanted),
+            Self::Simulated(_) => Ok(()),
         }
-        Ok(())
     }
 
     /// Closes the stdin of persistent commands. Returns how many slots will report their exit.
     pub fn close_persistent(&mut self) -> usize {
         match self {
-            Self::Commands {
-                slots,
-                count,
-                is_persistent: true,
-            } => {
-                slots.close();
-                *count
-            }
-            _ => 0,
+            Self::Commands(slots) => slots.close(),
+            Self::Simulated(_) => 0,
         }
     }
 
     /// When the next simulated task finishes. Commands report through the inbox instead.
     pub fn wakes_at(&self) -> Option<Instant> {
         match self {
-            Self::Commands { .. } => None,
+            Self::Commands(_) => None,
             Self::Simulated(simulator) => simulator.next_finish(),
         }
     }
@@ -83,7 +70,7 @@ impl Executor {
     /// Removes a finished simulated task and returns its slot.
     pub fn take_simulated(&mut self) -> Option<usize> {
         match self {
-            Self::Commands { .. } => None,
+            Self::Commands(_) => None,
             Self::Simulated(simulator) => simulator.take_finished(),
         }
     }

@@ -1,6 +1,6 @@
 //! The channel through which other threads reach the event loop.
 
-use super::core::{CannotRun, Input, Moment};
+use super::core::{CannotRun, Input};
 use super::fleet::Notice;
 use super::slots::RunOutput;
 use crate::base::Fault;
@@ -12,10 +12,13 @@ pub enum Incoming {
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
-    /// The attempt in this slot finished or could not start. Without a time, it did so just now.
-    Ended(usize, Option<Moment>, Result<RunOutput, CannotRun>),
+    /// The attempt in this slot finished or could not start.
+    Ended {
+        slot: usize,
+        run: Result<RunOutput, CannotRun>,
+    },
     /// A slot has closed its persistent command at shutdown.
-    Finished(Result<(), Fault>),
+    CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
     /// A message from one of the fleet's threads.

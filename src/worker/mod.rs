@@ -38,11 +38,15 @@ use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal, quoted};
 use crate::output::{Report, not_written};
 pub use args::WorkerArgs;
 use slots::TaskCommand;
+pub use slots::run_if_watchdog;
 use std::io::{self, Write as _};
 
 /// Runs a subcommand, a dry run, or the worker itself.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     let command = args.command.find(&args.common)?;
+    for hint in args.command.hints() {
+        report.warn(&hint);
+    }
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
         return dry_run(command, body.as_encoded_bytes(), report);
     }

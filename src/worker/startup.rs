@@ -47,7 +47,6 @@ fn start_executor(
     let Some(command) = command else {
         return Ok(Executor::Simulated(Simulator::new(config.dot)));
     };
-    let is_persistent = command.is_persistent();
     let other_files = config
         .metrics
         .as_ref()
@@ -61,11 +60,7 @@ fn start_executor(
         report,
         outbox,
     )?;
-    Ok(Executor::Commands {
-        slots,
-        count,
-        is_persistent,
-    })
+    Ok(Executor::Commands(slots))
 }
 
 /// Makes USR1 add a slot and USR2 remove one, as in xargs.

@@ -1,26 +1,90 @@
 //! The options that describe the command and how it receives its task.
 
-use crate::base::Fault;
+use crate::base::{Fault, duration};
 use crate::cli::Common;
-use crate::worker::slots::{ScriptMistake, TaskCommand, TaskPassing, TimeLimits, script_mistake};
-use clap::{Args, ValueHint};
+use crate::worker::slots::{
+    CommandConfig, EnvironmentConfig, Mode, Protocol, ScriptMistake, Syntax, TaskCommand,
+    TimeLimits, is_task_variable, literal_placeholder_hints, script_mistake,
+};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Args, Debug)]
+#[command(group = ArgGroup::new("task_format").requires("command"))]
 pub struct CommandArgs {
     /// Command to run for each task, with its arguments; exit code 0 means done
     #[arg(last = true, value_name = "COMMAND", conflicts_with = "administers", value_hint = ValueHint::CommandWithArguments)]
-    pub command: Vec<OsString>,
+    command: Vec<OsString>,
 
-    #[command(flatten)]
-    pub passing: TaskPassing,
+    /// Allow placeholders in a shell's `-c` script, which runs the task's body as code
+    #[arg(long, requires = "command")]
+    body_as_code: bool,
+
+    /// Give COMMAND the body on stdin even if it is among its arguments
+    #[arg(long, requires = "command")]
+    stdin: bool,
+
+    /// Keep COMMAND running: it reads a line per task and replies with a line
+    ///
+    /// Each slot has one process. The reply is the task's output; a reply that starts with the character NAK
+    /// (octal 025) fails the task and gives the reason. If COMMAND crashes or writes a surplus line, the task
+    /// fails and COMMAND is restarted. A stray line on stdout can be mistaken for a reply, so prefer
+    /// --json-lines for programs that load libraries.
+    #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin"])]
+    lines: bool,
+
+    /// Keep COMMAND running: it reads tasks and writes replies as JSON lines
+    ///
+    /// A request has the fields `id`, `body`, `attempt` and `headers`. The reply repeats `id` and has `output`
+    /// or `error`. Any other line on stdout is log output. Bytes that are not UTF-8 travel in `body_base64` and
+    /// `output_base64`.
+    #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin", "null"])]
+    json_lines: bool,
+
+    /// With --lines: tasks and replies end with NUL and may contain newlines
+    #[arg(short = '0', long, requires = "lines", conflicts_with_all = ["fields", "replace"])]
+    null: bool,
+
+    /// Split the body at each STR into columns, `{1}`, `{2}` and so on; `\t` is a tab, and quotes have no
+    /// meaning
+    #[arg(long, value_name = "STR", value_parser = column_separator, group = "task_format")]
+    colsep: Option<String>,
+
+    /// Replace `{name}` in the arguments with that field of a JSON body
+    ///
+    /// `{a.b}` is a nested field, and path modifiers apply, as in `{file/.}`. Names match exactly, or else
+    /// ignoring case. `{{` and `}}` are literal braces. A task that lacks a field becomes a dead letter.
+    #[arg(long, group = "task_format")]
+    fields: bool,
+
+    /// Replace STR in the arguments with the body; `{}` and all other placeholders stay literal
+    #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
+    replace: Option<String>,
+
+    /// Set the environment variable NAME to the slot number, counted from 0
+    #[arg(long, value_name = "NAME", value_parser = variable_name, requires = "command")]
+    process_slot_var: Option<String>,
+
+    /// Give COMMAND the broker's URL with its password, in `AMQP_URL`, so that it can send tasks
+    ///
+    /// The password is read when the worker starts: restart the worker after changing it.
+    #[arg(long, requires = "command")]
+    pass_url: bool,
 
     /// Print the command that a task with this body would run, quoted for a shell, then exit
     #[arg(long, value_name = "BODY", requires = "command")]
     pub dry_run: Option<OsString>,
 
-    #[command(flatten, next_help_heading = "Failures")]
-    pub limits: TimeLimits,
+    /// After DUR, send TERM to COMMAND and its children; the task has failed
+    #[arg(value_parser = duration, long, value_name = "DUR", requires = "command", help_heading = "Failures")]
+    timeout: Option<Duration>,
+
+    /// Send KILL if COMMAND still runs DUR after TERM, or a persistent one DUR after the end of its input
+    #[arg(value_parser = duration, long, value_name = "DUR", default_value = "5s", help_heading = "Failures")]
+    kill_after: Duration,
 }
 
 impl CommandArgs {
@@ -31,26 +95,116 @@ impl CommandArgs {
 
     /// Resolves the command, if the user gave one.
     pub fn find(&self, common: &Common) -> Result<Option<TaskCommand>, Fault> {
-        TaskCommand::find(self, common)
+        let Some((program, arguments)) = self.command.split_first() else {
+            return Ok(None);
+        };
+        let config = CommandConfig {
+            program: program.clone(),
+            arguments: arguments.to_vec(),
+            mode: match self.protocol() {
+                Some(protocol) => Mode::Persistent(protocol),
+                None => Mode::OneShot {
+                    syntax: self.syntax(),
+                    force_stdin: self.stdin,
+                },
+            },
+            limits: TimeLimits {
+                timeout: self.timeout,
+                kill_after: self.kill_after,
+            },
+            environment: EnvironmentConfig {
+                queue: common.work_queue().name.as_str().to_owned(),
+                url: self
+                    .pass_url
+                    .then(|| common.url_with_password())
+                    .transpose()?,
+                slot_variable: self.process_slot_var.clone(),
+                secret_files: secret_files(common),
+            },
+        };
+        TaskCommand::new(config).map(Some)
+    }
+
+    /// Warnings about arguments that look like placeholders but are passed literally.
+    pub fn hints(&self) -> Vec<String> {
+        literal_placeholder_hints(&self.command, &self.syntax())
     }
 
     /// A usage error that clap cannot detect.
     pub fn mistake(&self) -> Option<String> {
-        let text = match script_mistake(&self.command, self.passing.colsep.as_deref()) {
-            _ if self.passing.lines => {
-                self.command.iter().find(|word| *word == "{}")?;
-                "with --lines COMMAND reads its tasks from stdin, and `{}` stands for nothing"
-            }
-            Some(ScriptMistake::RunsTask) if !self.passing.body_as_code => {
-                "`{}` in a shell's script would run the task's body as code; pass it as an argument, \
-                 as in: sh -c 'convert \"$1\"' sh {} (or allow it by --body-as-code)"
-            }
-            Some(ScriptMistake::LacksName) => {
-                "the first word behind a shell's script is its name, `$0`; write one before `{}`, as \
-                 in: sh -c 'convert \"$1\"' sh {}"
-            }
-            _ => return None,
-        };
-        Some(text.to_owned())
+        if self.protocol().is_some() {
+            let option = if self.lines {
+                "--lines"
+            } else {
+                "--json-lines"
+            };
+            let text = format!(
+                "with {option} COMMAND reads its tasks from stdin, and `{{}}` stands for nothing"
+            );
+            return self.command.iter().any(|word| word == "{}").then_some(text);
+        }
+        let default = if self.fields { "{name}" } else { "{}" };
+        let placeholder = self.replace.as_deref().unwrap_or(default);
+        let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
+        match script_mistake(&self.command, &self.syntax())? {
+            ScriptMistake::RunsTask if self.body_as_code => None,
+            ScriptMistake::RunsTask => Some(format!(
+                "`{placeholder}` in a shell's script would run the task's body as code; pass it as an \
+                 argument, as in: {example} (or allow it by --body-as-code)"
+            )),
+            ScriptMistake::LacksName => Some(format!(
+                "the first word after a shell's script is its name, `$0`; write one before \
+                 `{placeholder}`, as in: {example}"
+            )),
+        }
     }
+
+    fn protocol(&self) -> Option<Protocol> {
+        if self.json_lines {
+            return Some(Protocol::JsonLines);
+        }
+        let terminator = if self.null { b'\0' } else { b'\n' };
+        self.lines.then_some(Protocol::Lines { terminator })
+    }
+
+    fn syntax(&self) -> Syntax {
+        if self.protocol().is_some() {
+            Syntax::Literal
+        } else if self.fields {
+            Syntax::Fields
+        } else if let Some(placeholder) = self.replace.clone() {
+            Syntax::Custom(placeholder)
+        } else if let Some(separator) = self.colsep.clone() {
+            Syntax::Columns { separator }
+        } else {
+            Syntax::Standard
+        }
+    }
+}
+
+/// The files that may hold the broker's password or private key. A CA certificate is public.
+fn secret_files(common: &Common) -> Vec<PathBuf> {
+    let files = common
+        .files()
+        .into_iter()
+        .filter(|(option, _)| *option != "--cacert");
+    files.filter_map(|(_, path)| path.clone()).collect()
+}
+
+fn column_separator(text: &str) -> Result<String, &'static str> {
+    let text = text.replace("\\t", "\t");
+    if text.is_empty() || text.contains('\\') {
+        return Err("it must be plain text, not a regular expression");
+    }
+    Ok(text)
+}
+
+fn variable_name(name: &str) -> Result<String, &'static str> {
+    if name.is_empty() || name.contains('=') {
+        return Err("it must be the name of a variable, without `=`");
+    }
+    if is_task_variable(name) || name == "AMQP_URL" {
+        return Err("the worker sets this variable itself; choose another name");
+    }
+    Ok(name.to_owned())
 }

@@ -157,7 +157,7 @@ impl EventLoop<'_> {
     fn offer_ready_tasks(&self) {
         if let Some(slots) = self.executor.slots() {
             if slots.offer(self.core.next_tasks()) {
-                slots.rest(self.timeout());
+                slots.wait_for_progress(self.timeout());
             }
         }
     }
@@ -167,7 +167,7 @@ impl EventLoop<'_> {
         let Some(slots) = self.executor.slots() else {
             return;
         };
-        for (slot, at, output) in slots.take_back() {
+        for (slot, at, output) in slots.reclaim() {
             let outcome = self.forward_output(slot, output);
             self.core
                 .handle(at, Input::FinishedAndContinued(slot, outcome));
@@ -175,7 +175,7 @@ impl EventLoop<'_> {
         self.report_pending_events();
         self.reporter.flush();
         if let Some(slots) = self.executor.slots() {
-            slots.told();
+            slots.mark_announced();
         }
     }
 

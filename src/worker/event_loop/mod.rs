@@ -133,12 +133,18 @@ impl<'a> EventLoop<'a> {
             Incoming::Input(input) => self.input(input),
             Incoming::Warning(text) => self.reporter.warn(&text),
             Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
-            Incoming::Ended(slot, at, Ok(output)) => {
-                let at = at.unwrap_or_else(Moment::now);
+            Incoming::Ended {
+                slot,
+                run: Ok(output),
+            } => {
+                let at = Moment::now();
                 let outcome = self.forward_output(slot, output);
                 self.core.handle(at, Input::Finished(slot, outcome));
             }
-            Incoming::Ended(slot, _, Err(cause)) => self.input(Input::NotStarted(slot, cause)),
+            Incoming::Ended {
+                slot,
+                run: Err(cause),
+            } => self.input(Input::NotStarted(slot, cause)),
             Incoming::AddSlots(change) => {
                 let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));
@@ -149,7 +155,7 @@ impl<'a> EventLoop<'a> {
                 self.fleet.handle(notice);
                 self.apply_fleet_effects();
             }
-            Incoming::Finished(_) => {}
+            Incoming::CommandClosed(_) => {}
         }
     }
 

@@ -70,7 +70,7 @@ impl EventLoop<'_> {
         let mut problems = Vec::new();
         while remaining > 0 {
             match self.inbox.recv_deadline(deadline) {
-                Ok(Incoming::Finished(result)) => {
+                Ok(Incoming::CommandClosed(result)) => {
                     remaining -= 1;
                     problems.extend(result.err());
                 }

@@ -7,7 +7,7 @@ mod task_events;
 use super::core::{Ack, Event, ExitStatus, Job, Outcome, StopReason, TaskEvent};
 use super::counters::Counters;
 use super::simulator::simulated_duration;
-use super::slots::{RunOutput, To};
+use super::slots::{OutputStream, RunOutput};
 use crate::base::{Fault, counted, rounded};
 use crate::control::WorkerState;
 use crate::output::progress::TaskBars;
@@ -171,7 +171,7 @@ impl<'a> Reporter<'a> {
                  arguments, write {}",
             );
         }
-        let stream = To::of(self.report);
+        let stream = OutputStream::of(self.report);
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
             self.flush();
@@ -180,7 +180,7 @@ impl<'a> Reporter<'a> {
             }
         }
         // A line that an earlier command left unterminated stays open.
-        if stream == To::Stdout && (is_line_open || self.report.is_terminal()) {
+        if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
             self.report.others_wrote(is_line_open);
         }
         run.outcome

@@ -1,21 +1,20 @@
-//! What a command finds in its environment: the worker's own, and what it may want to know of its task.
+//! The environment of a command: the worker's own, plus variables that describe the slot and the task.
 //!
-//! The worker's own is made once. To copy it for each task would take longer than all else that the
-//! worker does to start a command.
+//! The common part is built once. Copying it per task would cost more than the rest of starting a command.
 
+use super::config::EnvironmentConfig;
 use crate::cli::CONCEALED;
 use crate::task::{TRACE_CONTEXT, is_sound_trace};
 use crate::worker::core::{Job, messages};
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 
-/// They may hold a password or lead to one, and the command has no business with the broker; or they would
-/// speak for the worker.
-const NOT_PASSED_ON: [&str; 8] = [
+/// Variables that may reveal the broker's password, or would let a command notify systemd as the worker.
+const WITHHELD: [&str; 7] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
-    "CREDENTIALS_DIRECTORY",
     "WORKER_OPTIONS",
     CONCEALED,
     "NOTIFY_SOCKET",
@@ -37,47 +36,95 @@ const NUMBERS: [(&str, Value); 5] = [
     ("TASK_TIMESTAMP", |job| job.task.properties.timestamp()),
 ];
 
-/// What holds a header begins with this.
-const HEADER: &str = "TASK_HEADER_";
+/// The prefix of variables that hold headers.
+const HEADER_PREFIX: &str = "TASK_HEADER_";
 
-/// What the commands for the tasks of `queue` have in common, where the worker itself has `own`. They are told
-/// `url`, if they may send tasks.
-pub(super) fn in_common(
-    own: impl Iterator<Item = (OsString, OsString)>,
-    queue: &str,
-    url: Option<&str>,
-) -> Vec<CString> {
-    let own = own.filter(|(name, _)| is_passed_on(name));
-    let own = own.map(|(name, value)| variable(name, value));
-    let own = own.chain([variable("TASK_QUEUE", queue)]);
-    let url = url.map(|url| variable("AMQP_URL", url));
-    own.chain(url).collect()
+/// The environment of commands, as `NAME=value` strings.
+pub(super) struct Environment {
+    common: Vec<CString>,
+    slot_variable: Option<String>,
 }
 
-/// What describes the worker's own task is not passed on, if it runs for one: nor is its trace.
-fn is_passed_on(name: &OsStr) -> bool {
-    let name = name.as_bytes();
-    let traces = TRACE_CONTEXT.into_iter().map(|(_, variable)| variable);
-    let of_task = traces.chain(["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"]);
-    let mut others = of_task.chain(NUMBERS.map(|of| of.0)).chain(NOT_PASSED_ON);
-    !(name.starts_with(HEADER.as_bytes()) || others.any(|other| other.as_bytes() == name))
+impl Environment {
+    /// Derives the environment from the worker's own variables.
+    pub fn new(
+        inherited: impl Iterator<Item = (OsString, OsString)>,
+        config: EnvironmentConfig,
+    ) -> Self {
+        let inherited =
+            inherited.filter(|(name, value)| !is_withheld(&name.to_string_lossy(), value, &config));
+        let mut common: Vec<_> = inherited
+            .map(|(name, value)| variable(name, value))
+            .collect();
+        common.push(variable("TASK_QUEUE", config.queue));
+        common.extend(config.url.map(|url| variable("AMQP_URL", url)));
+        Self {
+            common,
+            slot_variable: config.slot_variable,
+        }
+    }
+
+    /// The variables that all commands get.
+    pub fn common(&self) -> &[CString] {
+        &self.common
+    }
+
+    /// The variables of a slot and, for a command that runs a single job, of that job.
+    pub fn specific(&self, slot: usize, job: Option<&Job>) -> Vec<CString> {
+        let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
+        all.extend(
+            self.slot_variable
+                .iter()
+                .map(|name| variable(name, slot.to_string())),
+        );
+        all.extend(job.into_iter().flat_map(job_variables));
+        all
+    }
 }
 
-/// The variables of a slot, and of the task that runs there, if the command is for it alone.
-pub(super) fn of_run(slot: usize, job: Option<&Job>) -> Vec<CString> {
-    let mut all = vec![variable("WORKER_SLOT", (slot + 1).to_string())];
-    let Some(job) = job else { return all };
-    all.push(variable("TASK_ID", job.task.id()));
+/// Whether the worker sets this variable to describe a task. A worker started by a task drops the inherited value.
+pub fn is_task_variable(name: &str) -> bool {
+    name.starts_with(HEADER_PREFIX)
+        || ["TASK_ID", "TASK_QUEUE", "WORKER_SLOT"].contains(&name)
+        || NUMBERS.iter().any(|(variable, _)| *variable == name)
+        || TRACE_CONTEXT.iter().any(|(_, variable)| *variable == name)
+}
+
+fn is_withheld(name: &str, value: &OsStr, config: &EnvironmentConfig) -> bool {
+    if name == "CREDENTIALS_DIRECTORY" {
+        return config
+            .secret_files
+            .iter()
+            .any(|file| is_inside(file, Path::new(value)));
+    }
+    WITHHELD.contains(&name)
+        || is_task_variable(name)
+        || config.slot_variable.as_deref() == Some(name)
+}
+
+/// Whether `file`, or the target of that symbolic link, is below `directory`.
+fn is_inside(file: &Path, directory: &Path) -> bool {
+    let resolve = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let directory = resolve(directory);
+    file.ancestors()
+        .take(2)
+        .any(|path| resolve(path).starts_with(&directory))
+}
+
+fn job_variables(job: &Job) -> Vec<CString> {
+    let mut all = vec![variable("TASK_ID", job.task.id())];
     for (name, value) in NUMBERS {
         all.extend(value(job).map(|number| variable(name, number.to_string())));
     }
-    // Of headers that differ in case, the last counts.
+    // If several headers map to one variable, the last one wins.
     let headers = job.task.properties.headers();
     let headers = headers.filter(|(name, _)| !messages::is_ours(name));
-    let headers: BTreeMap<_, _> = headers.map(|(of, is)| (header_variable(of), is)).collect();
+    let headers: BTreeMap<_, _> = headers
+        .map(|(name, value)| (header_variable(name), value))
+        .collect();
     all.extend(headers.iter().map(|(name, value)| variable(name, value)));
     for (header, name) in TRACE_CONTEXT {
-        // Commands put it into headers of their own, which a line end would add to.
+        // Commands copy the value into HTTP headers, where a newline would inject another header.
         let value = job.task.properties.header(header);
         let sound = value.filter(|value| is_sound_trace(value));
         all.extend(sound.map(|value| variable(name, value)));
@@ -85,16 +132,16 @@ pub(super) fn of_run(slot: usize, job: Option<&Job>) -> Vec<CString> {
     all
 }
 
-/// `TASK_HEADER_` and the header's name in upper case, with `_` for what is no letter or digit.
+/// `TASK_HEADER_` and the header's name in upper case, with `_` for anything but letters and digits.
 fn header_variable(header: &str) -> String {
     let upper = header.chars().map(|c| match c {
         c if c.is_ascii_alphanumeric() => c.to_ascii_uppercase(),
         _ => '_',
     });
-    format!("{HEADER}{}", upper.collect::<String>())
+    format!("{HEADER_PREFIX}{}", upper.collect::<String>())
 }
 
-/// A variable ends at a NUL, so it cannot hold one.
+/// Builds `NAME=value`, dropping NUL bytes, which a variable cannot hold.
 fn variable(name: impl AsRef<OsStr>, value: impl AsRef<OsStr>) -> CString {
     let mut text = [name.as_ref().as_bytes(), b"=", value.as_ref().as_bytes()].concat();
     text.retain(|byte| *byte != 0);
@@ -115,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_the_command_s_is_not_passed_on() {
+    fn private_variables_are_withheld() {
         let own = |name: &str| (name.into(), "x".into());
         let names = [
             "PATH",
@@ -124,25 +171,28 @@ mod tests {
             "TASK_NUMBER",
             "TASK_HEADER_X",
             "WORKER_SLOT",
-            "CREDENTIALS_DIRECTORY",
             "WORKER_OPTIONS",
         ];
         let names = names
             .into_iter()
             .chain(["TRACEPARENT", "NOTIFY_SOCKET", "TASK_DB"])
             .chain(["WATCHDOG_USEC", "WATCHDOG_PID"]);
-        let all = in_common(names.map(own), "q", None);
+        let config = EnvironmentConfig {
+            queue: "q".to_owned(),
+            ..EnvironmentConfig::default()
+        };
+        let all = Environment::new(names.map(own), config).common;
         assert_eq!(all, [c"PATH=x", c"TASK_DB=x", c"TASK_QUEUE=q"]);
     }
 
     #[test]
-    fn of_two_with_the_same_name_the_last_counts() {
+    fn the_last_header_of_a_name_wins() {
         let mut task = crate::worker::core::testing::task("x");
         for (name, value) in [("A", "1"), ("b", "2"), ("a", "3\0 4")] {
             task.properties = task.properties.with_header(name, value.to_owned());
         }
-        let mut all = of_run(0, Some(&Job::new(task, false)));
-        all.retain(|variable| variable.to_bytes().starts_with(HEADER.as_bytes()));
+        let mut all = job_variables(&Job::new(task, false));
+        all.retain(|variable| variable.to_bytes().starts_with(HEADER_PREFIX.as_bytes()));
         assert_eq!(all, [c"TASK_HEADER_A=3 4", c"TASK_HEADER_B=2"]);
     }
 }

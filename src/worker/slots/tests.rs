@@ -1,11 +1,12 @@
 use super::*;
 use crate::output::{Color, LogFormat, Report, Verbosity};
 use crate::queues::ReplyPolicy;
-use crate::worker::WorkerArgs;
 use crate::worker::core::testing::task;
-use clap::Parser as _;
+use crate::worker::core::{CannotRun, Input};
+use crate::worker::inbox::Incoming;
+use crossbeam_channel::Receiver;
 
-/// Longer than any of this takes.
+/// Only a failing test waits this long.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 struct Rig {
@@ -15,21 +16,37 @@ struct Rig {
 
 impl Rig {
     fn new(count: usize, command: &[&str]) -> Self {
-        let args = WorkerArgs::parse_from([&["worker", "--"], command].concat());
-        let command = args.command.find(&args.common).unwrap().unwrap();
+        let config = CommandConfig {
+            program: command[0].into(),
+            arguments: command[1..].iter().map(Into::into).collect(),
+            mode: Mode::OneShot {
+                syntax: Syntax::Standard,
+                force_stdin: false,
+            },
+            limits: TimeLimits {
+                timeout: None,
+                kill_after: DEADLINE,
+            },
+            environment: EnvironmentConfig::default(),
+        };
+        let command = TaskCommand::new(config).unwrap();
         let replies = ReplyPolicy::new(&"q".parse().unwrap(), Vec::new());
         let report = Report::new(LogFormat::Text, Verbosity::Normal, Color::Never, Vec::new());
-        let mut output = OutputPlan::new(1, false, replies, &report);
-        // Wherever the test runs.
-        (output.inherits, output.is_shared) = (false, false);
+        let output = OutputPlan::new(None, replies, &report).without_terminal();
         let (outbox, inbox) = Outbox::new();
-        let slots = Slots::start(count, command, output, outbox).unwrap();
+        let mut slots = Slots {
+            requests: Vec::new(),
+            controls: Vec::new(),
+            shared: Arc::new(Shared::new(command, output, outbox)),
+            watchdog: None,
+            other_files: 0,
+        };
+        slots.grow(count).unwrap();
         Self { slots, inbox }
     }
 
     fn start(&self, slot: usize, body: &str) {
-        self.slots
-            .order(slot, SlotRequest::Start(Job::new(task(body), false)));
+        self.slots.start(slot, Job::new(task(body), false));
     }
 
     fn offer(&self, bodies: &[&str]) {
@@ -37,22 +54,22 @@ impl Rig {
         assert!(self.slots.offer(jobs.collect::<Vec<_>>().iter()));
     }
 
-    fn hears_of_belt(&self) {
-        let heard = self.inbox.recv_timeout(DEADLINE);
-        assert!(matches!(heard, Ok(Incoming::Input(Input::Time))));
+    fn expect_wake_up(&self) {
+        let received = self.inbox.recv_timeout(DEADLINE);
+        assert!(matches!(received, Ok(Incoming::Input(Input::Time))));
     }
 
-    /// What came of the last task of a slot that waits now.
-    fn hears_of_end(&self) -> Result<RunOutput, CannotRun> {
+    /// Waits until a slot becomes idle, and returns its last run.
+    fn last_run(&self) -> Result<RunOutput, CannotRun> {
         match self.inbox.recv_timeout(DEADLINE) {
-            Ok(Incoming::Ended(_, _, ran)) => ran,
-            _ => panic!("no end was told"),
+            Ok(Incoming::Ended { run, .. }) => run,
+            _ => panic!("no run was reported"),
         }
     }
 
-    /// The slots that have taken tasks from the belt.
+    /// The slots that have taken tasks from the ready queue.
     fn taken(&self) -> Vec<usize> {
-        self.slots.take_back().iter().map(|end| end.0).collect()
+        self.slots.reclaim().iter().map(|end| end.0).collect()
     }
 }
 
@@ -63,33 +80,33 @@ impl Drop for Rig {
 }
 
 #[test]
-fn the_slot_that_is_done_takes_from_the_belt_and_the_loop_hears_of_it_once() {
+fn a_free_slot_takes_ready_tasks_and_wakes_the_loop_once() {
     let rig = Rig::new(2, &["sleep", "{}"]);
     rig.offer(&["0"; 3]);
     rig.start(0, "90");
     rig.start(1, "0");
-    rig.hears_of_belt();
-    rig.hears_of_end().unwrap();
+    rig.expect_wake_up();
+    rig.last_run().unwrap();
     assert_eq!(rig.taken(), [1; 3]);
 }
 
 #[test]
-fn what_is_taken_back_is_not_run() {
+fn a_reclaimed_task_does_not_run() {
     let rig = Rig::new(1, &["sleep", "{}"]);
     rig.offer(&["90"]);
     assert!(rig.taken().is_empty());
     rig.start(0, "0");
-    rig.hears_of_end().unwrap();
+    rig.last_run().unwrap();
 }
 
 #[test]
-fn the_loop_rests_until_half_of_the_belt_is_done() {
+fn the_loop_sleeps_until_half_of_the_ready_queue_is_done() {
     for (offered, is_due) in [(3, false), (1, true)] {
         let rig = Rig::new(1, &["sleep", "{}"]);
         rig.offer(&vec!["90"; offered]);
         rig.start(0, "0");
-        rig.hears_of_belt();
-        assert_eq!(lock(&rig.slots.shared.belt).is_due, is_due);
+        rig.expect_wake_up();
+        assert_eq!(rig.slots.shared.ready.wait(Duration::ZERO), is_due);
     }
 }
 
@@ -102,18 +119,26 @@ fn a_slot_whose_command_cannot_be_run_takes_nothing() {
     std::fs::remove_file(&script).unwrap();
     rig.offer(&["y"]);
     rig.start(0, "x");
-    assert!(rig.hears_of_end().is_err());
+    assert!(rig.last_run().is_err());
     assert!(rig.taken().is_empty());
 }
 
 #[test]
-fn output_waits_until_it_is_told_that_its_task_has_begun() {
+fn output_waits_until_its_task_is_announced() {
     let rig = Rig::new(1, &["sh", "-c", "echo; sleep 0.1"]);
     rig.offer(&["y"]);
     rig.start(0, "x");
-    rig.hears_of_belt();
-    assert!(!rig.hears_of_end().unwrap().output.is_empty(), "kept");
-    rig.slots.told();
+    rig.expect_wake_up();
+    assert!(!rig.last_run().unwrap().output.is_empty(), "kept");
+    rig.slots.mark_announced();
     rig.start(0, "z");
-    assert!(rig.hears_of_end().unwrap().output.is_empty(), "passed on");
+    assert!(rig.last_run().unwrap().output.is_empty(), "passed on");
+}
+
+#[test]
+fn output_is_buffered_once_a_single_slot_has_grown() {
+    let mut rig = Rig::new(1, &["echo"]);
+    rig.slots.grow(2).unwrap();
+    rig.start(0, "x");
+    assert!(!rig.last_run().unwrap().output.is_empty());
 }

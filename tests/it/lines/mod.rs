@@ -1,4 +1,7 @@
-//! Commands that stay, and read tasks as lines (`--lines`).
+//! Persistent commands (`--lines`, `--json-lines`).
+
+mod json;
+mod misbehaving;
 
 use crate::env::{self, Admin, Ended, Running, Scratch, asking, words, worker_with};
 use rustix::process::Signal;
@@ -69,7 +72,7 @@ fn a_command_that_ends_fails_the_task_that_it_did_not_answer() {
     let all: Vec<String> = (0..200).map(|number| number.to_string()).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
     send(&admin, &all);
-    // Others are written ahead of it. With 100 it ends in good order behind its answer.
+    // After replying to task 100, the program exits cleanly.
     let program = "import os, sys
 for line in sys.stdin:
     if line == '50\\n': sys.exit(3)
@@ -100,7 +103,7 @@ while True:
     let asked = asking(broker, &admin.queue, &["--body-file", body.as_str()]);
     assert_eq!(asked.ended().expect(0).stdout, "owt\neno\n");
     worker.stopped().expect(0);
-    // Without it such a task is none.
+    // Without -0, a body of several lines is a dead letter.
     env::new_task(broker, &admin.queue, &["--body-file", body.as_str()]).expect(0);
     send(&admin, &["one"]);
     let ended = python(
@@ -117,7 +120,7 @@ for line in sys.stdin: print(line, end='')",
 }
 
 #[test]
-fn who_writes_more_than_one_line_for_a_task_is_stopped() {
+fn a_command_that_always_writes_stray_lines_stops_the_worker() {
     let admin = Admin::new(env::shared(), "lines-more");
     send(&admin, &["first", "second"]);
     let twice = "import sys
@@ -125,7 +128,7 @@ for line in sys.stdin: print('got', line, sep='\\n', end='')";
     let before_it_reads = "import sys, time
 print('model loaded'); time.sleep(0.5)
 for line in sys.stdin: print(line, end='')";
-    // That there was more shows only in the end.
+    // This banner may be detected only when the program exits.
     let as_it_reads = "import sys, time
 print('ready')
 for line in sys.stdin: time.sleep(0.3); print(line, end='')";
@@ -141,7 +144,7 @@ for line in sys.stdin: time.sleep(0.3); print(line, end='')";
 }
 
 #[test]
-fn an_answer_behind_its_time_out_fails_no_other_task() {
+fn a_reply_after_its_timeout_fails_no_other_task() {
     let admin = Admin::new(env::shared(), "lines-late");
     send(&admin, &["1.5", "end", "0", "0.1", "0.6", "0.7"]);
     let program = "import signal, sys, time
@@ -152,7 +155,7 @@ for line in sys.stdin:
     let limits = ["--timeout", "1s", "--kill-after", "1s", "--retries", "0"];
     let options = [&limits[..], &["--exit-when-empty"]].concat();
     let ended = python(&admin, &options, program).ended().expect(0);
-    // Each has a second of its own.
+    // The timeout applies to each task separately.
     assert_eq!(ended.bodies("done"), ["0", "0.1", "0.6", "0.7"]);
     let late = "took longer than 1s (--timeout)";
     assert_eq!(dead(&ended), [["1.5", late], ["end", "exit code 3"]]);
@@ -199,7 +202,7 @@ print('finishing', file=sys.stderr); time.sleep(600)";
 }
 
 #[test]
-fn a_command_may_finish_what_it_has_begun() {
+fn a_command_may_save_its_state_at_the_end() {
     let admin = Admin::new(env::shared(), "lines-finish");
     let sums = Scratch::path("sum");
     send(&admin, &["1", "2", "3"]);
@@ -217,7 +220,7 @@ time.sleep(0.5); open('{}', 'w').write(str(sum)); sys.exit(4)",
 }
 
 #[test]
-fn what_a_killed_worker_had_given_its_command_is_done_by_another() {
+fn another_worker_finishes_the_tasks_of_a_killed_one() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines-killed");
     let list = Scratch::file("list", env::numbered(3000));
@@ -239,4 +242,22 @@ for line in sys.stdin: os.write(done, line.encode()); print()",
     done.sort_unstable();
     done.dedup();
     assert!(done.iter().copied().eq(1..=3000), "{} tasks", done.len());
+}
+
+/// Runs `command` over `tasks` without retries, printing only the results to stdout.
+fn run_quietly(tasks: &[&str], options: &[&str], command: &[&str]) -> (Ended, Vec<[String; 2]>) {
+    let admin = Admin::new(env::shared(), "persistent");
+    let dead_queue = format!("{}.dead", admin.queue);
+    admin.declare();
+    admin.declare_named(&dead_queue);
+    admin.publish(tasks);
+    let mut worker = env::on("worker", &env::shared().url, &admin.queue);
+    worker.args(["--quiet", "--exit-when-empty", "--retries", "0"]);
+    worker.args(options).arg("--").args(command);
+    let ended = env::spawn(worker).ended();
+    let dead = admin.dead_letters(&dead_queue).into_iter();
+    (
+        ended,
+        dead.map(|(body, reason)| [body, reason.unwrap()]).collect(),
+    )
 }

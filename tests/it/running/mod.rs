@@ -1,5 +1,9 @@
 //! `worker -- COMMAND`: how commands are run.
 
+mod options;
+#[cfg(target_os = "linux")]
+mod termination;
+
 use crate::env::{self, Admin, Ended, command, spawn};
 
 /// Runs a worker over all tasks in the queue, in text mode.

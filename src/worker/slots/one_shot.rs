@@ -1,0 +1,122 @@
+//! Runs one process per task.
+
+use super::output::{Capture, RunOutput};
+use super::process::child::{Child, PIPE_CAPACITY, Stdin};
+use super::process::deadline::Deadline;
+use super::slot::{Request, Slot};
+use crate::worker::core::{CannotRun, ExitStatus, Job};
+use crossbeam_channel::Receiver;
+use rustix::event::PollFlags;
+use std::time::{Duration, Instant};
+
+/// How long output may stay in the pipe before the first read. A read takes the CPU from the command,
+/// about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon costs another 20 µs.
+const READ_DELAY: Duration = Duration::from_millis(10);
+
+/// The read delay after a command with [`LARGE_OUTPUT`], because a command blocks on a full pipe.
+const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
+
+/// The output size, in bytes, that suggests the next command could fill its pipe.
+const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
+
+/// The interval between attempts to buffer output while the disk is full.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
+    file with `new_task --csv FILE` and name its columns with `worker --fields`";
+
+/// Runs every job that the slot receives or takes from the ready queue.
+pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
+    let mut buffer = vec![0; PIPE_CAPACITY];
+    let mut read_delay = READ_DELAY;
+    for request in requests {
+        let Request::Run(job) = request else { continue };
+        let mut next = Some(job);
+        while let Some(job) = next {
+            if slot.command().splits_quoted_csv(&job.task.body) {
+                slot.warn_once(QUOTED_CSV);
+            }
+            let run = run(slot, &job, &mut buffer, read_delay);
+            let is_large = run
+                .as_ref()
+                .is_ok_and(|run| run.output.size() >= LARGE_OUTPUT);
+            read_delay = if is_large {
+                SHORT_READ_DELAY
+            } else {
+                READ_DELAY
+            };
+            next = slot.complete(run);
+        }
+    }
+}
+
+/// Starts the command for a job, feeds it, collects its output and reaps it.
+fn run(
+    slot: &Slot,
+    job: &Job,
+    buffer: &mut [u8],
+    read_delay: Duration,
+) -> Result<RunOutput, CannotRun> {
+    let command = slot.command();
+    let body = &job.task.body[..];
+    let mut capture = slot.capture(job);
+    let stdin = if command.reads_body() && !body.is_empty() {
+        Stdin::RetainedPipe
+    } else {
+        Stdin::File(command.dev_null())
+    };
+    let mut child = match slot.spawn(job, stdin, capture.inherited_stdout()) {
+        Ok(child) => child,
+        Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
+    };
+    let mut deadline = Deadline::for_task(command.limits());
+    let mut read_at = Some(Instant::now() + read_delay);
+    let mut unwritten = body;
+    let mut has_warned = false;
+    while !child.has_exited() {
+        unwritten = child.write(unwritten);
+        if unwritten.is_empty() {
+            child.close_stdin();
+        }
+        let now = Instant::now();
+        if read_at.is_none_or(|at| at <= now) {
+            read_at = if slot.awaits_announcement() {
+                Some(now + SHORT_READ_DELAY)
+            } else if let Err(reason) = capture.make_room() {
+                if !has_warned {
+                    slot.outbox()
+                        .warn(reason + "; the command waits until it can");
+                }
+                has_warned = true;
+                Some(now + DISK_RETRY_INTERVAL)
+            } else {
+                read_output(&mut child, buffer, &mut capture);
+                None
+            };
+        }
+        deadline.enforce(slot.control());
+        let mut interest = PollFlags::OUT;
+        interest.set(PollFlags::IN, read_at.is_none());
+        child.poll(interest, deadline.due().into_iter().chain(read_at).min());
+    }
+    if slot.awaits_announcement() {
+        capture.buffer_all();
+    }
+    // The command's own output is in the pipes now. Its children may keep them open for long.
+    read_output(&mut child, buffer, &mut capture);
+    let ignored_stdin = !body.is_empty() && child.unread_input() == body.len() as u64;
+    let status = child.reap(slot.control());
+    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    let succeeded = run.outcome.status == ExitStatus::Exit(0);
+    run.has_ignored_task = succeeded && ignored_stdin && !command.has_body_in_arguments();
+    Ok(run)
+}
+
+fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    child.read_stdout(buffer, |bytes| capture.stdout(bytes));
+    if capture.has_lost_reader() {
+        // The command gets SIGPIPE, as if it had written to the worker's stdout itself.
+        child.close_stdout();
+    }
+    child.read_stderr(buffer, |bytes| capture.stderr(bytes));
+}

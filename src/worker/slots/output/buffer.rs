@@ -1,0 +1,62 @@
+//! Holds output until its task ends.
+
+use super::plan::OutputStream;
+use std::fs::File;
+use std::io::{self, Write as _};
+
+/// The size in bytes above which output moves to a temporary file.
+const SPILL_THRESHOLD: usize = 1024 * 1024;
+
+/// How many bytes stay in memory if the temporary file cannot be written.
+const MEMORY_LIMIT: usize = 16 * 1024 * 1024;
+
+/// Buffered output: the older part in a file, the newer part in memory.
+#[derive(Debug, Default)]
+pub(super) struct SpillBuffer {
+    file: Option<File>,
+    memory: Vec<u8>,
+}
+
+impl SpillBuffer {
+    pub fn is_empty(&self) -> bool {
+        self.file.is_none() && self.memory.is_empty()
+    }
+
+    pub fn holds_file(&self) -> bool {
+        self.file.is_some()
+    }
+
+    pub fn push(&mut self, bytes: &[u8]) {
+        self.memory.extend_from_slice(bytes);
+        if self.memory.len() > SPILL_THRESHOLD {
+            // Bytes that cannot be written stay in memory.
+            let _ = self.spill();
+        }
+    }
+
+    /// Fails if the memory limit is reached and the file still cannot be written.
+    pub fn make_room(&mut self) -> io::Result<()> {
+        if self.memory.len() < MEMORY_LIMIT {
+            return Ok(());
+        }
+        self.spill()
+    }
+
+    pub fn write(self, to: OutputStream) -> io::Result<()> {
+        to.write(self.file, &self.memory)
+    }
+
+    fn spill(&mut self) -> io::Result<()> {
+        let file = match &mut self.file {
+            Some(file) => file,
+            none => none.insert(tempfile::tempfile()?),
+        };
+        while !self.memory.is_empty() {
+            match file.write(&self.memory)? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                count => drop(self.memory.drain(..count)),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,221 @@
+//! Collects the output of one task.
+
+use super::buffer::SpillBuffer;
+use super::plan::{OutputPlan, OutputStream};
+use crate::worker::core::{ExitStatus, Job, Outcome};
+use std::io;
+
+/// How many bytes from the end of stderr a result or dead letter holds.
+const TAIL: usize = 2 * 1024;
+
+/// How many bytes of stdout a result holds. RabbitMQ 4 accepts messages of up to 16 MiB.
+const RESULT_MAX: usize = 15 * 1024 * 1024;
+
+/// Everything that one run of a task produced.
+#[derive(Debug)]
+pub struct RunOutput {
+    pub outcome: Outcome,
+    /// The output that the worker has yet to print.
+    pub output: CommandOutput,
+    /// The command succeeded without reading its task.
+    pub has_ignored_task: bool,
+}
+
+impl From<ExitStatus> for RunOutput {
+    fn from(status: ExitStatus) -> Self {
+        Self {
+            outcome: Outcome::from(status),
+            output: CommandOutput::default(),
+            has_ignored_task: false,
+        }
+    }
+}
+
+/// Output that was buffered until the end of its task.
+#[derive(Debug, Default)]
+pub struct CommandOutput {
+    stdout: SpillBuffer,
+    stderr: SpillBuffer,
+    size: usize,
+    /// The last line of stdout lacks a newline.
+    pub is_line_open: bool,
+    /// The first error in relaying stdout.
+    failure: Option<io::Error>,
+}
+
+impl CommandOutput {
+    /// Whether [`Self::write`] has nothing to print or report.
+    pub fn is_empty(&self) -> bool {
+        self.stdout.is_empty() && self.stderr.is_empty() && self.failure.is_none()
+    }
+
+    /// How many bytes the command wrote, buffered or not.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Whether the output occupies a temporary file.
+    pub fn holds_file(&self) -> bool {
+        self.stdout.holds_file() || self.stderr.holds_file()
+    }
+
+    /// Prints the buffered output. Also fails if earlier output could not be relayed.
+    pub fn write(self, to: OutputStream) -> io::Result<()> {
+        self.failure.map_or(Ok(()), Err)?;
+        self.stdout.write(to)?;
+        self.stderr.write(OutputStream::Stderr)
+    }
+}
+
+/// Whether one stream of a task is relayed or buffered.
+#[derive(Default)]
+struct Relay {
+    is_buffered: bool,
+    is_mid_line: bool,
+}
+
+impl Relay {
+    /// Splits `bytes` into a part to print now and a part to buffer. If buffering becomes necessary
+    /// during a task, because the worker gained a slot, the current line is completed first.
+    fn split<'b>(&mut self, bytes: &'b [u8], should_buffer: bool) -> (&'b [u8], &'b [u8]) {
+        if self.is_buffered {
+            return (&[], bytes);
+        }
+        if !should_buffer {
+            self.is_mid_line = !bytes.ends_with(b"\n");
+            return (bytes, &[]);
+        }
+        self.is_buffered = true;
+        let newline = memchr::memchr(b'\n', bytes).filter(|_| self.is_mid_line);
+        bytes.split_at(newline.map_or(0, |at| at + 1))
+    }
+}
+
+/// Receives the output of a running task.
+pub struct Capture<'a> {
+    plan: &'a OutputPlan,
+    wants_result: bool,
+    stdout: Relay,
+    stderr: Relay,
+    run: RunOutput,
+    is_stderr_truncated: bool,
+}
+
+impl<'a> Capture<'a> {
+    pub fn new(plan: &'a OutputPlan, job: &Job) -> Self {
+        Self {
+            plan,
+            wants_result: plan.wants_result(&job.task),
+            stdout: Relay::default(),
+            stderr: Relay::default(),
+            run: ExitStatus::Exit(0).into(),
+            is_stderr_truncated: false,
+        }
+    }
+
+    /// The worker's stream that serves as the command's stdout, if no pipe is needed.
+    pub fn inherited_stdout(&self) -> Option<OutputStream> {
+        (self.plan.inherits_stdout() && !self.wants_result).then_some(self.plan.destination())
+    }
+
+    /// Buffers all further output, whatever the plan says.
+    pub fn buffer_all(&mut self) {
+        self.stdout.is_buffered = true;
+        self.stderr.is_buffered = true;
+    }
+
+    pub fn stdout(&mut self, bytes: &[u8]) {
+        let RunOutput {
+            outcome, output, ..
+        } = &mut self.run;
+        output.size = output.size.saturating_add(bytes.len());
+        output.is_line_open = bytes.last().is_some_and(|byte| *byte != b'\n');
+        if self.wants_result {
+            let room = RESULT_MAX - outcome.result.len();
+            outcome
+                .result
+                .extend_from_slice(&bytes[..bytes.len().min(room)]);
+            outcome.is_truncated |= bytes.len() > room;
+        }
+        let (relayed, buffered) = self.stdout.split(bytes, self.plan.buffers_stdout());
+        output.stdout.push(buffered);
+        if relayed.is_empty() {
+            return;
+        }
+        if let Err(error) = self.plan.destination().write(None, relayed) {
+            output.failure.get_or_insert(error);
+        }
+    }
+
+    pub fn stderr(&mut self, bytes: &[u8]) {
+        let RunOutput {
+            outcome, output, ..
+        } = &mut self.run;
+        output.size = output.size.saturating_add(bytes.len());
+        self.is_stderr_truncated |= push_to_tail(&mut outcome.stderr, bytes);
+        let (relayed, buffered) = self.stderr.split(bytes, self.plan.is_concurrent());
+        output.stderr.push(buffered);
+        if !relayed.is_empty() {
+            let _ = OutputStream::Stderr.write(None, relayed);
+        }
+    }
+
+    /// Fails, with the reason, while no more output can be buffered.
+    pub fn make_room(&mut self) -> Result<(), String> {
+        let CommandOutput { stdout, stderr, .. } = &mut self.run.output;
+        stdout
+            .make_room()
+            .and_then(|()| stderr.make_room())
+            .map_err(|error| {
+                let directory = std::env::temp_dir().display().to_string();
+                format!("the output of a command cannot be kept in {directory}: {error}")
+            })
+    }
+
+    /// Whether the reader of the worker's stdout has closed it.
+    pub fn has_lost_reader(&self) -> bool {
+        let failure = self.run.output.failure.as_ref();
+        failure.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
+    }
+
+    pub fn finish(mut self, status: ExitStatus) -> RunOutput {
+        let outcome = &mut self.run.outcome;
+        outcome.status = status;
+        if self.is_stderr_truncated {
+            outcome.stderr.splice(..0, *b"[beginning cut] ");
+        }
+        self.run
+    }
+}
+
+/// Appends `bytes` and keeps the last [`TAIL`] bytes. Returns whether any were dropped.
+fn push_to_tail(tail: &mut Vec<u8>, bytes: &[u8]) -> bool {
+    let excess = (tail.len() + bytes.len()).saturating_sub(TAIL);
+    tail.drain(..excess.min(tail.len()));
+    tail.extend_from_slice(&bytes[bytes.len().saturating_sub(TAIL)..]);
+    excess > 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tail_keeps_the_last_bytes() {
+        let mut tail = b"begin".to_vec();
+        assert!(push_to_tail(&mut tail, &[b'x'; TAIL - 1]));
+        assert_eq!(tail, format!("n{}", "x".repeat(TAIL - 1)).as_bytes());
+        assert!(push_to_tail(&mut tail, &[b'y'; 3 * TAIL]));
+        assert_eq!(tail, "y".repeat(TAIL).as_bytes());
+        assert!(!push_to_tail(&mut Vec::new(), &tail));
+    }
+
+    #[test]
+    fn buffering_starts_at_a_line_boundary() {
+        let mut relay = Relay::default();
+        assert_eq!(relay.split(b"a\nb", false).0, b"a\nb");
+        assert_eq!(relay.split(b"c\nd", true), (&b"c\n"[..], &b"d"[..]));
+        assert_eq!(relay.split(b"e\n", true).1, b"e\n");
+        assert_eq!(Relay::default().split(b"a\nb", true).1, b"a\nb");
+    }
+}

@@ -1,0 +1,119 @@
+//! Decides whether output is inherited, relayed as it arrives, or buffered until its task ends.
+
+use crate::output::Report;
+use crate::queues::ReplyPolicy;
+use crate::task::Task;
+use crate::worker::slots::config::Protocol;
+use std::fs::File;
+use std::io::{self, Seek as _, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// One of the worker's own output streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputStream {
+    Stdout,
+    Stderr,
+}
+
+impl OutputStream {
+    /// The destination of commands' stdout. JSON events have the worker's stdout to themselves.
+    pub fn of(report: &Report) -> Self {
+        if report.is_json() {
+            Self::Stderr
+        } else {
+            Self::Stdout
+        }
+    }
+
+    /// Writes the content of `file`, followed by `bytes`.
+    pub(super) fn write(self, file: Option<File>, bytes: &[u8]) -> io::Result<()> {
+        let copy = |to: &mut dyn Write| {
+            if let Some(mut file) = file {
+                file.rewind()?;
+                io::copy(&mut file, to)?;
+            }
+            to.write_all(bytes)?;
+            to.flush()
+        };
+        match self {
+            Self::Stdout => copy(&mut io::stdout().lock()),
+            // A failure of stderr cannot be reported anywhere.
+            Self::Stderr => copy(&mut io::stderr().lock()).or(Ok(())),
+        }
+    }
+}
+
+/// How the output of all commands is handled.
+#[derive(Debug)]
+pub struct OutputPlan {
+    destination: OutputStream,
+    replies: ReplyPolicy,
+    is_persistent: bool,
+    is_terminal: bool,
+    /// The worker prints lines of its own between the output of tasks.
+    prints_lines: bool,
+    /// The worker has, or has had, more than one slot.
+    is_concurrent: AtomicBool,
+}
+
+impl OutputPlan {
+    /// The plan for a single slot.
+    pub fn new(protocol: Option<Protocol>, replies: ReplyPolicy, report: &Report) -> Self {
+        Self {
+            destination: OutputStream::of(report),
+            replies,
+            is_persistent: protocol.is_some(),
+            is_terminal: report.is_terminal(),
+            prints_lines: !report.is_quiet() && !report.is_json(),
+            is_concurrent: AtomicBool::new(false),
+        }
+    }
+
+    #[cfg(test)]
+    pub fn without_terminal(self) -> Self {
+        Self {
+            is_terminal: false,
+            ..self
+        }
+    }
+
+    /// Buffers all output from now on, so that tasks in different slots do not interleave.
+    pub fn set_concurrent(&self) {
+        self.is_concurrent.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_concurrent(&self) -> bool {
+        self.is_concurrent.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn destination(&self) -> OutputStream {
+        self.destination
+    }
+
+    pub(super) fn wants_result(&self, task: &Task) -> bool {
+        let reply_to = task.properties.reply_to();
+        reply_to
+            .and_then(|name| self.replies.destination(name))
+            .is_some()
+    }
+
+    pub(super) fn buffers_stdout(&self) -> bool {
+        self.is_persistent || self.is_concurrent()
+    }
+
+    /// Whether a command may write to the destination directly. Outside a terminal, a worker that prints
+    /// lines must see whether the command's last line is complete.
+    pub(super) fn inherits_stdout(&self) -> bool {
+        !self.buffers_stdout() && (self.is_terminal || !self.prints_lines)
+    }
+
+    /// Whether stdout passes through the worker as it arrives.
+    pub fn relays_stdout(&self) -> bool {
+        !self.buffers_stdout() && !self.inherits_stdout()
+    }
+
+    /// Whether commands write directly to the terminal on which the worker prints its lines.
+    pub fn shares_terminal(&self) -> bool {
+        self.inherits_stdout() && self.prints_lines
+    }
+}

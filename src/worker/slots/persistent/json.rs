@@ -1,0 +1,118 @@
+//! The messages of `--json-lines`.
+
+use super::Reply;
+use crate::task::Task;
+use crate::worker::core::messages;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+
+#[derive(Serialize)]
+struct Request<'a> {
+    id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_base64: Option<String>,
+    attempt: u64,
+    headers: BTreeMap<&'a str, String>,
+}
+
+#[derive(Deserialize)]
+struct Response<'a> {
+    id: String,
+    /// A `null` output is present: it is what a function without a return value produces.
+    #[serde(borrow, default, deserialize_with = "present")]
+    output: Option<&'a RawValue>,
+    output_base64: Option<&'a RawValue>,
+    error: Option<&'a RawValue>,
+}
+
+fn present<'de, D: Deserializer<'de>>(value: D) -> Result<Option<&'de RawValue>, D::Error> {
+    Deserialize::deserialize(value).map(Some)
+}
+
+/// Encodes the request line for a task.
+pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
+    let body = std::str::from_utf8(&task.body).ok();
+    let headers = task.properties.headers();
+    let mut line = serde_json::to_string(&Request {
+        id,
+        body,
+        body_base64: body.is_none().then(|| BASE64_STANDARD.encode(&task.body)),
+        attempt: messages::attempt(task),
+        headers: headers
+            .filter(|(name, _)| !messages::is_ours(name))
+            .collect(),
+    })?;
+    // Some line readers also split at Unicode's separators, which JSON allows unescaped.
+    if !line.is_ascii() {
+        for separator in ['\u{85}', '\u{2028}', '\u{2029}'] {
+            line = line.replace(separator, &format!("\\u{:04x}", u32::from(separator)));
+        }
+    }
+    line.push('\n');
+    Ok(line.into_bytes())
+}
+
+/// Decodes `line` if it is the reply to request `id`.
+pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
+    // Serde would also accept an array of the fields.
+    if !line.trim_ascii_start().starts_with(b"{") {
+        return None;
+    }
+    let response: Response<'_> = serde_json::from_slice(line).ok()?;
+    if response.id != id {
+        return None;
+    }
+    if let Some(error) = response.error {
+        return Some(Reply::refusal(text(error).as_bytes()));
+    }
+    let Some(encoded) = response.output_base64 else {
+        return Some(Reply::Output(text(response.output?).into_bytes()));
+    };
+    Some(match BASE64_STANDARD.decode(text(encoded)) {
+        Ok(bytes) => Reply::Output(bytes),
+        Err(error) => Reply::Error(format!("COMMAND sent invalid output_base64: {error}")),
+    })
+}
+
+/// The content of a string, nothing for `null`, and the JSON text of any other value.
+fn text(value: &RawValue) -> String {
+    match serde_json::from_str::<Option<String>>(value.get()) {
+        Ok(text) => text.unwrap_or_default(),
+        Err(_) => value.get().to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_has_the_id_and_an_output_or_error() {
+        let output = |bytes: &[u8]| Some(Reply::Output(bytes.to_vec()));
+        for (line, expected) in [
+            (r#"{"id":"a","output":"x\n"}"#, output(b"x\n")),
+            (
+                r#"{"id":"a","output":[1.50],"error":null}"#,
+                output(b"[1.50]"),
+            ),
+            (r#"{"id":"a","output":null}"#, output(b"")),
+            (r#"{"id":"a","output_base64":"/w=="}"#, output(b"\xff")),
+            (
+                r#"{"id":"a","output":"x","error":""}"#,
+                Some(Reply::refusal(b"")),
+            ),
+            (r#"{"id":"b","output":"x"}"#, None),
+            (r#"{"id":"a","body":"x"}"#, None),
+            (r#"["a","x",null,null]"#, None),
+            ("loading", None),
+        ] {
+            assert_eq!(reply("a", line.as_bytes()), expected, "{line}");
+        }
+        let invalid = reply("a", br#"{"id":"a","output_base64":"?"}"#);
+        assert!(matches!(invalid, Some(Reply::Error(_))));
+    }
+}

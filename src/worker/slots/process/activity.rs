@@ -1,0 +1,131 @@
+//! Observes through `/proc` whether a persistent command is waiting for its next task. Without `/proc`,
+//! a command always appears to be.
+
+use rustix::process::Pid;
+use std::cell::RefCell;
+use std::ffi::c_long;
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::rc::Rc;
+
+/// How many processes of a command are observed: enough for a program under two wrappers.
+const MAX_PROCESSES: usize = 3;
+
+/// The system calls in which most programs wait for input.
+const INPUT_CALLS: &[c_long] = &[
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_read,
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_epoll_pwait,
+];
+
+/// The system calls in which a wrapper waits for its child.
+const WRAPPER_CALLS: &[c_long] = &[
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_wait4,
+];
+
+/// Further system calls in which a slot's command was found to idle. They are remembered across restarts.
+#[derive(Clone, Default)]
+pub struct IdleCalls(Rc<RefCell<Vec<c_long>>>);
+
+/// What the main threads of a command are doing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    Running,
+    /// Blocked in this system call, which is not known as a way to wait for input.
+    Blocked(c_long),
+    Idle,
+}
+
+/// Samples the state of a command and its nearest descendants.
+pub struct Activity {
+    /// Children come first: a child that exits wakes its parent, so one of the two is always seen running.
+    probes: Vec<Probe>,
+    idle_calls: IdleCalls,
+}
+
+impl Activity {
+    pub fn new(idle_calls: IdleCalls) -> Self {
+        Self {
+            probes: Vec::new(),
+            idle_calls,
+        }
+    }
+
+    /// Observes `leader` and the descendants that it has now.
+    pub fn attach(&mut self, leader: Pid) {
+        self.probes.clear();
+        let mut pids = vec![leader.to_string()];
+        for index in 0..MAX_PROCESSES {
+            let Some(pid) = pids.get(index) else { break };
+            let thread = format!("/proc/{pid}/task/{pid}");
+            let children = fs::read_to_string(format!("{thread}/children")).unwrap_or_default();
+            let is_wrapper = !children.is_empty();
+            self.probes
+                .extend(open_state(&thread).map(|file| Probe { file, is_wrapper }));
+            pids.extend(children.split_whitespace().map(String::from));
+        }
+        self.probes.reverse();
+    }
+
+    /// Treats this system call as idle from now on.
+    pub fn learn_idle_call(&self, call: c_long) {
+        self.idle_calls.0.borrow_mut().push(call);
+    }
+
+    /// The state of the first process that is not idle.
+    pub fn sample(&self) -> State {
+        let is_busy = |state: &State| match state {
+            State::Running => true,
+            State::Blocked(call) => !self.idle_calls.0.borrow().contains(call),
+            State::Idle => false,
+        };
+        self.probes
+            .iter()
+            .filter_map(Probe::sample)
+            .find(is_busy)
+            .unwrap_or(State::Idle)
+    }
+}
+
+/// Opens a thread's `syscall` file or, if a security policy forbids reading it, the less precise `stat`.
+fn open_state(thread: &str) -> Option<File> {
+    let files = ["syscall", "stat"]
+        .into_iter()
+        .map(|name| File::open(format!("{thread}/{name}")));
+    files
+        .flatten()
+        .find(|file| file.read_at(&mut [0], 0).is_ok())
+}
+
+/// The state file of one process.
+struct Probe {
+    file: File,
+    is_wrapper: bool,
+}
+
+impl Probe {
+    /// Returns `None` if the process is gone.
+    fn sample(&self) -> Option<State> {
+        let mut start = [0; 32];
+        self.file.read_at(&mut start, 0).ok()?;
+        // A `stat` file begins with `PID (NAME) STATE`.
+        if let Some(name_end) = memchr::memrchr(b')', &start) {
+            let is_running = matches!(start.get(name_end + 2), Some(b'R' | b'D'));
+            return Some(if is_running {
+                State::Running
+            } else {
+                State::Idle
+            });
+        }
+        // A `syscall` file begins with `running` or with the number of the call.
+        let word = std::str::from_utf8(&start).ok()?.split(' ').next()?;
+        Some(match word.parse() {
+            Ok(call) if INPUT_CALLS.contains(&call) => State::Idle,
+            Ok(call) if self.is_wrapper && WRAPPER_CALLS.contains(&call) => State::Idle,
+            Ok(call) => State::Blocked(call),
+            Err(_) => State::Running,
+        })
+    }
+}

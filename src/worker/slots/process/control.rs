@@ -1,0 +1,141 @@
+//! Lets any thread signal a slot's command without hitting another task or process.
+
+use super::session;
+use super::spawn::wait_for;
+use super::watchdog::{Entry, Registration};
+use crate::task::Task;
+use crate::worker::core::ExitStatus;
+use crate::worker::slots::lock;
+use rustix::process::{Pid, Signal};
+use std::sync::{Arc, Mutex, Weak};
+
+/// The current task and command of a slot.
+pub struct Control {
+    state: Mutex<State>,
+    registration: Option<Registration>,
+}
+
+#[derive(Default)]
+struct State {
+    task: Weak<Task>,
+    /// The command's session leader. A process ID can be reused once it is reaped, so this field is
+    /// cleared under the lock that is held while reaping.
+    leader: Option<Pid>,
+    /// The last signal for the task. It may arrive before the command has started.
+    task_signal: Option<Signal>,
+    /// The last signal with which the worker stopped all commands.
+    stop_signal: Option<Signal>,
+    /// The leader was signalled, so the processes that outlive it are killed.
+    is_terminating: bool,
+}
+
+impl State {
+    fn signal(&mut self, signal: Signal) {
+        self.is_terminating = self.leader.is_some();
+        session::signal(&self.leader.into_iter().collect(), signal);
+    }
+
+    fn pending_signal(&self) -> Option<Signal> {
+        self.stop_signal.or(self.task_signal)
+    }
+}
+
+impl Control {
+    pub fn new(registration: Option<Registration>) -> Self {
+        Self {
+            state: Mutex::default(),
+            registration,
+        }
+    }
+
+    /// Makes `task` the slot's current task.
+    pub fn assign(&self, task: &Arc<Task>) {
+        let mut state = lock(&self.state);
+        state.task = Arc::downgrade(task);
+        state.task_signal = None;
+    }
+
+    /// Ends the current task, so that a late cancellation spares the persistent command. Returns false,
+    /// and keeps the task, if it was already interrupted.
+    pub fn try_release(&self) -> bool {
+        let mut state = lock(&self.state);
+        if state.pending_signal().is_some() {
+            return false;
+        }
+        state.task = Weak::new();
+        true
+    }
+
+    /// Whether the current task was cancelled, or the worker has stopped all commands.
+    pub fn is_interrupted(&self) -> bool {
+        lock(&self.state).pending_signal().is_some()
+    }
+
+    /// Whether the worker has stopped all commands.
+    pub fn is_stopping(&self) -> bool {
+        lock(&self.state).stop_signal.is_some()
+    }
+
+    /// Signals the session of the running command.
+    pub fn signal(&self, signal: Signal) {
+        lock(&self.state).signal(signal);
+    }
+
+    /// Signals the command, now or when it starts, if `task` is still the current task.
+    pub fn signal_task(&self, task: &Arc<Task>, signal: Signal) {
+        let mut state = lock(&self.state);
+        if state.task.as_ptr() == Arc::as_ptr(task) {
+            state.task_signal = Some(signal);
+            state.signal(signal);
+        }
+    }
+
+    /// Signals the current and future commands of all slots, with one scan of the process list.
+    pub fn stop_all(controls: &[Arc<Self>], signal: Signal) {
+        let mut states: Vec<_> = controls
+            .iter()
+            .map(|control| lock(&control.state))
+            .collect();
+        for state in &mut states {
+            state.stop_signal = Some(signal);
+            state.is_terminating = state.leader.is_some();
+        }
+        let leaders = states.iter().filter_map(|state| state.leader).collect();
+        session::signal(&leaders, signal);
+    }
+
+    /// Updates the slot's entry in the watchdog's table.
+    pub fn register(&self, entry: Entry) {
+        if let Some(registration) = &self.registration {
+            registration.set(entry);
+        }
+    }
+
+    /// Records a new command, and delivers any signal that arrived while it was starting.
+    pub fn attach(&self, leader: Pid) {
+        self.register(Entry::Running(leader));
+        let mut state = lock(&self.state);
+        state.leader = Some(leader);
+        if let Some(signal) = state.pending_signal() {
+            state.signal(signal);
+        }
+    }
+
+    /// Reaps a command that has exited. Its background processes survive unless it was signalled.
+    pub fn reap(&self, leader: Pid) -> ExitStatus {
+        let mut state = lock(&self.state);
+        if state.is_terminating {
+            state.signal(Signal::KILL);
+        }
+        state.is_terminating = false;
+        state.leader = None;
+        self.register(Entry::Empty);
+        match wait_for(leader) {
+            Ok(status) => match status.exit_status() {
+                Some(code) => ExitStatus::Exit(code),
+                None => ExitStatus::Signal(status.terminating_signal().unwrap_or_default()),
+            },
+            Err(error) => ExitStatus::NotStarted(format!("it could not be waited for: {error}")),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Detects through `/proc` that a command can only continue if it gets more input.
+
+use super::session;
+use rustix::process::Pid;
+use std::collections::HashSet;
+use std::fs;
+
+/// Evidence that a whole session waits for input. Two equal snapshots prove that no process ran between them.
+#[derive(PartialEq, Eq)]
+pub struct InputWait(Vec<BlockedProcess>);
+
+impl InputWait {
+    /// Returns a snapshot if one process reads the stdin pipe and all others wait for a pipe or a child.
+    pub fn observe(leader: Pid, stdin_inode: u64) -> Option<Self> {
+        // The leader alone usually settles the question, without a scan of all processes.
+        BlockedProcess::observe(leader)?;
+        let leaders = HashSet::from([leader]);
+        let processes: Vec<_> = session::members(&leaders)
+            .map(BlockedProcess::observe)
+            .collect::<Option<_>>()?;
+        let reads_stdin = processes
+            .iter()
+            .any(|process| process.pipe == Some(stdin_inode));
+        reads_stdin.then_some(Self(processes))
+    }
+}
+
+/// A single-threaded process that is blocked on an anonymous pipe or on a child.
+#[derive(PartialEq, Eq)]
+struct BlockedProcess {
+    pid: Pid,
+    /// The inode of the pipe that the process reads.
+    pipe: Option<u64>,
+    context_switches: u64,
+}
+
+impl BlockedProcess {
+    fn observe(pid: Pid) -> Option<Self> {
+        let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
+        let status = read("status")?;
+        let field = |name| {
+            status
+                .lines()
+                .find_map(|line| line.strip_prefix(name))
+                .map(str::trim)
+        };
+        if field("Threads:")? != "1" {
+            return None;
+        }
+        let pipe = match read("wchan")?.as_str() {
+            "do_wait" => None,
+            "pipe_read" | "anon_pipe_read" => {
+                // The file lists the number of the system call and then its arguments.
+                let call = read("syscall")?;
+                let fd = call.split(' ').nth(1)?.strip_prefix("0x")?;
+                Some(session::pipe_inode(pid, u32::from_str_radix(fd, 16).ok()?)?)
+            }
+            _ => return None,
+        };
+        let context_switches = field("voluntary_ctxt_switches:")?.parse().ok()?;
+        Some(Self {
+            pid,
+            pipe,
+            context_switches,
+        })
+    }
+}

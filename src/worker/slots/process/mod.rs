@@ -1,0 +1,18 @@
+//! The processes of commands. Each command leads a session of its own.
+//!
+//! - `spawn` starts a process, and `child` exchanges data with it;
+//! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
+//! - `session` finds a command's processes, and `activity` and `input_wait` observe them;
+//! - `watchdog` terminates them if the worker dies.
+
+pub mod activity;
+pub mod child;
+pub mod control;
+pub mod deadline;
+pub mod input_wait;
+mod session;
+pub mod spawn;
+pub mod watchdog;
+
+#[cfg(test)]
+mod tests;

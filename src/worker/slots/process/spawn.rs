@@ -1,0 +1,75 @@
+//! Starts and reaps processes.
+
+use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
+use nix::sys::signal::{SIGPIPE, SIGUSR1, SIGUSR2, SigSet};
+use rustix::io::Errno;
+use rustix::process::{Pid, WaitOptions, WaitStatus, waitpid};
+use std::ffi::CStr;
+use std::io;
+use std::os::fd::{AsRawFd as _, BorrowedFd, OwnedFd};
+
+/// `POSIX_SPAWN_SETSID`, which `nix` does not name.
+const SETSID: i32 = if cfg!(target_vendor = "apple") {
+    0x400
+} else {
+    0x80
+};
+
+/// The stdin, stdout and stderr of a new process. `None` inherits the worker's.
+pub type Stdio<'a> = [Option<BorrowedFd<'a>>; 3];
+
+/// Starts the program at `path`. `arguments` begin with the program's name.
+///
+/// The process leads a new session: Ctrl+C in the terminal does not reach it, its children can be found
+/// and signalled, and a prompt on the terminal fails instead of suspending it.
+///
+/// `std::process::Command` is not used because it builds a map of the whole environment for each process.
+pub fn spawn(
+    path: &CStr,
+    arguments: &[&CStr],
+    environment: &[&CStr],
+    stdio: Stdio<'_>,
+) -> io::Result<Pid> {
+    let mut actions = PosixSpawnFileActions::init()?;
+    for (stream, number) in stdio.into_iter().zip(0..) {
+        if let Some(stream) = stream {
+            actions.add_dup2(stream.as_raw_fd(), number)?;
+        }
+    }
+    let mut attributes = PosixSpawnAttr::init()?;
+    let session = PosixSpawnFlags::from_bits_retain(SETSID);
+    let signals = PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETSIGMASK;
+    attributes.set_flags(session | signals)?;
+    // The worker's threads block some signals, such as HUP under `nohup`.
+    attributes.set_sigmask(&SigSet::empty())?;
+    // Rust's runtime ignores PIPE, and the worker uses USR1 and USR2 for itself.
+    attributes.set_sigdefault(&(SIGPIPE | SIGUSR1 | SIGUSR2))?;
+    let pid = posix_spawn(path, &actions, &attributes, arguments, environment)?;
+    Pid::from_raw(pid.as_raw()).ok_or(Errno::SRCH.into())
+}
+
+/// Waits for a child to exit, and reaps it. Fails if it was already reaped.
+pub fn wait_for(child: Pid) -> io::Result<WaitStatus> {
+    loop {
+        match waitpid(Some(child), WaitOptions::empty()) {
+            Ok(Some((_, status))) => return Ok(status),
+            Ok(None) | Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+/// Creates a close-on-exec pipe, and returns its read end and its write end.
+#[cfg(not(target_vendor = "apple"))]
+pub fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    Ok(rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)?)
+}
+
+#[cfg(target_vendor = "apple")]
+pub fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    use rustix::io::{FdFlags, fcntl_setfd};
+    let (reader, writer) = rustix::pipe::pipe()?;
+    fcntl_setfd(&reader, FdFlags::CLOEXEC)?;
+    fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
+    Ok((reader, writer))
+}

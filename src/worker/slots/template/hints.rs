@@ -1,0 +1,37 @@
+//! Hints for GNU parallel's placeholders that are plain text here.
+
+use super::parse::{Syntax, braced, column_number};
+use super::path::split_modifier;
+use std::ffi::OsString;
+
+const SLOT_HINT: &str = "`{%}` is not replaced by the slot number; read $WORKER_SLOT (from 1) in the \
+    command, or name a variable with --process-slot-var NAME (from 0)";
+
+/// Says what to type instead of `{%}`, and instead of `{1}` without `--colsep`.
+pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
+    let candidates = || {
+        arguments
+            .iter()
+            .flat_map(|argument| braced_texts(argument.as_encoded_bytes()))
+    };
+    let mut hints = Vec::new();
+    if !matches!(syntax, Syntax::Custom(_)) && candidates().any(|text| text == "%") {
+        hints.push(SLOT_HINT.to_owned());
+    }
+    let column = candidates().find(|text| column_number(split_modifier(text).0).is_some());
+    if let Some(column) = column.filter(|_| *syntax == Syntax::Standard) {
+        hints.push(format!(
+            "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
+             `{{}}` for the whole body"
+        ));
+    }
+    hints
+}
+
+/// The texts in braces, except shell parameters and the usual repeat counts of regular expressions.
+fn braced_texts(argument: &[u8]) -> impl Iterator<Item = &str> {
+    memchr::memchr_iter(b'{', argument).filter_map(|at| match argument[..at] {
+        [.., b'$' | b']' | b')'] | [.., b'\\', _] => None,
+        _ => braced(&argument[at..]),
+    })
+}

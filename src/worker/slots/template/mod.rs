@@ -1,0 +1,19 @@
+//! Placeholders in a command's arguments.
+//!
+//! `parse` finds them once, and `expand` fills them for each task with the help of `fields` and `path`.
+//! `shell` and `hints` catch command lines that would not do what the user means.
+
+mod expand;
+mod fields;
+mod hints;
+mod parse;
+mod path;
+mod shell;
+
+pub(super) use expand::Arguments;
+pub use hints::literal_placeholder_hints;
+pub use parse::Syntax;
+pub use shell::{ScriptMistake, script_mistake};
+
+#[cfg(test)]
+mod tests;

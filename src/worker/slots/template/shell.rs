@@ -1,0 +1,112 @@
+//! Detects shell scripts that would run a task's body as code, or would not receive it.
+
+use super::parse::Syntax;
+use super::path::file_name;
+use memchr::memmem;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt as _;
+
+const SHELLS: [&[u8]; 9] = [
+    b"sh", b"bash", b"dash", b"zsh", b"ksh", b"mksh", b"ash", b"fish", b"busybox",
+];
+
+/// Programs that run a command given in their arguments.
+const WRAPPERS: [&[u8]; 10] = [
+    b"env", b"nice", b"ionice", b"nohup", b"setsid", b"stdbuf", b"sudo", b"doas", b"time",
+    b"timeout",
+];
+
+/// A mistake in a shell's `-c` script.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScriptMistake {
+    /// The script contains a placeholder, so any sender could run arbitrary code.
+    RunsTask,
+    /// The body would become `$0`, but the script reads `$1`.
+    LacksName,
+}
+
+/// Checks a command line, from the program's name on, for a mistake in a shell's `-c` script.
+pub fn script_mistake(words: &[OsString], syntax: &Syntax) -> Option<ScriptMistake> {
+    let (name, arguments) = words.split_first()?;
+    if is_one_of(name, &SHELLS) {
+        return check_shell_arguments(arguments, syntax);
+    }
+    if !is_one_of(name, &WRAPPERS) {
+        return None;
+    }
+    if has_task_in_split_string(arguments, syntax) {
+        return Some(ScriptMistake::RunsTask);
+    }
+    (0..arguments.len()).find_map(|at| script_mistake(&arguments[at..], syntax))
+}
+
+fn is_one_of(word: &OsString, names: &[&[u8]]) -> bool {
+    names.contains(&file_name(word.as_bytes()))
+}
+
+/// Whether a placeholder is in the value of `env -S`, which is split into words and may hold a script.
+fn has_task_in_split_string(arguments: &[OsString], syntax: &Syntax) -> bool {
+    let mut before: &[u8] = b"";
+    arguments.iter().map(|word| word.as_bytes()).any(|word| {
+        let is_value = matches!(
+            std::mem::replace(&mut before, word),
+            b"-S" | b"--split-string"
+        );
+        let is_option = word.starts_with(b"-S") || word.starts_with(b"--split-string");
+        (is_value || is_option) && syntax.has_placeholder(word)
+    })
+}
+
+/// Checks a shell's arguments. The script is the first one after `-c` that is not an option.
+fn check_shell_arguments(arguments: &[OsString], syntax: &Syntax) -> Option<ScriptMistake> {
+    let mut is_script_next = false;
+    let mut words = arguments.iter().map(|word| word.as_bytes());
+    while let Some(word) = words.next() {
+        match word {
+            [b'-', b'-', long @ ..] if long.starts_with(b"command") => {
+                if syntax.has_placeholder(long) {
+                    return Some(ScriptMistake::RunsTask);
+                }
+                is_script_next = true;
+            }
+            // These options take a file name.
+            b"--rcfile" | b"--init-file" => {
+                words.next();
+            }
+            [b'-', b'-', ..] => {}
+            [b'-' | b'+', letters @ ..] if !letters.is_empty() => {
+                is_script_next |= word[0] == b'-' && letters.contains(&b'c');
+                // `-o pipefail`: the name of an option follows. `-C CODE` of fish is code as well.
+                if letters.iter().any(|letter| b"oOC".contains(letter)) {
+                    let value = words.next().unwrap_or_default();
+                    if letters.contains(&b'C') && syntax.has_placeholder(value) {
+                        return Some(ScriptMistake::RunsTask);
+                    }
+                }
+            }
+            // busybox sh -c ...
+            name if !is_script_next && SHELLS.contains(&name) => {}
+            _ if !is_script_next => return None,
+            script if syntax.has_placeholder(script) => return Some(ScriptMistake::RunsTask),
+            script => {
+                let count = words.len();
+                let name = words.next().unwrap_or_default();
+                let lacks_name = syntax.has_placeholder(name) && is_off_by_one(script, count);
+                return lacks_name.then_some(ScriptMistake::LacksName);
+            }
+        }
+    }
+    None
+}
+
+/// Whether a script followed by `count` words reads one parameter too many and ignores `$0`.
+fn is_off_by_one(script: &[u8], count: usize) -> bool {
+    let uses = |parameter: &str| {
+        let forms = [format!("${parameter}"), format!("${{{parameter}}}")];
+        forms
+            .iter()
+            .any(|form| memmem::find(script, form.as_bytes()).is_some())
+    };
+    let uses_all = || count == 1 && (uses("@") || uses("*"));
+    !uses("0") && (uses(&count.to_string()) || uses_all())
+}

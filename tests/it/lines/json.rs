@@ -1,0 +1,93 @@
+//! `--json-lines`.
+
+use super::run_quietly;
+use crate::env::{self, Admin, Scratch, asking, words, worker_with};
+
+/// Runs the manual's example in `language`, with the command line that precedes it.
+fn check_example(language: &str) {
+    let page = std::fs::read_to_string(env::root().join("docs/persistent-commands.md")).unwrap();
+    let (before, after) = page.split_once(&format!("`\n\n```{language}\n")).unwrap();
+    let source = Scratch::file("example", after.split("```").next().unwrap());
+    let (_, command) = before.rsplit_once("`worker --json-lines -- ").unwrap();
+    let mut command: Vec<&str> = command.split(' ').collect();
+    if !env::has_program(command[0]) {
+        return;
+    }
+    *command.last_mut().unwrap() = source.as_str();
+    let broker = env::shared();
+    let admin = Admin::new(broker, "json-example");
+    let options = ["--json-lines", "--retries", "0"];
+    let worker = worker_with(broker, &admin.queue, &options, &words(&command));
+    let list = Scratch::file("list", b"a \"b\"\0\xff\0c\nd\xe2\x80\xa8e\0");
+    let ended = asking(broker, &admin.queue, &["-k", "-0f", list.as_str()]).ended();
+    assert_eq!(
+        ended.expect(1).says("COMMAND refused it").stdout,
+        "A \"B\"\nC\nD\u{2028}E\n"
+    );
+    worker.stopped().expect(0);
+}
+
+#[test]
+fn the_python_example_works() {
+    check_example("python");
+}
+
+#[test]
+fn the_node_example_works() {
+    check_example("js");
+}
+
+#[test]
+fn the_jq_example_works() {
+    check_example("jq");
+}
+
+#[test]
+fn other_lines_are_log_output_and_complete_nothing() {
+    let program = "import json, sys
+print('model loaded')
+reply = ''
+for line in sys.stdin:
+    task = json.loads(line)
+    print(line + reply)
+    if task['body'] == 'bad': print('Fatal'); sys.exit(1)
+    reply = json.dumps({'id': task['id'], 'output': task['body'] + '\\n'})
+    print(reply)
+print('goodbye')";
+    let (ended, dead) = run_quietly(
+        &["1", "2", "bad", "3"],
+        &["--json-lines"],
+        &["python3", "-uc", program],
+    );
+    assert_eq!(dead, [["bad", "exit code 1"]]);
+    let ended = ended.expect(0).says("model loaded").says("goodbye");
+    assert_eq!(ended.stdout, "1\n2\n3\n");
+}
+
+#[test]
+fn a_request_has_headers_binary_bodies_and_a_new_id_per_attempt() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "json-request");
+    let program = "import json, sys
+ids = set()
+for line in sys.stdin:
+    task = json.loads(line)
+    id = task.pop('id'); ids.add(id)
+    print(json.dumps({'id': id, 'output': [len(ids), task], 'error': 'again' if task['attempt'] == 1 else None}))";
+    let options = ["--json-lines", "--backoff", "1ms"];
+    let _worker = worker_with(
+        broker,
+        &admin.queue,
+        &options,
+        &words(&["python3", "-uc", program]),
+    );
+    let body = Scratch::file("body", b"\xff");
+    let ended = asking(
+        broker,
+        &admin.queue,
+        &["-H", "kind=x", "--body-file", body.as_str()],
+    )
+    .ended();
+    let expected = r#"[2, {"body_base64": "/w==", "attempt": 2, "headers": {"kind": "x"}}]"#;
+    assert_eq!(ended.expect(0).stdout.trim_end(), expected);
+}
