@@ -44,8 +44,8 @@ fn a_task_is_either_released_or_interrupted() {
 fn a_process_gets_its_streams_arguments_environment_and_session() {
     let (reader, writer) = pipe().unwrap();
     let script = c"echo $0 $A $HOME; ps -o sid= -p $$ >&2; echo $$; kill -PIPE $$; echo no";
-    let stdio = [None, Some(writer.as_fd()), Some(writer.as_fd())];
-    let pid = spawn(c"/bin/sh", &[c"name", c"-c", script], &[c"A=1"], stdio).unwrap();
+    let streams = [None, Some(writer.as_fd()), Some(writer.as_fd())];
+    let pid = spawn(c"/bin/sh", &[c"name", c"-c", script], &[c"A=1"], streams).unwrap();
     let status = wait_for(pid).unwrap();
     drop(writer);
     let output = io::read_to_string(File::from(reader)).unwrap();
@@ -78,8 +78,8 @@ fn commands_receive_signals_that_the_worker_blocks() {
 fn a_command_is_found_by_its_stderr() {
     let (stdin, stdin_writer) = pipe().unwrap();
     let (_reader, stderr) = pipe().unwrap();
-    let stdio = [Some(stdin.as_fd()), None, Some(stderr.as_fd())];
-    let pid = spawn(c"/bin/cat", &[c"cat"], &[], stdio).unwrap();
+    let streams = [Some(stdin.as_fd()), None, Some(stderr.as_fd())];
+    let pid = spawn(c"/bin/cat", &[c"cat"], &[], streams).unwrap();
     let inode = rustix::fs::fstat(&stderr).unwrap().st_ino;
     assert_eq!(super::session::find_by_stderr(inode), Some(pid));
     drop(stdin_writer);

@@ -108,9 +108,9 @@ impl Watchdog {
         let table = create_table()?;
         let (stdin, trigger) = pipe()?;
         let null = File::create("/dev/null")?;
-        let stdio = [stdin.as_fd(), table.as_fd(), null.as_fd()].map(Some);
+        let streams = [stdin.as_fd(), table.as_fd(), null.as_fd()].map(Some);
         Ok(Self {
-            pid: spawn(&path, &[NAME], libraries.as_deref().as_slice(), stdio)?,
+            pid: spawn(&path, &[NAME], libraries.as_deref().as_slice(), streams)?,
             table: Arc::new(table),
             trigger: Some(trigger),
         })

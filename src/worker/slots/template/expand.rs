@@ -50,7 +50,7 @@ impl Arguments {
                     }
                     Segment::Field(name) => argument.extend(fields.as_ref()?.value(name)?),
                     Segment::Number => {
-                        argument.extend(number.ok_or(NO_NUMBER)?.to_string().bytes())
+                        argument.extend(number.ok_or(NO_NUMBER)?.to_string().bytes());
                     }
                 }
             }
