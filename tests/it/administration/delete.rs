@@ -49,7 +49,7 @@ fn delete_leaves_nothing_on_the_broker() {
     }
     let deleted = run(&admin, "delete --yes").expect(0).stdout;
     assert_eq!(deleted, preview.replace("Would delete", "Deleted"));
-    let names = r#"iolist_to_binary([[Name, " "] || {resource, _, _, Name}
+    let names = r#"unicode:characters_to_list([[Name, " "] || {resource, _, _, Name}
         <- rabbit_amqqueue:list_names() ++ rabbit_exchange:list_names(),
         re:run(Name, "^(amq.direct|QUEUE)") /= nomatch])."#;
     let left = env::shared().ctl(&["eval", &names.replace("QUEUE", queue)]);
