@@ -32,30 +32,48 @@ fn limit_at(url: &str) -> Option<Limit> {
 #[test]
 fn recognizes_each_limit() {
     let broker = env::shared();
-    let name = env::unique("limited");
-    broker.add_users([(name.as_str(), "secret", [".*"; 3])]);
-    broker.ctl(&["add_vhost", &name]);
-    broker.ctl(&["set_permissions", "-p", &name, &name, ".*", ".*", ".*"]);
-    let url = broker.url_with(&format!("{name}:secret"), &format!("/{name}"));
+    // Each limit gets a user and a vhost of the same name. One `eval` creates them all, because
+    // starting `rabbitmqctl` is slow.
+    let prefix = env::unique("limited");
+    let for_each_limit = |body: &str| {
+        let script = format!(
+            r#"[begin Name = <<"{prefix}-", Scope/binary, "-", Key/binary>>, By = <<"tests">>,
+               Users = rabbit_auth_backend_internal, {body} end
+             || {{Scope, Key}} <- [{{<<"vhost">>, <<"queues">>}}, {{<<"vhost">>, <<"connections">>}},
+                                 {{<<"user">>, <<"channels">>}}, {{<<"user">>, <<"connections">>}}]]."#
+        );
+        broker.ctl(&["eval", &script]);
+    };
+    for_each_limit(
+        r#"rabbit_vhost:add(Name, By), Users:add_user(Name, <<"secret">>, By),
+           Users:set_permissions(Name, Name, <<".*">>, <<".*">>, <<".*">>, By),
+           Limit = <<"{\"max-", Key/binary, "\":0}">>,
+           ok = case Scope of
+               <<"vhost">> -> rabbit_vhost_limit:parse_set(Name, Limit, By);
+               <<"user">> -> Users:set_user_limits(Name, Limit, By)
+           end"#,
+    );
+    let url = |limit| {
+        broker.url_with(
+            &format!("{prefix}-{limit}:secret"),
+            &format!("/{prefix}-{limit}"),
+        )
+    };
 
-    broker.ctl(&["set_vhost_limits", "-p", &name, r#"{"max-queues":0}"#]);
-    let mut new_task = env::on("new_task", &url, "q");
+    let mut new_task = env::on("new_task", &url("vhost-queues"), "q");
     new_task.arg("x");
     spawn(new_task)
         .ended()
         .expect(73)
         .says("raise `max-queues`");
+    assert_eq!(limit_at(&url("user-channels")), Some(Limit::Channels));
+    assert_eq!(limit_at(&url("user-connections")), Some(Limit::Connections));
+    assert_eq!(
+        limit_at(&url("vhost-connections")),
+        Some(Limit::Connections)
+    );
 
-    broker.ctl(&["set_user_limits", &name, r#"{"max-channels":0}"#]);
-    assert_eq!(limit_at(&url), Some(Limit::Channels));
-    broker.ctl(&["set_vhost_limits", "-p", &name, r#"{"max-connections":0}"#]);
-    assert_eq!(limit_at(&url), Some(Limit::Connections));
-    broker.ctl(&["set_user_limits", &name, r#"{"max-connections":0}"#]);
-    let default_vhost = broker.url_with(&format!("{name}:secret"), "");
-    assert_eq!(limit_at(&default_vhost), Some(Limit::Connections));
-
-    broker.ctl(&["delete_vhost", &name]);
-    broker.delete_users([name.as_str()]);
+    for_each_limit("rabbit_vhost:delete(Name, By), Users:delete_user(Name, By)");
 }
 
 #[test]
