@@ -6,6 +6,7 @@ import json
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -18,24 +19,38 @@ from ledger import Ledger
 
 
 class Soak:
-    """A run."""
+    """One soak test."""
 
     def __init__(self, options):
-        self.seed, self.sabotage = options.seed, options.sabotage
+        self.seed = options.seed
+        self.sabotage = options.sabotage
         self.random = self.chance("trouble")
-        self.ended, self.drained = threading.Event(), threading.Event()
-        self.begun, self.wrongs = time.monotonic(), []
+        self.ended = threading.Event()
+        self.drained = threading.Event()
+        self.begun = time.monotonic()
+        self.wrongs = []
         threading.excepthook = lambda failed: self.wrong(f"{failed.thread.name} has given up: {failed.exc_value!r}")
         self.folder = ROOT / f"target/soak/{self.seed}-{int(time.time())}"
         self.folder.mkdir(parents=True)
         self.say(f"seed {self.seed}; logs: {self.folder}")
         self.site = Site(3 if options.cluster else 1, self.folder)
         # A classic queue is gone for as long as its node is.
-        self.ledgers = [Ledger(self.folder, queue) for queue in (["quorum"] if options.cluster else ["classic", "quorum"])]
-        self.producers = [Producer(self, ledger, is_bulk, self.chance(f"{ledger.queue} {is_bulk}"))
-                          for ledger in self.ledgers for is_bulk in (False, True)]
-        self.workers = [Worker(self, ledger, number, self.chance(f"{ledger.queue} {number}"))
-                        for ledger in self.ledgers for number in range(4 if options.cluster else 2)]
+        self.ledgers = [
+            Ledger(self.folder, queue) for queue in (["quorum"] if options.cluster else ["classic", "quorum"])
+        ]
+        if not options.cluster:
+            self.ledgers += [Ledger(self.folder, "classic", "lines"), Ledger(self.folder, "quorum", "json-lines")]
+        self.producers = [
+            Producer(self, ledger, is_bulk, self.chance(f"{ledger.queue} {is_bulk}"))
+            for ledger in self.ledgers
+            for is_bulk in (False, True)
+            if is_bulk or not ledger.mode
+        ]
+        self.workers = [
+            Worker(self, ledger, number, self.chance(f"{ledger.queue} {number}"))
+            for ledger in self.ledgers
+            for number in range(4 if options.cluster else 2)
+        ]
 
     def chance(self, part):
         return random.Random(f"{self.seed} {part}")
@@ -50,27 +65,34 @@ class Soak:
             file.write(text)
 
     def wrong(self, text):
-        """Notes what must not happen. The run goes on and has failed."""
+        """Records a violation. The run continues, and fails at the end."""
         self.say(f"WRONG: {text}")
         self.wrongs.append(text)
 
-    def is_soon(self, what, seconds, is_so):
-        """Waits until it is so. Whether it is in time."""
+    def is_soon(self, what, seconds, condition):
+        """Waits for a condition. Returns whether it held in time."""
         begun = time.monotonic()
-        while not is_so():
+        while not condition():
             if time.monotonic() - begun > seconds:
                 return False
             time.sleep(0.05)
         self.say(f"{what}, after {time.monotonic() - begun:.1f} s")
         return True
 
-    def wait(self, what, seconds, is_so):
-        if not self.is_soon(what, seconds, is_so):
+    def wait(self, what, seconds, condition):
+        if not self.is_soon(what, seconds, condition):
             self.wrong(f"within {seconds} s not: {what}")
 
-    def command(self, ledger):
-        """`worker` as one calls it to look at a queue."""
-        return [BIN / "worker", "--url", self.site.url, "--queue", ledger.queue, "--log-format", "json"]
+    def command(self, ledger, *subcommand):
+        """The command line that administers a queue."""
+        return [BIN / "worker", *subcommand, "--url", self.site.url, "--queue", ledger.queue, "--log-format", "json"]
+
+    def check_results(self, ledger):
+        """Collects a persistent command's results. Returns counts and faults."""
+        command = [BIN / "new_task", "--url", self.site.url, "--queue", ledger.queue, "--collect", "soak", "--tag"]
+        collected = subprocess.run([*command, "--wait-timeout", "20s"], capture_output=True, text=True)
+        self.log(f"{ledger.queue}-results", collected.stdout + collected.stderr)
+        return ledger.check_results(collected.stdout, ledger.dead(self.command(ledger)))
 
     def left(self):
         """What is still to be done, by queue."""
@@ -85,7 +107,7 @@ class Soak:
     def drain(self):
         """Waits until nothing is left, or until nothing has moved for long. Where tasks are lost on
         purpose they need not be waited for."""
-        stuck, is_anew, told, changed, empty = 15 if self.sabotage else 120, False, None, time.monotonic(), 0
+        stuck, has_restarted, told, changed, empty = 15 if self.sabotage else 120, False, None, time.monotonic(), 0
         # A task can pass from one queue to another while they are counted, so it is done twice.
         while empty < 2:
             left = self.left()
@@ -94,13 +116,13 @@ class Soak:
                 self.say(f"left: {left}")
                 told, changed = left, time.monotonic()
             since = time.monotonic() - changed
-            # Seen with 3.10: after its leader was frozen, a quorum queue hands on nothing that has expired.
+            # Seen with 3.10: after its leader was frozen, a quorum queue stops forwarding expired messages.
             # Nothing is lost: a restart sets it going.
-            if since > stuck / 4 and not is_anew and all("." in what or " " in what for what in left):
+            if since > stuck / 4 and not has_restarted and all("." in what or " " in what for what in left):
                 self.say("the broker keeps what has expired, and is started anew")
                 self.site.broker("kill")
                 self.site.broker("start")
-                is_anew, changed = True, time.monotonic()
+                has_restarted, changed = True, time.monotonic()
             if since > stuck:
                 return self.wrong(f"nothing moves for {stuck} s: {left}")
             time.sleep(0.5)
@@ -119,15 +141,20 @@ class Soak:
         for worker in self.workers:
             worker.join()
         total = Counter()
-        for ledger in self.ledgers:
-            figures, faults = ledger.account(self.command(ledger))
+        checks = [ledger.account(self.command(ledger)) for ledger in self.ledgers]
+        checks += [self.check_results(ledger) for ledger in self.ledgers if ledger.mode]
+        for figures, faults in checks:
             total.update(figures)
             for fault in faults:
                 self.wrong(fault)
         print(json.dumps({"seed": self.seed, **total, "faults": happened}))
         if self.wrongs:
-            shutil.copytree(ROOT / "target/brokers" / self.site.name, self.folder / "broker",
-                            ignore=shutil.ignore_patterns("data", "home"), dirs_exist_ok=True)
+            shutil.copytree(
+                ROOT / "target/brokers" / self.site.name,
+                self.folder / "broker",
+                ignore=shutil.ignore_patterns("data", "home"),
+                dirs_exist_ok=True,
+            )
             sys.exit(f"soak: {len(self.wrongs)} things were wrong; seed {self.seed}, logs in {self.folder}")
         shutil.rmtree(self.folder)
 

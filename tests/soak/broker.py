@@ -8,14 +8,17 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 BIN = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "debug"
-ENVIRONMENT = {name: value for name, value in os.environ.items()
-               if not name.startswith(("AMQP_", "TASK_", "BROKER_NAME"))}
+ENVIRONMENT = {
+    name: value for name, value in os.environ.items() if not name.startswith(("AMQP_", "TASK_", "BROKER_NAME"))
+}
 
 # The nodes of a cluster give up one that is frozen after about this many seconds, instead of 60.
 TICK = "net_ticktime = 5\n"
-# What a delay queue hands over, while the work queue's leader is gone, it tries again after five seconds. So long does
-# RabbitMQ 4.3 keep the tasks of a lost node's workers for these, instead of 60.
-HAND_OVER = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}, {consumer_disconnected_timeout, 5000}]}].\n"
+# A delay queue retries after five seconds if the work queue has no leader. RabbitMQ 4.3 also requeues the tasks
+# of a lost node's workers after five seconds, instead of 60.
+HAND_OVER = (
+    "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}, {consumer_disconnected_timeout, 5000}]}].\n"
+)
 
 
 class Links:
@@ -85,8 +88,9 @@ class Site:
     def broker(self, verb, *words, node=None):
         """Runs scripts/broker for all nodes, or for one."""
         name = f"{self.name}-{node}" if node else self.name
-        done = subprocess.run([ROOT / "scripts/broker", verb, "--name", name, *words], capture_output=True,
-                              text=True, env=ENVIRONMENT)
+        done = subprocess.run(
+            [ROOT / "scripts/broker", verb, "--name", name, *words], capture_output=True, text=True, env=ENVIRONMENT
+        )
         if done.returncode:
             raise RuntimeError(f"scripts/broker {verb} {words}: {done.stderr}")
         return done.stdout
@@ -95,20 +99,20 @@ class Site:
         return self.broker("ctl", "-q", *words, node=node)
 
     def evaluate(self, expression, node=None):
-        """What the broker says to this, in Erlang."""
+        """Evaluates an Erlang expression in the broker."""
         return self.broker("ctl", "eval", f"{expression}.", node=node).strip()
 
-    def look(self, queue, what, node=None):
-        """What the broker tells of a queue; 0 where there is none."""
+    def queue_info(self, queue, what, node=None):
+        """A property of a queue, or 0 if the queue does not exist."""
         lookup = f'rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>))'
         found = f"proplists:get_value({what}, rabbit_amqqueue:info(Q, [{what}]))"
         return self.evaluate(f"case {lookup} of {{ok, Q}} -> {found}; _ -> 0 end", node)
 
     def depth(self, queue):
         """How many messages are ready or handed out."""
-        return int(self.look(queue, "messages"))
+        return int(self.queue_info(queue, "messages"))
 
     def leader(self, queue, asked):
         """The number of the node with the leader of `queue`, as node `asked` knows; 0: there is none."""
-        name, _, host = self.look(queue, "leader", asked).partition("@")
+        name, _, host = self.queue_info(queue, "leader", asked).partition("@")
         return int(name.rpartition("-")[2]) if host else 0

@@ -1,28 +1,34 @@
-"""What goes wrong during a run: at random on one broker, in three acts on three nodes."""
+"""Fault injection: random faults on one broker, or three scripted ones on a cluster."""
 
 import subprocess
 import sys
 import threading
 import time
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 
 def at_random(minutes):
-    """Workers and broker have trouble for this time, each of their own."""
+    """Disturbs the workers and the broker independently for `minutes`."""
+
     def make(soak):
         time.sleep(3)  # a younger quorum queue may not survive its broker
         until, counts = time.monotonic() + minutes * 60, Counter()
         workers = threading.Thread(target=for_workers, args=(soak, until, counts), name="the workers' trouble")
+        steering = threading.Thread(target=steer, args=(soak, until, counts), name="steering")
         workers.start()
+        steering.start()
         for_broker(soak, until, counts)
         workers.join()
+        steering.join()
         return counts
+
     return make
 
 
 def in_turn(soak, names, until):
-    """Each as often as any other, in an order that chance decides."""
+    """Yields each name equally often, in random order."""
     random, left = soak.chance(names), []
     while time.monotonic() < until:
         left = left or random.sample(list(names), len(names))
@@ -30,16 +36,39 @@ def in_turn(soak, names, until):
 
 
 def for_workers(soak, until, counts):
-    for what, random in in_turn(soak, ("kill", "freeze", "stop", "give back"), until):
+    for what, random in in_turn(soak, ("kill", "freeze", "stop", "force stop"), until):
         time.sleep(random.uniform(0.3, 2.5))
         worker = random.choice(soak.workers)
-        if worker.tell(what):
+        if worker.disturb(what):
             soak.say(f"{worker.name}: {what}")
             counts[what] += 1
 
 
+def steer(soak, until, counts):
+    """Pauses queues and changes the concurrency of their workers. Every pause is resumed."""
+
+    def succeeds(ledger, *words):
+        done = subprocess.run(soak.command(ledger, *words), capture_output=True, text=True, timeout=180)
+        soak.say(f"{ledger.queue}: {' '.join(words)}: exit code {done.returncode}")
+        soak.log("steering", done.stdout + done.stderr)
+        # A broker fault may make the command fail, but never with a usage error or a panic.
+        if done.returncode in (2, 101):
+            soak.wrong(f"worker {words} ended with {done.returncode}: {done.stderr}")
+        return done.returncode == 0
+
+    for what, random in in_turn(soak, ("pause", "concurrency"), until):
+        time.sleep(random.uniform(0.3, 2))
+        ledger = random.choice(soak.ledgers)
+        if what == "concurrency":
+            counts[what] += succeeds(ledger, what, str(random.randint(1, 5)))
+            continue
+        counts[what] += succeeds(ledger, what)
+        time.sleep(random.uniform(0.1, 3))
+        soak.wait(f"{ledger.queue} is resumed", 180, partial(succeeds, ledger, "resume"))
+
+
 def for_broker(soak, until, counts):
-    """One thing after the other, each mended before the next."""
+    """Injects one broker fault at a time, and repairs it before the next."""
     site, links = soak.site, soak.site.links
 
     def set_links(delay, is_silent=False):
@@ -47,15 +76,17 @@ def for_broker(soak, until, counts):
 
     close = '[rabbit_networking:close_connection(C, "soak") || C <- rabbit_networking:connections()]'
     watermark = "vm_memory_monitor:set_vm_memory_high_watermark"
-    # What happens, and what mends it.
+    # Each fault with its repair.
     troubles = {
         "kill the broker": (lambda: site.broker("kill"), lambda: site.broker("start")),
         "freeze the broker": (lambda: site.broker("freeze"), lambda: site.broker("thaw")),
         "stop its application": (lambda: site.ctl("stop_app"), lambda: site.ctl("start_app")),
         "close all connections": (lambda: site.evaluate(close), None),
         "memory alarm": (lambda: site.evaluate(f"{watermark}(0.00001)"), lambda: site.evaluate(f"{watermark}(0.4)")),
-        "disk alarm": (lambda: site.ctl("set_disk_free_limit", "100000GB"),
-                       lambda: site.ctl("set_disk_free_limit", "50MB")),
+        "disk alarm": (
+            lambda: site.ctl("set_disk_free_limit", "100000GB"),
+            lambda: site.ctl("set_disk_free_limit", "50MB"),
+        ),
         "cut links": (links.cut, None),
         "delay links": (lambda: set_links(0.1), lambda: set_links(0)),
         "silent links": (lambda: set_links(0, True), lambda: set_links(0)),
@@ -64,11 +95,11 @@ def for_broker(soak, until, counts):
         time.sleep(random.uniform(0.5, 3))
         length = random.uniform(0.2, 5)
         soak.say(f"{what} for {length:.1f} s")
-        begin, mend = troubles[what]
+        begin, repair = troubles[what]
         begin()
         time.sleep(length)
-        if mend:
-            mend()
+        if repair:
+            repair()
         counts[what] += 1
 
 
@@ -106,8 +137,8 @@ def acts(soak):
     judged += go_on(soak, "while it is frozen", others(second))
     site.broker("thaw", node=second)
 
-    # The one that woke may stay apart: others that had given it up can be there again in the instant in which
-    # it wakes, and RabbitMQ then leaves the two sides as they are. Started anew it joins them.
+    # The thawed node may stay partitioned: if the others reconnect just as it wakes, RabbitMQ does not
+    # heal the split. A restart does.
     asked = others(second)[0]
     third = leader(asked)
     third = asked if third == second else third
@@ -130,20 +161,25 @@ def go_on(soak, when, nodes):
         soak.say(f"the broker itself does not go on {when}; our commands are not judged")
         return False
     since = time.monotonic()
-    soak.wait(f"both ways of sending go on {when}", 60,
-              lambda: all(producer.calls and producer.calls[-1] > since for producer in soak.producers))
+    soak.wait(
+        f"both ways of sending go on {when}",
+        60,
+        lambda: all(producer.calls and producer.calls[-1] > since for producer in soak.producers),
+    )
     ledger = soak.ledgers[0]
-    ledger.look()
+    ledger.refresh()
     before = dict(ledger.places)
 
     def all_have_worked():
-        ledger.look()
+        ledger.refresh()
         return all(ledger.places.get(worker.name, 0) > before.get(worker.name, 0) for worker in soak.workers)
 
     if not soak.is_soon(f"all workers go on {when}", 60, all_have_worked):
         # Seen with 3.10: the queue's leader has lost the consumers of a node that it does not count as gone either.
-        if any('"partitions":{}' not in soak.site.ctl("cluster_status", "--formatter", "json", node=node).replace(" ", "")
-               for node in nodes):
+        if any(
+            '"partitions":{}' not in soak.site.ctl("cluster_status", "--formatter", "json", node=node).replace(" ", "")
+            for node in nodes
+        ):
             soak.say(f"the nodes are partitioned; not judged: workers {when}")
             return False
         queues = ("list_queues", "name", "messages_ready", "messages_unacknowledged", "consumers")
@@ -154,7 +190,7 @@ def go_on(soak, when, nodes):
 
 
 def another_client_goes_on(soak, node):
-    """Tells the broker's doing from ours: a library of its own, and nothing of our recovery."""
+    """Checks the broker with an independent client, to distinguish its failures from ours."""
     port, deadline = soak.site.ports[node - 1], time.monotonic() + 90
     while time.monotonic() < deadline:
         task = f"control-{node}-{time.monotonic_ns()}-quick"
