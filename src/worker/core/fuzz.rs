@@ -1,4 +1,4 @@
-//! Property tests of what becomes of a message: task, copy, dead letter, and task again.
+//! Property tests for a task's round trip through retry, dead letter and replay.
 
 use super::messages::{self, begun_anew, dead_letter, with_failed_attempt, with_redeliveries};
 use super::settlement::AttemptReport;
@@ -18,7 +18,7 @@ fn task() -> impl Strategy<Value = Task> {
     })
 }
 
-/// The headers that are the task's own: not ours, and not the broker's.
+/// The sender's headers, excluding those that the worker or the broker manages.
 fn own_headers(task: &Task) -> Vec<(String, String)> {
     let headers = task.properties.headers();
     let own = headers.filter(|(name, _)| !messages::is_ours(name));
@@ -32,7 +32,7 @@ fn fuzz_tasks_through_failure_and_replay() {
     fuzz::check(
         &(task(), ".{0,200}", any::<bool>()),
         |(task, reason, redelivered)| {
-            let returns = messages::redeliveries(&task, redelivered);
+            let redeliveries = messages::redeliveries(&task, redelivered);
             let report = AttemptReport {
                 reason: reason.clone(),
                 ..AttemptReport::of(
@@ -44,7 +44,7 @@ fn fuzz_tasks_through_failure_and_replay() {
             let dead = dead_letter(&settings(), &task, &report, moment().wall);
             let copies = [
                 with_failed_attempt(&task),
-                with_redeliveries(&task, returns),
+                with_redeliveries(&task, redeliveries),
                 begun_anew(&dead, moment().wall),
                 dead,
             ];
@@ -56,16 +56,16 @@ fn fuzz_tasks_through_failure_and_replay() {
                 prop_assert_eq!(own_headers(copy), own_headers(&task));
                 prop_assert!(!copy.line().chars().any(char::is_control));
             }
-            let [failed, returned, anew, dead] = &copies;
+            let [failed, returned, replayed, dead] = &copies;
             let attempts = messages::count(&task, messages::ATTEMPTS);
             prop_assert_eq!(
                 messages::count(failed, messages::ATTEMPTS),
                 attempts.saturating_add(1)
             );
-            prop_assert_eq!(messages::redeliveries(returned, false), returns);
+            prop_assert_eq!(messages::redeliveries(returned, false), redeliveries);
             prop_assert_eq!(dead.properties.header(messages::ERROR), Some(reason));
-            prop_assert_eq!(anew.properties.header(messages::ERROR), None);
-            prop_assert_eq!(messages::count(anew, messages::ATTEMPTS), 0);
+            prop_assert_eq!(replayed.properties.header(messages::ERROR), None);
+            prop_assert_eq!(messages::count(replayed, messages::ATTEMPTS), 0);
             Ok(())
         },
     );

@@ -1,4 +1,4 @@
-//! What the tests of several parts need.
+//! Fixtures shared by the worker's unit tests.
 
 use super::{
     Ack, BreakerMode, ExitSettings, FailurePolicy, Moment, OnFailure, PrefetchMode, Settings,
@@ -9,13 +9,13 @@ use crate::task::{Task, TaskOptions, Template};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// The same moment all the time.
+/// A fixed clock reading, equal on every call.
 pub(super) fn moment() -> Moment {
     static MOMENT: OnceLock<Moment> = OnceLock::new();
     *MOMENT.get_or_init(Moment::now)
 }
 
-/// One slot, one task at a time.
+/// Settings for a worker with one slot and a prefetch of 1.
 pub(super) fn settings() -> Settings {
     Settings {
         queue: "q".parse().unwrap(),
@@ -48,13 +48,13 @@ pub(super) fn settings() -> Settings {
     }
 }
 
-/// A task as `new_task` makes it.
+/// A task as published by `new_task`.
 pub(in crate::worker) fn task(body: &str) -> Task {
     Template::new(&TaskOptions::default()).task(body.as_bytes().to_vec())
 }
 
-/// A task without an id.
-pub(super) fn by_another_program(body: &str) -> Task {
+/// A task without an ID, as published by another AMQP client.
+pub(super) fn task_without_id(body: &str) -> Task {
     Task {
         body: body.as_bytes().to_vec().into(),
         properties: Properties::persistent(),
@@ -62,7 +62,7 @@ pub(super) fn by_another_program(body: &str) -> Task {
 }
 
 /// A task whose sender waits for the result.
-pub(super) fn asking(body: &str) -> Task {
+pub(super) fn task_with_reply_to(body: &str) -> Task {
     let mut task = task(body);
     task.properties = task
         .properties

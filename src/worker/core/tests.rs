@@ -10,18 +10,18 @@ mod admission;
 mod breaker;
 mod cancelling;
 mod failing;
-mod lost;
 mod missing_program;
 mod next_tasks;
 mod pause;
 mod prefetching;
+mod reconnecting;
+mod result_batching;
 mod results;
-mod sending;
 mod stopping;
-mod time_limits;
+mod timeouts;
 mod working;
 
-/// A worker, and the broker, the commands and the clock around it.
+/// Drives a worker core, standing in for the broker, the commands and the clock.
 struct Script {
     worker: Worker,
     now: Moment,
@@ -33,7 +33,7 @@ fn prefetch(count: u16) -> Prefetch {
     Prefetch::AtMost(count.try_into().unwrap())
 }
 
-/// Several slots, and as many tasks.
+/// Settings with `count` slots and an equal prefetch.
 fn slots(count: u16) -> Settings {
     Settings {
         slots: usize::from(count),
@@ -43,7 +43,7 @@ fn slots(count: u16) -> Settings {
 }
 
 impl Script {
-    /// A worker that consumes.
+    /// Creates a worker that is connected and consuming.
     fn new(settings: Settings) -> Self {
         let now = moment();
         let mut script = Self {
@@ -52,34 +52,34 @@ impl Script {
             channel: 1,
             tag: 0,
         };
-        assert_eq!(script.follows(), ["connect"]);
-        script.connects();
+        assert_eq!(script.actions(), ["connect"]);
+        script.connect();
         script
     }
 
-    /// There is a connection, and tasks may come.
-    fn connects(&mut self) {
+    /// Completes the connection and starts the consumer.
+    fn connect(&mut self) {
         assert_eq!(self.on(Input::Connected), ["consume on new"]);
-        self.passes(0.002);
+        self.advance_clock(0.002);
         assert_eq!(self.on(Input::Consuming)[0], "consuming");
     }
 
-    /// Takes in what happens, and returns what follows.
+    /// Feeds `input` to the worker and returns the resulting actions.
     fn on(&mut self, input: Input) -> Vec<String> {
         self.worker.handle(self.now, input);
-        self.follows()
+        self.actions()
     }
 
-    fn follows(&mut self) -> Vec<String> {
-        let mut follows = Vec::new();
+    fn actions(&mut self) -> Vec<String> {
+        let mut actions = Vec::new();
         while let Some(action) = self.worker.poll() {
-            follows.extend(shown(&action));
+            actions.extend(describe_action(&action));
         }
-        follows
+        actions
     }
 
-    /// The next delivery of a task over the present channel.
-    fn next(&mut self, task: &Task, redelivered: bool) -> Input {
+    /// Builds a delivery with the next tag of the current channel.
+    fn delivery(&mut self, task: &Task, redelivered: bool) -> Input {
         self.tag += 1;
         let token = AckToken {
             channel: self.channel,
@@ -88,67 +88,67 @@ impl Script {
         Input::Delivery(Job::new(task.clone(), redelivered), token)
     }
 
-    fn fresh(&mut self, task: &Task) -> Vec<String> {
-        let delivery = self.next(task, false);
+    fn deliver(&mut self, task: &Task) -> Vec<String> {
+        let delivery = self.delivery(task, false);
         self.on(delivery)
     }
 
-    fn again(&mut self, task: &Task) -> Vec<String> {
-        let delivery = self.next(task, true);
+    fn redeliver(&mut self, task: &Task) -> Vec<String> {
+        let delivery = self.delivery(task, true);
         self.on(delivery)
     }
 
-    fn ends(&mut self, slot: usize, code: i32) -> Vec<String> {
+    fn finish(&mut self, slot: usize, code: i32) -> Vec<String> {
         let outcome = Outcome::from(ExitStatus::Exit(code));
         self.on(Input::Finished(slot, outcome))
     }
 
     fn confirmed(&mut self, number: u64) -> Vec<String> {
         let queue = "somewhere".to_owned();
-        self.verdict(number, PublishOutcome::Confirmed(queue))
+        self.publish_outcome(number, PublishOutcome::Confirmed(queue))
     }
 
     fn refused(&mut self, number: u64, fault: Fault) -> Vec<String> {
-        self.verdict(number, PublishOutcome::Refused(fault))
+        self.publish_outcome(number, PublishOutcome::Refused(fault))
     }
 
-    fn verdict(&mut self, number: u64, verdict: PublishOutcome) -> Vec<String> {
-        self.on(Input::PublishOutcome(number, verdict))
+    fn publish_outcome(&mut self, number: u64, outcome: PublishOutcome) -> Vec<String> {
+        self.on(Input::PublishOutcome(number, outcome))
     }
 
-    fn loses_the_connection(&mut self) -> Vec<String> {
+    fn disconnect(&mut self) -> Vec<String> {
         self.channel += 1;
         self.tag = 0;
         self.on(Input::ConnectionLost(Fault::new(Kind::Lost, "cut")))
     }
 
-    /// Time passes.
-    fn waits(&mut self, seconds: f64) -> Vec<String> {
-        self.passes(seconds);
+    /// Advances the clock, wakes the worker and returns its actions.
+    fn wait(&mut self, seconds: f64) -> Vec<String> {
+        self.advance_clock(seconds);
         self.on(Input::Time)
     }
 
-    /// Time passes, and nothing is told of it yet.
-    fn passes(&mut self, seconds: f64) {
+    /// Advances the clock without waking the worker.
+    fn advance_clock(&mut self, seconds: f64) {
         let passed = Duration::from_secs_f64(seconds);
         self.now.instant += passed;
         self.now.wall += passed;
     }
 
-    /// Time passes until something is due.
-    fn waits_until_due(&mut self) -> (Duration, Vec<String>) {
+    /// Waits for the worker's next timer. Returns the elapsed time and the actions.
+    fn wait_for_timer(&mut self) -> (Duration, Vec<String>) {
         let at = self.worker.wakes_at().unwrap();
         let passed = at.saturating_duration_since(self.now.instant);
-        (passed, self.waits(passed.as_secs_f64()))
+        (passed, self.wait(passed.as_secs_f64()))
     }
 }
 
-/// A message that is too large: its headers, or its body.
+/// The broker's refusal of a message whose headers exceed the frame size.
 fn frame_too_large() -> Fault {
     refused_with(501, Kind::NotTaken)
 }
 
-/// The broker says how many tasks the queue holds.
+/// The reply to [`Action::Count`] for a queue with `ready` tasks and one consumer.
 fn ready(ready: u32) -> Input {
     Input::Counts(Counts {
         ready,
@@ -171,8 +171,8 @@ fn refused_with(code: u16, kind: Kind) -> Fault {
     Fault::new(kind, "no").with_reply(Reply { code, text })
 }
 
-/// An action in a few words; notes of the way are left out.
-fn shown(action: &Action) -> Option<String> {
+/// Summarises an action for assertions. Notes and `Received` events yield `None`.
+fn describe_action(action: &Action) -> Option<String> {
     Some(match action {
         Action::Connect => "connect".to_owned(),
         Action::Consume(ConsumeOn::New) => "consume on new".to_owned(),
@@ -184,7 +184,7 @@ fn shown(action: &Action) -> Option<String> {
         Action::Signal(StopSignal::Term) => "term".to_owned(),
         Action::Signal(StopSignal::Kill) => "kill".to_owned(),
         Action::TerminateTask(slot, _) => format!("end {slot}"),
-        Action::Publish(message) => published(message),
+        Action::Publish(message) => describe_publish(message),
         Action::Withdraw(number) => format!("withdraw {number}"),
         Action::Acknowledge(tokens) => {
             let tags: Vec<String> = tokens.iter().map(|token| token.tag.to_string()).collect();
@@ -195,7 +195,7 @@ fn shown(action: &Action) -> Option<String> {
         Action::Count(queues) => format!("count {}", queues.join(" ")),
         Action::CheckPeers => "check peers".to_owned(),
         Action::RequestPermit => "request permit".to_owned(),
-        Action::Report(event) => return told(event),
+        Action::Report(event) => return describe_event(event),
         Action::Exit(end) => match &end.fault {
             Some(fault) => format!("end {}: {fault}", <&str>::from(end.reason)),
             None => format!("end {}", <&str>::from(end.reason)),
@@ -203,7 +203,7 @@ fn shown(action: &Action) -> Option<String> {
     })
 }
 
-fn published(message: &Outgoing) -> String {
+fn describe_publish(message: &Outgoing) -> String {
     let to = match &message.to {
         Destination::Work => "work".to_owned(),
         Destination::Delay(pause) => format!("delay {pause:?}"),
@@ -218,17 +218,17 @@ fn published(message: &Outgoing) -> String {
     )
 }
 
-fn told(event: &Event) -> Option<String> {
+fn describe_event(event: &Event) -> Option<String> {
     Some(match event {
         Event::Consuming { .. } => "consuming".to_owned(),
-        Event::Task(of, TaskEvent::Done { .. }) => format!("done {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Failed { .. }) => format!("failed {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Retried { .. }) => format!("retried {}", body(&of.task)),
-        Event::Task(of, TaskEvent::DeadLettered { .. }) => format!("dead {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Dropped) => format!("dropped {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Cancelled) => format!("cancelled {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Returned) => format!("returned {}", body(&of.task)),
-        Event::Task(of, TaskEvent::Skipped) => format!("skipped {}", body(&of.task)),
+        Event::Task(job, TaskEvent::Done { .. }) => format!("done {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Failed { .. }) => format!("failed {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Retried { .. }) => format!("retried {}", body(&job.task)),
+        Event::Task(job, TaskEvent::DeadLettered { .. }) => format!("dead {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Dropped) => format!("dropped {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Cancelled) => format!("cancelled {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Returned) => format!("returned {}", body(&job.task)),
+        Event::Task(job, TaskEvent::Skipped) => format!("skipped {}", body(&job.task)),
         Event::Disconnected { .. } => "disconnected".to_owned(),
         Event::Draining { running: count } => format!("draining {count}"),
         Event::Paused { reason: why } => format!("paused: {why}"),

@@ -15,7 +15,7 @@ fn consuming(limit: usize) -> Consumer {
 }
 
 #[test]
-fn a_task_that_is_held_back_starves_the_others_until_the_consumer_is_renewed() {
+fn a_held_task_starves_others_until_the_consumer_is_renewed() {
     let mut consumer = consuming(2);
     consumer.delivered(token(1));
     assert!(!consumer.is_starved(1, 0), "there is a place left");
@@ -68,7 +68,7 @@ fn a_quorum_queue_counts_cancelled_consumers_whose_tasks_are_unsettled() {
 }
 
 #[test]
-fn there_is_a_bound() {
+fn renewal_stops_at_the_limit_of_stalled_deliveries() {
     let mut consumer = consuming(1);
     for tag in 1..=MAX_STALLED as u64 {
         consumer.delivered(token(tag));

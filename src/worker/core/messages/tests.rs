@@ -1,4 +1,4 @@
-use super::super::testing::{asking, moment, settings, task};
+use super::super::testing::{moment, settings, task, task_with_reply_to};
 use super::*;
 use crate::task::{TaskOptions, Template};
 use crate::worker::core::Outcome;
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 #[test]
-fn a_task_with_the_id_of_another_one_is_as_old_as_it_says() {
+fn reused_ids_and_replays_take_their_send_time_from_the_message() {
     let new = |id: Option<&str>| {
         let id = id.map(|id| id.parse().unwrap());
         Template::new(&TaskOptions {
@@ -27,7 +27,7 @@ fn a_task_with_the_id_of_another_one_is_as_old_as_it_says() {
 }
 
 #[test]
-fn returns_add_up_over_copies_and_queue_types() {
+fn redeliveries_add_up_across_copies_and_queue_types() {
     let task = Template::new(&TaskOptions::default()).task(Vec::new());
     assert_eq!(redeliveries(&task, false), 0);
     assert_eq!(redeliveries(&task, true), 1);
@@ -60,7 +60,7 @@ fn names(task: &Task) -> Vec<&str> {
 }
 
 #[test]
-fn a_dead_letter_tells_how_it_failed() {
+fn a_dead_letter_records_the_failure() {
     let dead = dead_letter(&settings(), &task("x"), &failed(), moment().wall);
     assert_eq!(names(&dead).len(), 6);
     assert!(names(&fresh_copy(&task("x"))).is_empty());
@@ -78,11 +78,11 @@ fn result_of(disposition: Disposition, report: AttemptReport, is_reduced: bool) 
         is_reduced,
         ..Settlement::default()
     };
-    result(&settings(), &asking("x"), &of, moment().wall)
+    result(&settings(), &task_with_reply_to("x"), &of, moment().wall)
 }
 
 #[test]
-fn a_result_tells_how_the_task_ended() {
+fn a_result_records_the_outcome() {
     let result = result_of(Disposition::DeadLetter, failed(), false);
     assert_eq!(result.body, "out");
     let header = |name| result.properties.header(name);
@@ -99,7 +99,7 @@ fn a_result_tells_how_the_task_ended() {
 }
 
 #[test]
-fn a_clock_that_begins_in_1970_stops_nobody() {
+fn a_start_time_before_the_epoch_is_clamped() {
     let outcome = Outcome::from(ExitStatus::Exit(0));
     let report = AttemptReport::of(outcome, Duration::from_secs(9), UNIX_EPOCH);
     let result = result_of(Disposition::Done, report, false);
@@ -107,14 +107,17 @@ fn a_clock_that_begins_in_1970_stops_nobody() {
     assert_eq!(started.as_deref(), Some("0"));
 }
 
-/// Where results are tasks for other workers, equal ones with one id would count as one dead letter.
+/// Results can be tasks for other workers. Identical results that shared an ID would count as one
+/// dead letter.
 #[test]
-fn results_have_ids_of_their_own() {
+fn results_have_unique_ids() {
     let other = Settings {
         host: "other".to_owned(),
         ..settings()
     };
-    let (x, y, now) = (task("x"), task("y"), moment().wall);
+    let x = task("x");
+    let y = task("y");
+    let now = moment().wall;
     let ids = BTreeSet::from([
         result_id(&settings(), &x, 1, now),
         result_id(&settings(), &x, 2, now),
@@ -125,7 +128,7 @@ fn results_have_ids_of_their_own() {
 }
 
 #[test]
-fn a_task_that_is_handed_on_still_expires() {
+fn a_released_task_keeps_its_expiration() {
     let mut task = task("x");
     task.properties = task.properties.with_expiration(7000);
     let copy = released(&task);

@@ -11,7 +11,7 @@ fn policy(on_failure: OnFailure) -> FailurePolicy {
 }
 
 #[test]
-fn retries_double_their_pause_and_end_as_dead_letters() {
+fn retries_back_off_exponentially_and_end_as_dead_letters() {
     let policy = policy(OnFailure::Retry);
     let decisions: Vec<_> = (1..=4)
         .map(|attempt| policy.decide(&ExitStatus::Exit(1), attempt))
@@ -28,18 +28,18 @@ fn retries_double_their_pause_and_end_as_dead_letters() {
 fn only_exit_code_0_is_done() {
     let policy = policy(OnFailure::Drop);
     assert_eq!(policy.decide(&ExitStatus::Exit(0), 9), Disposition::Done);
-    for ending in [
+    for status in [
         ExitStatus::Exit(1),
         ExitStatus::Signal(9),
         ExitStatus::TimedOut(Duration::ZERO),
         ExitStatus::NotStarted(String::new()),
     ] {
-        assert_eq!(policy.decide(&ending, 1), Disposition::Drop);
+        assert_eq!(policy.decide(&status, 1), Disposition::Drop);
     }
 }
 
 #[test]
-fn what_cannot_succeed_is_not_tried_again() {
+fn permanent_failures_are_not_retried() {
     for on_failure in [OnFailure::Retry, OnFailure::Requeue, OnFailure::Drop] {
         let policy = policy(on_failure);
         assert_eq!(

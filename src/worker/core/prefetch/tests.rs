@@ -10,7 +10,7 @@ fn enabled() -> Estimator {
     }
 }
 
-/// One whose way and work are known.
+/// An estimator that has measured the round-trip time and the run time.
 fn measured(slots: usize, round_trip: Duration, run: Duration) -> Estimator {
     let mut estimator = enabled();
     let now = moment().instant;
@@ -29,13 +29,13 @@ fn record_run(estimator: &mut Estimator, count: usize, run: Duration) {
 }
 
 #[test]
-fn as_many_are_held_as_run_in_the_way_and_a_short_wait() {
-    let held = |slots, round_trip, run| measured(slots, round_trip * MS, run * MS).target;
-    assert_eq!(held(1, 40, 1), 90);
-    assert_eq!(held(1, 400, 8), 68);
-    assert_eq!(held(4, 40, 1), MAX_TASKS);
-    assert_eq!(held(1, 1, 20), 0, "it hides the way by itself");
-    assert_eq!(held(1, 1, 19), 3);
+fn the_target_covers_the_round_trip_and_a_short_wait() {
+    let target = |slots, round_trip, run| measured(slots, round_trip * MS, run * MS).target;
+    assert_eq!(target(1, 40, 1), 90);
+    assert_eq!(target(1, 400, 8), 68);
+    assert_eq!(target(4, 40, 1), MAX_TASKS);
+    assert_eq!(target(1, 1, 20), 0, "it hides the way by itself");
+    assert_eq!(target(1, 1, 19), 3);
     let mut off = Estimator::default();
     off.on_consumer_started(moment().instant);
     record_run(&mut off, MAX_SAMPLES, Duration::ZERO);
@@ -43,22 +43,22 @@ fn as_many_are_held_as_run_in_the_way_and_a_short_wait() {
 }
 
 #[test]
-fn nothing_follows_from_a_few_runs_or_from_those_that_a_consumer_was_waited_for() {
+fn the_estimate_needs_enough_samples_and_ignores_runs_during_consumer_startup() {
     let mut estimator = measured(1, MS, MS);
     assert_eq!(estimator.target, 42);
     estimator = enabled();
-    let began = moment().instant;
-    estimator.consumer_requested = Some(began);
-    estimator.on_consumer_started(began + 2 * MS);
+    let started = moment().instant;
+    estimator.consumer_requested = Some(started);
+    estimator.on_consumer_started(started + 2 * MS);
     for _ in 0..MAX_SAMPLES {
-        estimator.record_run(began, MS, 1);
+        estimator.record_run(started, MS, 1);
     }
     record_run(&mut estimator, MIN_SAMPLES - 1, MS);
     assert_eq!(estimator.target, 0);
     record_run(&mut estimator, 1, MS);
     assert_eq!(estimator.target, 42);
     for _ in 0..MAX_SAMPLES {
-        estimator.record_run(began, 2 * LONG_TASK, 1);
+        estimator.record_run(started, 2 * LONG_TASK, 1);
     }
     assert!(
         !estimator.tasks_are_short(),
@@ -67,10 +67,10 @@ fn nothing_follows_from_a_few_runs_or_from_those_that_a_consumer_was_waited_for(
 }
 
 #[test]
-fn work_that_gets_longer_is_followed_at_once() {
+fn the_target_drops_quickly_when_tasks_get_longer() {
     let mut estimator = measured(1, 40 * MS, MS);
     record_run(&mut estimator, MAX_SAMPLES, MS);
-    // The 90th percentile: a tenth may be long.
+    // The estimate uses the 90th percentile, so a tenth of the runs may be long.
     record_run(&mut estimator, 6, 100 * MS);
     assert_eq!(estimator.target, 90);
     record_run(&mut estimator, 4, 100 * MS);
@@ -80,7 +80,7 @@ fn work_that_gets_longer_is_followed_at_once() {
 }
 
 #[test]
-fn what_is_long_follows_from_the_way() {
+fn the_long_task_threshold_grows_with_the_round_trip_time() {
     assert_eq!(enabled().long_task_threshold(), LONG_TASK);
     assert_eq!(
         measured(1, 200 * MS, MS).long_task_threshold(),
@@ -89,8 +89,8 @@ fn what_is_long_follows_from_the_way() {
 }
 
 #[test]
-fn large_bodies_are_held_in_small_numbers() {
-    let held = |size, count| {
+fn large_bodies_reduce_the_target() {
+    let target = |size, count| {
         let mut estimator = measured(4, 40 * MS, MS);
         for _ in 0..count {
             estimator.record_delivery(&task(&"x".repeat(size)));
@@ -98,7 +98,7 @@ fn large_bodies_are_held_in_small_numbers() {
         }
         estimator.target
     };
-    assert_eq!(held(5 << 20, 1), 4);
-    assert_eq!(held(40 << 20, 1), 0);
-    assert_eq!(held(1000, 99), MAX_TASKS);
+    assert_eq!(target(5 << 20, 1), 4);
+    assert_eq!(target(40 << 20, 1), 0);
+    assert_eq!(target(1000, 99), MAX_TASKS);
 }

@@ -1,5 +1,5 @@
 use super::super::messages;
-use super::super::testing::{by_another_program, moment, task};
+use super::super::testing::{moment, task, task_without_id};
 use super::*;
 
 #[test]
@@ -10,12 +10,12 @@ fn a_copy_is_the_same_task_and_a_retry_is_another() {
     assert!(!is_same_task(&task, &with(messages::ATTEMPTS)));
 }
 
-const UNNOTICED: Duration = Duration::from_secs(60);
+const LOSS_DETECTION_TIME: Duration = Duration::from_secs(60);
 
-fn known() -> (RecentlyFinished, Instant) {
+fn empty_history() -> (RecentlyFinished, Instant) {
     (
         RecentlyFinished {
-            loss_detection_time: UNNOTICED,
+            loss_detection_time: LOSS_DETECTION_TIME,
             ..RecentlyFinished::default()
         },
         moment().instant,
@@ -23,81 +23,82 @@ fn known() -> (RecentlyFinished, Instant) {
 }
 
 #[test]
-fn each_stands_for_one_redelivery() {
-    let (mut known, now) = known();
+fn each_entry_matches_one_redelivery() {
+    let (mut finished, now) = empty_history();
     let done = task("x");
-    known.expect_redelivery(now, &done);
-    assert!(!known.take(now, &task("x")), "another id");
-    assert!(known.take(now, &done));
-    assert!(!known.take(now, &done));
+    finished.expect_redelivery(now, &done);
+    assert!(!finished.take(now, &task("x")), "another id");
+    assert!(finished.take(now, &done));
+    assert!(!finished.take(now, &done));
 }
 
 #[test]
-fn equal_tasks_by_other_programs_are_each_done() {
-    let (mut known, now) = known();
-    let equal = by_another_program("x");
-    known.expect_redelivery(now, &equal);
-    known.acked(now, &equal);
-    known.disconnected(now);
-    assert!(!known.take(now, &equal));
+fn tasks_without_ids_never_match() {
+    let (mut finished, now) = empty_history();
+    let equal = task_without_id("x");
+    finished.expect_redelivery(now, &equal);
+    finished.acked(now, &equal);
+    finished.disconnected(now);
+    assert!(!finished.take(now, &equal));
 }
 
 #[test]
 fn a_retry_or_replay_is_another_task() {
-    let (mut known, now) = known();
+    let (mut finished, now) = empty_history();
     let done = task("x");
-    known.expect_redelivery(now, &done);
+    finished.expect_redelivery(now, &done);
     let with = |name: &str| {
         let mut other = done.clone();
         other.properties = other.properties.with_header(name, "1".into());
         other
     };
-    assert!(!known.take(now, &with(messages::ATTEMPTS)));
-    assert!(!known.take(now, &with(messages::REPLAYS)));
-    assert!(known.take(now, &with("x-delivery-count")));
-    known.expect_redelivery(now, &done);
-    assert!(known.take(now, &with(messages::REDELIVERIES)), "a copy");
+    assert!(!finished.take(now, &with(messages::ATTEMPTS)));
+    assert!(!finished.take(now, &with(messages::REPLAYS)));
+    assert!(finished.take(now, &with("x-delivery-count")));
+    finished.expect_redelivery(now, &done);
+    assert!(finished.take(now, &with(messages::REDELIVERIES)), "a copy");
 }
 
 #[test]
-fn late_acknowledgements_count_only_for_a_while() {
-    let (mut known, now) = known();
-    let (small, large) = (task("x"), task(&"x".repeat(10_000)));
-    known.acked(now, &small);
-    known.acked(now, &large);
-    assert!(!known.take(now, &small), "the connection stands");
-    known.disconnected(now);
-    assert!(known.take(now, &small));
-    assert!(known.take(now, &large));
+fn only_recent_acknowledgements_are_presumed_lost() {
+    let (mut finished, now) = empty_history();
+    let small = task("x");
+    let large = task(&"x".repeat(10_000));
+    finished.acked(now, &small);
+    finished.acked(now, &large);
+    assert!(!finished.take(now, &small), "the connection stands");
+    finished.disconnected(now);
+    assert!(finished.take(now, &small));
+    assert!(finished.take(now, &large));
 
-    known.acked(now, &small);
-    known.disconnected(now + UNNOTICED);
-    assert!(!known.take(now + UNNOTICED, &small));
+    finished.acked(now, &small);
+    finished.disconnected(now + LOSS_DETECTION_TIME);
+    assert!(!finished.take(now + LOSS_DETECTION_TIME, &small));
 }
 
 #[test]
-fn all_is_forgotten_a_while_after_the_connection_is_back() {
-    let (mut known, now) = known();
+fn entries_expire_after_reconnecting() {
+    let (mut finished, now) = empty_history();
     let hour = Duration::from_secs(3600);
-    known.disconnected(now);
-    known.expect_redelivery(now, &task("gone"));
+    finished.disconnected(now);
+    finished.expect_redelivery(now, &task("gone"));
     let done = task("x");
-    known.expect_redelivery(now, &done);
-    let back = now + hour;
-    known.connected_at = Some(back);
-    assert!(known.take(back + UNNOTICED, &done));
-    known.expect_redelivery(back, &done);
-    assert!(!known.take(back + UNNOTICED + MAX_QUEUE_TIME, &done));
+    finished.expect_redelivery(now, &done);
+    let reconnected = now + hour;
+    finished.connected_at = Some(reconnected);
+    assert!(finished.take(reconnected + LOSS_DETECTION_TIME, &done));
+    finished.expect_redelivery(reconnected, &done);
+    assert!(!finished.take(reconnected + LOSS_DETECTION_TIME + MAX_QUEUE_TIME, &done));
 }
 
 #[test]
 fn memory_is_bounded() {
-    let (mut known, now) = known();
+    let (mut finished, now) = empty_history();
     let tasks: Vec<Task> = (0..=MAX_EXPECTED).map(|n| task(&n.to_string())).collect();
     for (task, milliseconds) in tasks.iter().zip(0..) {
-        known.expect_redelivery(now + Duration::from_millis(milliseconds), task);
+        finished.expect_redelivery(now + Duration::from_millis(milliseconds), task);
     }
-    assert_eq!(known.expected.len(), MAX_EXPECTED);
-    assert!(!known.take(now, &tasks[0]), "the oldest");
-    assert!(known.take(now, &tasks[1]));
+    assert_eq!(finished.expected.len(), MAX_EXPECTED);
+    assert!(!finished.take(now, &tasks[0]), "the oldest");
+    assert!(finished.take(now, &tasks[1]));
 }

@@ -23,17 +23,17 @@ fn concurrency(slots: u16) -> Input {
 #[test]
 fn each_start_needs_a_fresh_permit() {
     let mut script = rate_limited();
-    assert_eq!(script.fresh(&task("a")), ["request permit"]);
-    assert_eq!(script.fresh(&task("b")), [""; 0]);
+    assert_eq!(script.deliver(&task("a")), ["request permit"]);
+    assert_eq!(script.deliver(&task("b")), [""; 0]);
     assert_eq!(
         script.on(permit(&script)),
         ["start a in 0", "request permit"]
     );
     let stale = permit(&script);
-    script.passes(0.2);
+    script.advance_clock(0.2);
     assert_eq!(script.on(stale), ["request permit"]);
     assert_eq!(script.on(permit(&script)), ["start b in 1"]);
-    script.fresh(&task("c"));
+    script.deliver(&task("c"));
     assert!(script.worker.next_tasks().next().is_none());
 }
 
@@ -41,20 +41,20 @@ fn each_start_needs_a_fresh_permit() {
 fn an_unused_permit_is_not_saved() {
     let mut script = rate_limited();
     let cancelled = task("a");
-    script.fresh(&cancelled);
+    script.deliver(&cancelled);
     assert_eq!(
         script.on(cancelling::cancelled(&[&cancelled])),
         ["cancelled a", "ack 1"]
     );
     script.on(permit(&script));
-    assert_eq!(script.fresh(&task("b")), ["request permit"]);
+    assert_eq!(script.deliver(&task("b")), ["request permit"]);
 }
 
 #[test]
 fn a_task_does_not_wait_for_a_permit_until_the_broker_revokes_it() {
     let mut script = rate_limited();
-    script.fresh(&task("a"));
-    let (waited, actions) = script.waits_until_due();
+    script.deliver(&task("a"));
+    let (waited, actions) = script.wait_for_timer();
     assert_eq!(waited, Duration::from_secs(600));
     assert_eq!(actions, ["publish 1 a to work"]);
 }
@@ -79,18 +79,18 @@ fn shrinking_kills_nothing_and_growing_starts_waiting_tasks() {
         ..slots(2)
     });
     for body in ["a", "b", "c", "d"] {
-        script.fresh(&task(body));
+        script.deliver(&task(body));
     }
     assert_eq!(script.on(concurrency(1)), ["1 slots", "cancel"]);
     script.on(Input::ConsumerStopped);
     assert_eq!(script.worker.prefetch(), prefetch(3));
     script.on(Input::Consuming);
-    assert_eq!(script.ends(0, 0), ["done a", "ack 1"]);
+    assert_eq!(script.finish(0, 0), ["done a", "ack 1"]);
     assert!(
         script.worker.next_tasks().next().is_none(),
         "slot 1 must not continue"
     );
-    assert_eq!(script.ends(1, 0), ["done b", "start c in 0", "ack 2"]);
+    assert_eq!(script.finish(1, 0), ["done b", "start c in 0", "ack 2"]);
     assert_eq!(
         script.on(concurrency(3)),
         ["3 slots", "start d in 1", "cancel"]
@@ -100,7 +100,7 @@ fn shrinking_kills_nothing_and_growing_starts_waiting_tasks() {
 #[test]
 fn repeated_stop_requests_do_not_terminate_commands() {
     let mut script = Script::new(settings());
-    script.fresh(&task("a"));
+    script.deliver(&task("a"));
     assert_eq!(script.on(Input::Drain), ["draining 1", "cancel"]);
     assert_eq!(script.on(Input::Drain), [""; 0]);
     assert_eq!(script.on(Input::Signal), [""; 0]);
@@ -115,7 +115,7 @@ fn a_series_of_cancelled_tasks_raises_the_prefetch() {
     for _ in 0..8 {
         let task = task("x");
         script.on(cancelling::cancelled(&[&task]));
-        script.fresh(&task);
+        script.deliver(&task);
     }
     assert_eq!(script.on(Input::ConsumerStopped), ["consume"]);
     assert_eq!(script.worker.prefetch(), prefetch(301));

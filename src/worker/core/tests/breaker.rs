@@ -23,20 +23,20 @@ fn peers(any_healthy: bool) -> Input {
 impl Script {
     /// Runs a task that exits with 1, and returns whether the worker then checks its peers.
     fn fails(&mut self, task: &Task) -> bool {
-        self.fresh(task);
-        let actions = self.ends(0, 1);
+        self.deliver(task);
+        let actions = self.finish(0, 1);
         self.confirmed(self.worker.history.messages);
         actions.contains(&"check peers".to_owned())
     }
 
     /// Waits for the next probe and starts it. Returns the backoff.
     fn probes(&mut self, task: &Task) -> Duration {
-        let (waited, actions) = self.waits_until_due();
+        let (waited, actions) = self.wait_for_timer();
         assert_eq!(actions, ["consume"]);
         assert_eq!(self.worker.prefetch(), prefetch(1));
         self.on(Input::Consuming);
         assert_eq!(
-            self.fresh(task),
+            self.deliver(task),
             [format!("start {} in 0", body(task)), "cancel".to_owned()]
         );
         self.on(Input::ConsumerStopped);
@@ -77,7 +77,7 @@ fn opened(settings: Settings, has_healthy_peer: bool) -> Script {
 #[test]
 fn prefetched_tasks_wait_for_the_check_and_then_go_to_healthy_peers() {
     let mut script = tripped(with_breaker(BreakerMode::Peers));
-    assert_eq!(script.fresh(&task("next")), [""; 0]);
+    assert_eq!(script.deliver(&task("next")), [""; 0]);
     assert_eq!(script.on(peers(true)), ["circuit opened", "cancel"]);
     assert_eq!(
         script.on(Input::ConsumerStopped),
@@ -105,7 +105,7 @@ fn probes_back_off_use_no_retries_and_one_success_closes_the_circuit() {
     }
     script.probes(&task("good"));
     assert_eq!(
-        script.ends(0, 0),
+        script.finish(0, 0),
         ["done good", "circuit closed", "ack 15", "consume"]
     );
     assert_eq!(script.worker.prefetch(), prefetch(4));
@@ -116,10 +116,10 @@ fn a_lone_worker_continues_and_notices_a_peer_that_joins() {
     let mut script = tripped(with_breaker(BreakerMode::Peers));
     assert_eq!(script.on(peers(false)), [""; 0]);
     assert!(!script.fails(&task("f")));
-    script.passes(0.5);
+    script.advance_clock(0.5);
     assert!(script.fails(&task("g")));
     assert_eq!(
-        script.fresh(&task("h")),
+        script.deliver(&task("h")),
         ["start h in 0"],
         "later checks do not block"
     );
@@ -146,7 +146,7 @@ fn an_outage_is_waited_out_for_the_given_time_only() {
     }
     assert_eq!(waited, MINUTE);
     script.on(Input::Consuming);
-    script.passes(1.0);
+    script.advance_clock(1.0);
     assert!(script.fails(&task("later")));
     assert_eq!(script.on(peers(false)), [""; 0]);
 }
@@ -187,7 +187,7 @@ fn a_cancelled_probe_is_replaced_at_once() {
     let probe = task("probe");
     script.probes(&probe);
     script.on(cancelling::cancelled(&[&probe]));
-    assert_eq!(script.ends(0, 0), ["cancelled probe", "ack 6", "consume"]);
+    assert_eq!(script.finish(0, 0), ["cancelled probe", "ack 6", "consume"]);
     assert_eq!(script.worker.state(), WorkerState::BackingOff);
 }
 

@@ -1,40 +1,44 @@
-//! Commands end as if this host lacked a program.
+//! Commands whose exit code indicates a program missing on this host.
 
-use super::super::testing::{by_another_program, task};
+use super::super::testing::{task, task_without_id};
 use super::*;
 
-const LACKS: i32 = 127;
+const COMMAND_NOT_FOUND: i32 = 127;
 
-/// Its copy cannot be told from an equal task: it must not end one worker after the other.
+/// The copy of a task without an ID looks like a new task, but must not stop one worker after
+/// another.
 #[test]
-fn a_task_of_another_program_fails_when_it_comes_again() {
+fn a_task_without_id_fails_on_its_second_delivery() {
     let mut script = Script::new(settings());
-    let task = by_another_program("x");
-    script.fresh(&task);
-    assert_eq!(script.ends(0, LACKS), ["publish 1 x to work"]);
+    let task = task_without_id("x");
+    script.deliver(&task);
+    assert_eq!(script.finish(0, COMMAND_NOT_FOUND), ["publish 1 x to work"]);
     script.confirmed(1);
-    script.fresh(&task);
-    let failed = script.ends(0, LACKS);
+    script.deliver(&task);
+    let failed = script.finish(0, COMMAND_NOT_FOUND);
     assert_eq!(failed, ["failed x", "publish 2 x to delay 1s"]);
     script.confirmed(2);
-    script.fresh(&messages::with_failed_attempt(&task));
-    assert_eq!(script.ends(0, LACKS).pop().unwrap(), "publish 3 x to dead");
+    script.deliver(&messages::with_failed_attempt(&task));
+    assert_eq!(
+        script.finish(0, COMMAND_NOT_FOUND).pop().unwrap(),
+        "publish 3 x to dead"
+    );
 }
 
-/// The worker may be started again and again.
+/// A supervisor may restart the worker repeatedly, which would exhaust the redelivery limit.
 #[test]
-fn what_was_taken_ahead_does_not_count_as_returned() {
+fn prefetched_tasks_are_released_without_counting_a_redelivery() {
     let mut script = Script::new(Settings {
         prefetch: prefetch(5),
         ..settings()
     });
     for name in ["a", "b", "c", "d", "e"] {
-        script.fresh(&task(name));
+        script.deliver(&task(name));
     }
-    script.ends(0, LACKS);
-    script.ends(0, LACKS);
-    let follows = script.ends(0, LACKS);
-    assert_eq!(follows, ["draining 0", "cancel", "publish 3 c to work"]);
+    script.finish(0, COMMAND_NOT_FOUND);
+    script.finish(0, COMMAND_NOT_FOUND);
+    let actions = script.finish(0, COMMAND_NOT_FOUND);
+    assert_eq!(actions, ["draining 0", "cancel", "publish 3 c to work"]);
     let stopped = script.on(Input::ConsumerStopped);
     assert_eq!(stopped, ["publish 4 d to work", "publish 5 e to work"]);
 }

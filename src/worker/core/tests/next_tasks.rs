@@ -1,18 +1,18 @@
-//! Which tasks slots may begin by themselves.
+//! The tasks that slots may start without waiting for the core.
 
 use super::super::testing::task;
 use super::*;
 use std::num::NonZeroU64;
 
-/// A worker with one slot that runs `a` and has `b` here.
+/// A worker with one slot that runs `a` and has prefetched `b`.
 fn busy(settings: Settings) -> Script {
     let mut script = Script::new(settings);
-    script.fresh(&task("a"));
-    script.fresh(&task("b"));
+    script.deliver(&task("a"));
+    script.deliver(&task("b"));
     script
 }
 
-fn many() -> Settings {
+fn unlimited_prefetch() -> Settings {
     Settings {
         prefetch: Prefetch::Unlimited,
         ..settings()
@@ -20,93 +20,93 @@ fn many() -> Settings {
 }
 
 impl Script {
-    fn known(&self) -> String {
+    fn offered(&self) -> String {
         let next = self.worker.next_tasks().map(|next| body(&next.task));
         next.collect::<Vec<_>>().join(" ")
     }
 }
 
 #[test]
-fn it_is_the_one_that_begins_whatever_came_of_the_last() {
+fn the_next_task_starts_after_success_and_after_failure() {
     for code in [0, 1] {
-        let mut script = busy(many());
-        script.fresh(&task("c"));
-        assert_eq!(script.known(), "b c");
+        let mut script = busy(unlimited_prefetch());
+        script.deliver(&task("c"));
+        assert_eq!(script.offered(), "b c");
         for next in ["b", "c"] {
-            let follows = script.ends(0, code);
+            let actions = script.finish(0, code);
             let start = format!("start {next} in 0");
-            assert!(follows.contains(&start), "{follows:?}");
+            assert!(actions.contains(&start), "{actions:?}");
         }
-        assert_eq!(script.known(), "");
+        assert_eq!(script.offered(), "");
     }
 }
 
 #[test]
-fn behind_one_that_came_back_none_is_known() {
-    let mut script = busy(many());
-    script.loses_the_connection();
+fn no_task_is_offered_while_a_redelivered_one_waits() {
+    let mut script = busy(unlimited_prefetch());
+    script.disconnect();
     script.on(Input::Connected);
     script.on(Input::Consuming);
-    script.fresh(&task("c"));
-    script.fresh(&messages::with_redeliveries(&task("d"), 1));
-    assert_eq!(script.known(), "");
+    script.deliver(&task("c"));
+    script.deliver(&messages::with_redeliveries(&task("d"), 1));
+    assert_eq!(script.offered(), "");
 }
 
 #[test]
-fn a_slot_that_went_on_is_not_told_to_start() {
-    let mut script = busy(many());
-    script.fresh(&task("c"));
-    let went_on = || Input::FinishedAndContinued(0, ExitStatus::Exit(0).into());
-    assert_eq!(script.on(went_on()), ["done a"]);
-    assert_eq!(script.on(went_on()), ["done b"]);
-    assert_eq!(script.waits(0.02), ["ack 1 2"]);
-    assert_eq!(script.ends(0, 0), ["done c", "ack 3"]);
+fn a_slot_that_continued_gets_no_start_action() {
+    let mut script = busy(unlimited_prefetch());
+    script.deliver(&task("c"));
+    let continued = || Input::FinishedAndContinued(0, ExitStatus::Exit(0).into());
+    assert_eq!(script.on(continued()), ["done a"]);
+    assert_eq!(script.on(continued()), ["done b"]);
+    assert_eq!(script.wait(0.02), ["ack 1 2"]);
+    assert_eq!(script.finish(0, 0), ["done c", "ack 3"]);
 }
 
 #[test]
-fn it_is_not_known_where_another_may_come_first_or_none() {
-    // A task that came back comes first.
-    let mut script = busy(many());
-    script.fresh(&messages::with_redeliveries(&task("c"), 1));
-    assert_eq!(script.known(), "");
-    // A failed one that could not be moved does when its time has come.
-    let mut script = busy(many());
-    script.fresh(&task("c"));
-    script.ends(0, 1);
-    assert_eq!(script.known(), "c");
+fn only_tasks_that_are_certain_to_start_next_are_offered() {
+    // A redelivered task takes precedence.
+    let mut script = busy(unlimited_prefetch());
+    script.deliver(&messages::with_redeliveries(&task("c"), 1));
+    assert_eq!(script.offered(), "");
+    // A failed task that could not be moved takes precedence once it is due.
+    let mut script = busy(unlimited_prefetch());
+    script.deliver(&task("c"));
+    script.finish(0, 1);
+    assert_eq!(script.offered(), "c");
     script.refused(1, no_permission());
     script.refused(2, no_permission());
-    assert_eq!(script.known(), "");
-    // The worker stops, or takes no more for now, or has a number of tasks to do.
-    let mut script = busy(many());
+    assert_eq!(script.offered(), "");
+    // Draining, a hold and `--max-tasks` each limit what may start.
+    let mut script = busy(unlimited_prefetch());
     script.on(Input::Signal);
-    assert_eq!(script.known(), "");
-    let mut script = busy(many());
+    assert_eq!(script.offered(), "");
+    let mut script = busy(unlimited_prefetch());
     script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
-    assert_eq!(script.known(), "");
-    for (most, known) in [(1, ""), (2, "b"), (3, "b c")] {
-        let mut limited = many();
-        limited.exit.max_tasks = NonZeroU64::new(most);
+    assert_eq!(script.offered(), "");
+    for (max_tasks, offered) in [(1, ""), (2, "b"), (3, "b c")] {
+        let mut limited = unlimited_prefetch();
+        limited.exit.max_tasks = NonZeroU64::new(max_tasks);
         let mut script = busy(limited);
-        script.fresh(&task("c"));
-        assert_eq!(script.known(), known);
+        script.deliver(&task("c"));
+        assert_eq!(script.offered(), offered);
     }
-    // The broker has it again.
-    let mut script = busy(many());
-    script.loses_the_connection();
-    assert_eq!(script.known(), "");
+    // After a disconnect the broker requeues the prefetched task.
+    let mut script = busy(unlimited_prefetch());
+    script.disconnect();
+    assert_eq!(script.offered(), "");
 }
 
 #[test]
-fn there_is_none_while_a_slot_is_free() {
+fn no_task_is_offered_while_a_slot_is_free() {
     let mut script = Script::new(Settings {
         prefetch: Prefetch::Unlimited,
         ..slots(2)
     });
-    script.fresh(&task("a"));
-    assert_eq!(script.known(), "");
-    script.fresh(&task("b"));
-    assert_eq!(script.known(), "", "nothing waits");
-    script.fresh(&task("c"));
-    assert_eq!(script.known(), "c");
+    script.deliver(&task("a"));
+    assert_eq!(script.offered(), "");
+    script.deliver(&task("b"));
+    assert_eq!(script.offered(), "", "nothing waits");
+    script.deliver(&task("c"));
+    assert_eq!(script.offered(), "c");
 }

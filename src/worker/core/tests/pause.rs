@@ -1,38 +1,38 @@
-//! A host that is busy.
+//! Pausing while the host is busy.
 
 use super::super::testing::task;
 use super::*;
 
-fn three() -> Script {
+fn with_three_tasks() -> Script {
     let mut script = Script::new(Settings {
         prefetch: prefetch(3),
         ..settings()
     });
     for name in ["x", "y", "z"] {
-        script.fresh(&task(name));
+        script.deliver(&task(name));
     }
     script
 }
 
-/// Where no copies can be made, that is told once.
-const UNCOUNTED: &str = "warning: tasks that come back cannot be counted";
+/// The warning, logged once, that the broker refuses copies.
+const UNCOUNTED_WARNING: &str = "warning: tasks that come back cannot be counted";
 
 fn busy() -> Input {
     Input::Hold(HoldCause::HostBusy, "busy".to_owned())
 }
 
 #[test]
-fn what_has_not_begun_goes_to_others_as_uncounted_copies() {
-    let mut script = three();
+fn prefetched_tasks_are_released_as_uncounted_copies() {
+    let mut script = with_three_tasks();
     assert_eq!(script.on(busy()), ["paused: busy", "cancel"]);
     assert!(script.on(busy()).is_empty());
     assert_eq!(
         script.on(Input::ConsumerStopped),
         ["publish 1 y to work", "publish 2 z to work"]
     );
-    // What runs goes on, and its end does not wait.
-    assert_eq!(script.ends(0, 0), ["done x", "ack 1"]);
-    // Each copy is safe before its delivery is acknowledged.
+    // The running task continues and is acknowledged immediately.
+    assert_eq!(script.finish(0, 0), ["done x", "ack 1"]);
+    // Each copy is confirmed before its original is acknowledged.
     assert_eq!(script.confirmed(2), ["returned z", "ack 3"]);
     assert_eq!(script.confirmed(1), ["returned y", "ack 2"]);
     assert_eq!(
@@ -43,28 +43,28 @@ fn what_has_not_begun_goes_to_others_as_uncounted_copies() {
 }
 
 #[test]
-fn where_returns_are_free_the_tasks_themselves_go_to_others() {
-    let mut script = three();
+fn prefetched_tasks_are_nacked_if_requeue_is_free() {
+    let mut script = with_three_tasks();
     script.on(Input::Opened {
         has_unknown_arguments: false,
         requeue_is_free: true,
     });
     script.on(busy());
-    let follows = script.on(Input::ConsumerStopped);
+    let actions = script.on(Input::ConsumerStopped);
     assert_eq!(
-        follows,
+        actions,
         ["returned y", "return 2", "returned z", "return 3"]
     );
 }
 
 #[test]
-fn copies_keep_the_count_of_returns() {
-    let mut script = three();
+fn copies_keep_the_redelivery_count() {
+    let mut script = with_three_tasks();
     let mut returned = task("w");
     returned.properties = returned
         .properties
         .with_header(messages::REDELIVERIES, "2".to_owned());
-    script.fresh(&returned);
+    script.deliver(&returned);
     script.on(busy());
     script.worker.handle(script.now, Input::ConsumerStopped);
     let mut counts = Vec::new();
@@ -83,61 +83,61 @@ fn copies_keep_the_count_of_returns() {
 }
 
 #[test]
-fn where_no_copy_can_be_the_delivery_goes_back() {
-    let mut script = three();
+fn a_delivery_is_requeued_if_its_copy_cannot_be_published() {
+    let mut script = with_three_tasks();
     script.on(busy());
     script.on(Input::ConsumerStopped);
     assert_eq!(
         script.refused(1, body_too_large()),
-        [UNCOUNTED, "returned y", "return 2"]
+        [UNCOUNTED_WARNING, "returned y", "return 2"]
     );
-    // An alarm: nothing is taken for now.
-    assert_eq!(script.waits(2.0), ["withdraw 2"]);
+    // A resource alarm blocks the second copy.
+    assert_eq!(script.wait(2.0), ["withdraw 2"]);
     assert_eq!(
-        script.verdict(2, PublishOutcome::Withdrawn),
+        script.publish_outcome(2, PublishOutcome::Withdrawn),
         ["returned z", "return 3"]
     );
 }
 
 #[test]
-fn a_host_that_is_free_again_at_once_loses_nothing() {
-    let mut script = three();
+fn a_brief_pause_keeps_prefetched_tasks() {
+    let mut script = with_three_tasks();
     script.on(busy());
     assert_eq!(script.on(Input::Release(HoldCause::HostBusy)), ["resumed"]);
     assert_eq!(script.on(Input::ConsumerStopped), ["consume"]);
     script.on(Input::Consuming);
-    assert_eq!(script.ends(0, 0)[..2], ["done x", "start y in 0"]);
+    assert_eq!(script.finish(0, 0)[..2], ["done x", "start y in 0"]);
 }
 
 #[test]
-fn a_worker_that_reconnects_on_a_busy_host_takes_nothing() {
+fn a_worker_that_reconnects_on_a_busy_host_starts_no_task() {
     let mut script = Script::new(settings());
     script.on(busy());
     script.on(Input::ConsumerStopped);
-    assert_eq!(script.loses_the_connection()[0], "disconnected");
+    assert_eq!(script.disconnect()[0], "disconnected");
     assert_eq!(script.on(Input::Connected), ["consume on new"]);
     assert_eq!(script.on(Input::Consuming), ["consuming", "cancel"]);
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     assert_eq!(script.on(Input::ConsumerStopped), ["publish 1 x to work"]);
 }
 
 #[test]
-fn a_worker_that_is_paused_is_not_idle_and_can_be_stopped() {
+fn a_paused_worker_is_not_idle_and_can_be_stopped() {
     let mut settings = settings();
     settings.exit.idle_timeout = Some(Duration::from_secs(1));
     settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
     script.on(busy());
     script.on(Input::ConsumerStopped);
-    assert!(script.waits(10.0).is_empty());
+    assert!(script.wait(10.0).is_empty());
     assert_eq!(script.worker.wakes_at(), None);
     assert_eq!(script.on(Input::Signal), ["end signal"]);
 }
 
-/// The queue seemed to be empty when the host became busy. What the broker still says then must cancel
-/// no consumer that is cancelled already, and nothing may be waited for.
+/// The host becomes busy during the check for an empty queue. The late reply must neither cancel
+/// the consumer again nor leave the worker waiting.
 #[test]
-fn a_worker_that_was_paused_while_it_asked_consumes_again() {
+fn a_worker_paused_during_a_count_request_resumes() {
     let mut settings = settings();
     settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
@@ -149,21 +149,21 @@ fn a_worker_that_was_paused_while_it_asked_consumes_again() {
         ["resumed", "consume"]
     );
     assert!(script.on(Input::Consuming).is_empty(), "asked a moment ago");
-    assert_eq!(script.waits(0.1), ["count"]);
+    assert_eq!(script.wait(0.1), ["count"]);
 }
 
-/// Each return would be counted, in the end as one too many.
+/// Each requeue would count as a redelivery and eventually dead-letter the task.
 #[test]
-fn who_may_not_publish_keeps_what_has_not_begun() {
-    let mut script = three();
+fn a_worker_without_publish_permission_keeps_prefetched_tasks() {
+    let mut script = with_three_tasks();
     script.on(busy());
     script.on(Input::ConsumerStopped);
-    assert_eq!(script.refused(1, no_permission()), [UNCOUNTED]);
+    assert_eq!(script.refused(1, no_permission()), [UNCOUNTED_WARNING]);
     assert!(script.refused(2, no_permission()).is_empty());
     assert_eq!(
         script.on(Input::Release(HoldCause::HostBusy)),
         ["resumed", "consume"]
     );
     script.on(Input::Consuming);
-    assert_eq!(script.ends(0, 0), ["done x", "start y in 0", "ack 1"]);
+    assert_eq!(script.finish(0, 0), ["done x", "start y in 0", "ack 1"]);
 }

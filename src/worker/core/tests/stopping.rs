@@ -1,39 +1,39 @@
-//! Signals, the grace, and what is given back.
+//! Shutdown: signals, the grace period and requeueing.
 
 use super::super::testing::task;
 use super::*;
 
-/// A worker with one slot that was told to stop while it runs the first of three tasks; a fourth one came
-/// before the broker had cancelled its consumer.
-fn told_to_stop(settings: Settings) -> Script {
+/// A worker with one slot that got a signal while running the first of three tasks. A fourth task
+/// arrived before the consumer stopped.
+fn draining_worker(settings: Settings) -> Script {
     let mut script = Script::new(Settings {
         prefetch: prefetch(3),
         ..settings
     });
     for name in ["x", "y", "z"] {
-        script.fresh(&task(name));
+        script.deliver(&task(name));
     }
     assert_eq!(script.on(Input::Signal), ["draining 1", "cancel"]);
-    assert!(script.fresh(&task("late")).is_empty());
+    assert!(script.deliver(&task("late")).is_empty());
     assert!(script.on(Input::ConsumerStopped).is_empty());
     script
 }
 
 #[test]
 fn the_first_signal_lets_short_tasks_finish() {
-    let mut script = told_to_stop(settings());
-    script.passes(0.1);
-    assert_eq!(script.ends(0, 0), ["done x", "start y in 0", "ack 1"]);
-    assert_eq!(script.ends(0, 0), ["done y", "start z in 0", "ack 2"]);
-    assert_eq!(script.ends(0, 0), ["done z", "start late in 0", "ack 3"]);
-    assert_eq!(script.ends(0, 0), ["done late", "ack 4", "end signal"]);
+    let mut script = draining_worker(settings());
+    script.advance_clock(0.1);
+    assert_eq!(script.finish(0, 0), ["done x", "start y in 0", "ack 1"]);
+    assert_eq!(script.finish(0, 0), ["done y", "start z in 0", "ack 2"]);
+    assert_eq!(script.finish(0, 0), ["done z", "start late in 0", "ack 3"]);
+    assert_eq!(script.finish(0, 0), ["done late", "ack 4", "end signal"]);
     assert!(script.on(Input::Signal).is_empty());
 }
 
 #[test]
 fn after_a_long_task_a_draining_worker_starts_no_other() {
-    let mut script = told_to_stop(settings());
-    script.passes(0.5);
+    let mut script = draining_worker(settings());
+    script.advance_clock(0.5);
     let released = [
         "done x",
         "publish 1 y to work",
@@ -41,106 +41,106 @@ fn after_a_long_task_a_draining_worker_starts_no_other() {
         "publish 3 late to work",
         "ack 1",
     ];
-    assert_eq!(script.ends(0, 0), released);
+    assert_eq!(script.finish(0, 0), released);
 }
 
 #[test]
-fn what_would_wait_for_long_goes_to_others_and_does_not_count_as_returned() {
-    let mut script = told_to_stop(settings());
-    assert_eq!(script.ends(0, 0), ["done x", "start y in 0", "ack 1"]);
-    let (waited, follows) = script.waits_until_due();
+fn draining_releases_tasks_behind_a_long_one_as_uncounted_copies() {
+    let mut script = draining_worker(settings());
+    assert_eq!(script.finish(0, 0), ["done x", "start y in 0", "ack 1"]);
+    let (waited, actions) = script.wait_for_timer();
     assert_eq!(waited.as_secs(), 1, "since one began");
-    assert_eq!(follows, ["publish 1 z to work", "publish 2 late to work"]);
+    assert_eq!(actions, ["publish 1 z to work", "publish 2 late to work"]);
     assert_eq!(script.confirmed(1), ["returned z", "ack 3"]);
     assert_eq!(script.confirmed(2), ["returned late", "ack 4"]);
-    assert_eq!(script.ends(0, 0), ["done y", "ack 2", "end signal"]);
+    assert_eq!(script.finish(0, 0), ["done y", "ack 2", "end signal"]);
 }
 
 #[test]
-fn a_host_that_gets_busy_while_it_stops_begins_nothing_more() {
-    let mut script = told_to_stop(settings());
-    let follows = script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
+fn a_draining_worker_starts_no_task_once_the_host_is_busy() {
+    let mut script = draining_worker(settings());
+    let actions = script.on(Input::Hold(HoldCause::HostBusy, "busy".to_owned()));
     assert_eq!(
-        follows,
+        actions,
         [
             "publish 1 y to work",
             "publish 2 z to work",
             "publish 3 late to work"
         ]
     );
-    assert_eq!(script.ends(0, 0), ["done x", "ack 1"]);
+    assert_eq!(script.finish(0, 0), ["done x", "ack 1"]);
 }
 
 #[test]
-fn tasks_that_came_back_before_go_to_others_like_the_rest() {
+fn draining_also_releases_redelivered_tasks() {
     let mut script = Script::new(Settings {
         prefetch: prefetch(3),
         ..settings()
     });
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     for name in ["y", "z"] {
-        script.fresh(&messages::with_redeliveries(&task(name), 1));
+        script.deliver(&messages::with_redeliveries(&task(name), 1));
     }
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
-    let (_, follows) = script.waits_until_due();
-    assert_eq!(follows, ["publish 1 y to work", "publish 2 z to work"]);
+    let (_, actions) = script.wait_for_timer();
+    assert_eq!(actions, ["publish 1 y to work", "publish 2 z to work"]);
 }
 
-/// It waited until the return of another one was counted.
+/// The long task starts late because it waits for another task's redelivery to be counted.
 #[test]
-fn a_long_task_that_begins_late_is_settled_like_any_other() {
+fn a_long_task_that_starts_while_draining_is_settled_normally() {
     let mut script = Script::new(Settings {
         prefetch: prefetch(2),
         ..settings()
     });
-    script.again(&task("x"));
-    script.fresh(&messages::with_redeliveries(&task("long"), 1));
+    script.redeliver(&task("x"));
+    script.deliver(&messages::with_redeliveries(&task("long"), 1));
     script.on(Input::Signal);
     assert!(script.on(Input::ConsumerStopped).is_empty());
     assert_eq!(script.confirmed(1), ["ack 1", "start long in 0"]);
-    script.waits(60.0);
+    script.wait(60.0);
     assert_eq!(script.worker.wakes_at(), None, "nothing is due");
     let failed = ["failed long", "publish 2 long to delay 1s"];
-    assert_eq!(script.ends(0, 1), failed);
+    assert_eq!(script.finish(0, 1), failed);
     let retried = ["retried long", "ack 2", "end signal"];
     assert_eq!(script.confirmed(2), retried);
 }
 
 #[test]
-fn the_second_signal_ends_commands_and_the_third_kills_them() {
+fn the_second_signal_terminates_commands_and_the_third_kills_them() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
     assert_eq!(script.on(Input::Signal), ["term"]);
     assert_eq!(script.on(Input::Signal), ["kill"]);
     assert_eq!(
-        script.ends(0, 0),
+        script.finish(0, 0),
         ["returned x", "return 1", "end interrupted"],
         "it was we who ended it"
     );
 }
 
 #[test]
-fn what_does_not_end_is_killed_and_then_left() {
+fn a_command_that_ignores_signals_is_killed_and_then_abandoned() {
     let mut settings = settings();
     settings.exit.grace = Some(Duration::from_secs(3));
     let mut script = Script::new(settings);
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
     let steps: Vec<(u64, Vec<String>)> = (0..3)
-        .map(|_| script.waits_until_due())
-        .map(|(waited, follows)| (waited.as_secs(), follows))
+        .map(|_| script.wait_for_timer())
+        .map(|(waited, actions)| (waited.as_secs(), actions))
         .collect();
-    let follows = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+    let actions = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
     assert_eq!(
         steps,
         [
-            (3, follows(&["warning: the grace is over", "term"])),
-            (5, follows(&["kill"])),
-            (2, follows(&["publish 1 x to work"])),
+            (3, actions(&["warning: the grace is over", "term"])),
+            (5, actions(&["kill"])),
+            (2, actions(&["publish 1 x to work"])),
         ]
     );
     let returned = ["returned x", "ack 1", "end interrupted"];
@@ -152,34 +152,34 @@ fn what_does_not_end_is_killed_and_then_left() {
 }
 
 #[test]
-fn a_broker_that_takes_nothing_is_not_waited_for_for_ever() {
+fn draining_times_out_if_the_broker_confirms_nothing() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
-    script.ends(0, 1);
+    script.deliver(&task("x"));
+    script.finish(0, 1);
     script.on(Input::Signal);
     assert!(script.on(Input::ConsumerStopped).is_empty());
-    let mut follows = Vec::new();
-    while follows.is_empty() {
-        follows = script.waits_until_due().1;
+    let mut actions = Vec::new();
+    while actions.is_empty() {
+        actions = script.wait_for_timer().1;
     }
     let warning = "warning: the broker does not accept retries and dead letters";
-    assert_eq!(follows, [warning, "withdraw 1", "return 1", "end signal"]);
+    assert_eq!(actions, [warning, "withdraw 1", "return 1", "end signal"]);
 }
 
 #[test]
-fn a_retry_that_is_confirmed_while_it_stops_is_acknowledged() {
+fn a_retry_confirmed_while_draining_is_acknowledged() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
-    script.ends(0, 1);
+    script.finish(0, 1);
     assert_eq!(script.confirmed(1), ["retried x", "ack 1", "end signal"]);
 }
 
 #[test]
-fn a_task_whose_command_could_not_be_started_goes_back() {
+fn draining_releases_a_task_whose_command_could_not_start() {
     let mut script = Script::new(slots(2));
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     let why = || CannotRun::ForNow("no memory".to_owned());
     script.on(Input::NotStarted(0, why()));
     let signalled = script.on(Input::Signal);
@@ -189,9 +189,9 @@ fn a_task_whose_command_could_not_be_started_goes_back() {
 }
 
 #[test]
-fn a_command_that_is_gone_ends_the_worker_and_keeps_its_task() {
+fn a_missing_command_stops_the_worker_and_releases_its_task() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     let why = CannotRun::Ever(Fault::new(Kind::SetUp, "gone"));
     let gone = script.on(Input::NotStarted(0, why));
     assert_eq!(gone, ["draining 1", "cancel", "publish 1 x to work"]);
@@ -205,57 +205,57 @@ fn output_lost() -> Input {
 }
 
 #[test]
-fn what_runs_is_ended_and_returned_once_nobody_hears_of_it() {
+fn losing_stdout_terminates_and_requeues_running_tasks() {
     let mut script = Script::new(slots(2));
-    script.fresh(&task("x"));
-    script.fresh(&task("y"));
-    // At once, whether the broker answers or not.
+    script.deliver(&task("x"));
+    script.deliver(&task("y"));
+    // Commands are terminated without waiting for the broker's reply.
     assert_eq!(script.on(output_lost()), ["term", "draining 2", "cancel"]);
     assert!(script.on(output_lost()).is_empty());
     script.on(Input::ConsumerStopped);
-    assert_eq!(script.ends(1, 0), ["returned y", "return 2"]);
+    assert_eq!(script.finish(1, 0), ["returned y", "return 2"]);
     assert_eq!(script.on(Input::Signal), ["kill"]);
-    let ended = script.ends(0, 1);
+    let ended = script.finish(0, 1);
     assert_eq!(ended, ["returned x", "return 1", "end failed: gone"]);
 
     let mut script = Script::new(settings());
     assert_eq!(script.on(output_lost()), ["draining 0", "cancel"]);
     assert_eq!(script.on(Input::ConsumerStopped), ["end failed: gone"]);
 
-    // Nobody else would run it.
+    // With `--ack auto` the task is never redelivered, so it runs to completion.
     let mut script = Script::new(Settings {
         ack: Ack::Auto,
         ..settings()
     });
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     assert_eq!(script.on(output_lost()), ["draining 1", "cancel"]);
     script.on(Input::ConsumerStopped);
-    assert_eq!(script.ends(0, 0), ["done x", "end failed: gone"]);
+    assert_eq!(script.finish(0, 0), ["done x", "end failed: gone"]);
 }
 
 #[test]
-fn a_task_that_may_not_have_been_heard_of_is_not_acknowledged() {
+fn a_task_whose_output_may_be_lost_is_not_acknowledged() {
     let mut script = Script::new(Settings {
         prefetch: prefetch(10),
         ..settings()
     });
     for name in ["x", "y"] {
-        script.fresh(&task(name));
+        script.deliver(&task(name));
     }
-    assert_eq!(script.ends(0, 0), ["done x", "start y in 0"]);
+    assert_eq!(script.finish(0, 0), ["done x", "start y in 0"]);
     let warning = "warning: 1 finished task could not be acknowledged";
     let lost = script.on(output_lost());
     assert_eq!(lost, [warning, "term", "draining 1", "cancel"]);
     script.on(Input::ConsumerStopped);
-    let ended = script.ends(0, 0);
+    let ended = script.finish(0, 0);
     assert_eq!(ended, ["returned y", "return 2", "end failed: gone"]);
 }
 
 #[test]
-fn a_retry_that_was_heard_of_is_acknowledged_when_it_is_confirmed() {
+fn a_retry_reported_before_stdout_closed_is_still_acknowledged() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
-    script.ends(0, 1);
+    script.deliver(&task("x"));
+    script.finish(0, 1);
     assert_eq!(script.on(output_lost()), ["draining 0", "cancel"]);
     assert!(script.on(Input::ConsumerStopped).is_empty());
     let confirmed = script.confirmed(1);
@@ -263,21 +263,21 @@ fn a_retry_that_was_heard_of_is_acknowledged_when_it_is_confirmed() {
 }
 
 #[test]
-fn a_worker_that_has_no_connection_stops_when_its_tasks_are_done() {
+fn a_disconnected_worker_stops_when_its_tasks_are_done() {
     let mut script = Script::new(settings());
-    script.fresh(&task("x"));
+    script.deliver(&task("x"));
     script.on(Input::Signal);
     script.on(Input::ConsumerStopped);
-    assert!(script.loses_the_connection().is_empty());
-    let end = script.ends(0, 0).pop().unwrap();
+    assert!(script.disconnect().is_empty());
+    let end = script.finish(0, 0).pop().unwrap();
     assert!(end.starts_with("end failed: cut; 1 finished"), "{end}");
 
     let mut script = Script::new(settings());
-    script.loses_the_connection();
+    script.disconnect();
     assert_eq!(script.on(Input::Signal), ["end signal"]);
 
     let mut script = Script::new(settings());
-    script.loses_the_connection();
+    script.disconnect();
     let fault = Fault::new(Kind::Unreachable, "away");
     assert_eq!(script.on(Input::Failed(fault)), ["end failed: away"]);
 }
@@ -288,62 +288,62 @@ fn a_task_that_cannot_be_moved_is_not_counted_as_done() {
     settings.policy.on_failure = OnFailure::DeadLetter;
     settings.exit.exit_when_empty = true;
     let mut script = Script::new(settings);
-    script.fresh(&task("x"));
-    // The answer to what was asked before.
+    script.deliver(&task("x"));
+    // Replies to the count request sent at startup.
     script.on(ready(0));
-    script.ends(0, 1);
+    script.finish(0, 1);
     script.refused(1, body_too_large());
     script.on(Input::ConsumerStopped);
-    let mut follows = script.on(Input::Consuming);
-    while follows.is_empty() || follows == ["count"] || follows == ["cancel"] {
-        follows = match follows.first().map(String::as_str) {
-            None => script.waits_until_due().1,
+    let mut actions = script.on(Input::Consuming);
+    while actions.is_empty() || actions == ["count"] || actions == ["cancel"] {
+        actions = match actions.first().map(String::as_str) {
+            None => script.wait_for_timer().1,
             Some("count") => script.on(ready(0)),
             Some(_) => script.on(Input::ConsumerStopped),
         };
     }
-    let end = follows.pop().unwrap();
+    let end = actions.pop().unwrap();
     assert!(
         end.starts_with("end failed: 1 failed task could not be moved"),
         "{end}"
     );
-    assert_eq!(follows, ["returned x", "return 1"]);
+    assert_eq!(actions, ["returned x", "return 1"]);
 }
 
-/// A copy would go to the end of the queue.
+/// A requeued task keeps its position, whereas a copy goes to the tail of the queue.
 #[test]
-fn where_returns_are_free_the_task_itself_goes_back() {
-    for are_free in [false, true] {
+fn an_interrupted_task_is_nacked_if_requeue_is_free() {
+    for is_free in [false, true] {
         let mut script = Script::new(settings());
-        if are_free {
+        if is_free {
             script.on(Input::Opened {
                 has_unknown_arguments: false,
                 requeue_is_free: true,
             });
         }
-        script.fresh(&task("film"));
+        script.deliver(&task("film"));
         assert_eq!(script.on(Input::Signal), ["draining 1", "cancel"]);
         let outcome = Outcome::from(ExitStatus::Signal(15));
-        let follows = script.on(Input::Finished(0, outcome));
-        let goes_back = follows.iter().any(|action| action == "return 1");
-        assert_eq!(goes_back, are_free, "{follows:?}");
+        let actions = script.on(Input::Finished(0, outcome));
+        let is_requeued = actions.iter().any(|action| action == "return 1");
+        assert_eq!(is_requeued, is_free, "{actions:?}");
     }
 }
 
 #[test]
-fn a_worker_that_stops_does_not_wake_for_what_it_would_begin() {
+fn a_draining_worker_sets_no_timer_to_restart_a_held_task() {
     let mut settings = settings();
     settings.policy.on_failure = OnFailure::DeadLetter;
     let mut script = Script::new(settings);
-    script.fresh(&task("x"));
-    script.ends(0, 1);
+    script.deliver(&task("x"));
+    script.finish(0, 1);
     assert_eq!(script.refused(1, body_too_large())[1], "cancel");
     assert!(script.worker.wakes_at().is_some());
-    // The broker does not answer, and the task stays until it does.
+    // The task stays held until the broker confirms that the consumer has stopped.
     assert_eq!(script.on(Input::Signal), ["draining 0"]);
     while script.worker.wakes_at().is_some() {
-        let (due, follows) = script.waits_until_due();
-        assert!(follows.is_empty() && !due.is_zero(), "{due:?} {follows:?}");
+        let (due, actions) = script.wait_for_timer();
+        assert!(actions.is_empty() && !due.is_zero(), "{due:?} {actions:?}");
     }
     let end = ["returned x", "return 1", "end signal"];
     assert_eq!(script.on(Input::ConsumerStopped), end);

@@ -1,21 +1,21 @@
-//! What follows when a task's time in its stage is up.
+//! Timeouts of a task's stages.
 
 use super::super::testing::task;
 use super::*;
 
 #[test]
-fn copies_are_withdrawn_again_and_again_and_still_get_their_verdicts() {
+fn repeatedly_withdrawn_copies_can_still_be_confirmed() {
     let mut script = Script::new(Settings {
         prefetch: Prefetch::Unlimited,
         ..settings()
     });
-    assert_eq!(script.again(&task("a")), ["publish 1 a to work"]);
-    script.passes(1.0);
-    script.again(&task("b"));
+    assert_eq!(script.redeliver(&task("a")), ["publish 1 a to work"]);
+    script.advance_clock(1.0);
+    script.redeliver(&task("b"));
     for withdrawn in ["withdraw 1", "withdraw 2", "withdraw 1, withdraw 2"] {
-        let (waited, follows) = script.waits_until_due();
+        let (waited, actions) = script.wait_for_timer();
         assert_eq!(
-            (waited.as_millis(), &*follows.join(", ")),
+            (waited.as_millis(), &*actions.join(", ")),
             (1000, withdrawn)
         );
     }
@@ -26,9 +26,9 @@ fn copies_are_withdrawn_again_and_again_and_still_get_their_verdicts() {
 }
 
 #[test]
-fn a_missing_program_is_looked_for_during_five_seconds() {
+fn a_missing_program_is_retried_for_five_seconds() {
     let mut script = Script::new(settings());
-    script.fresh(&task("a"));
+    script.deliver(&task("a"));
     let missing = || Input::NotStarted(0, CannotRun::Missing(Fault::new(Kind::SetUp, "gone")));
     for attempt in 0..50 {
         assert_eq!(
@@ -36,7 +36,7 @@ fn a_missing_program_is_looked_for_during_five_seconds() {
             usize::from(attempt == 0),
             "one warning"
         );
-        assert_eq!(script.waits_until_due().1, ["start a in 0"]);
+        assert_eq!(script.wait_for_timer().1, ["start a in 0"]);
     }
     assert_eq!(
         script.on(missing()),
