@@ -3,6 +3,7 @@
 //! exception: its task is done all the same.
 
 mod sending;
+mod steering;
 mod working;
 
 use crate::env::{self, Broker, Ended, command, spawn};

@@ -10,7 +10,7 @@ fn requests_and_records_from_the_default_exchange_are_ignored() {
     let (job, admin) = Job::new(broker);
     let mut worker = job.consumer(&["--", "true"]);
     job.await_workers(1);
-    job.run(&["cancel", "other"]).expect(0);
+    job.run(&["cancel", "--body", "other"]).expect(0);
     let control = format!("{}.control", job.queue);
     let stream = format!("{}.cancelled", job.queue);
     let stop = r#"{"protocol":1,"request":"stop","targets":[]}"#;
