@@ -157,8 +157,17 @@ impl Connection {
     /// Closes the connection gracefully. An error means only that the broker did not reply; earlier
     /// confirms and acknowledgements are unaffected.
     pub fn close(&mut self) -> Result<(), Fault> {
-        self.close_client()
-            .map_or(Ok(()), |error| Err(error.into()))
+        let was_alive = self.is_alive();
+        match self.close_client() {
+            None => Ok(()),
+            // The broker may answer a background channel's request just after its `close-ok`.
+            Some(amiquip::Error::FrameUnexpected)
+                if was_alive && self.watchdog.wire.close.get().is_none() =>
+            {
+                Ok(())
+            }
+            Some(error) => Err(error.into()),
+        }
     }
 
     /// Closes the connection if it is still open, and returns amiquip's error, if any.

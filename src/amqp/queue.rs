@@ -158,20 +158,6 @@ impl Channel {
         self.request(|channel| channel.queue_declare(queue, options).map(drop))
     }
 
-    /// Declares a transient fanout exchange that the broker deletes with its last binding.
-    pub fn declare_auto_delete_fanout(&self, name: &str) -> Result<(), Fault> {
-        check_name(name)?;
-        let options = ExchangeDeclareOptions {
-            auto_delete: true,
-            ..ExchangeDeclareOptions::default()
-        };
-        self.request(|channel| {
-            channel
-                .exchange_declare(ExchangeType::Fanout, name, options)
-                .map(drop)
-        })
-    }
-
     /// Binds a queue to a fanout exchange.
     pub fn bind(&self, queue: &str, exchange: &str) -> Result<(), Fault> {
         check_name(queue)?;

@@ -192,7 +192,7 @@ impl Broadcast<'_> {
     fn run(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
         loop {
             match self.run_on_new_channel(connection) {
-                // The exchange exists only while a worker listens.
+                // No worker has declared the exchange yet.
                 Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
                 result => return result,
             }

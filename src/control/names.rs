@@ -4,7 +4,11 @@ use crate::amqp::QueueArguments;
 use crate::queues::QueueName;
 use std::time::Duration;
 
-/// The auto-delete fanout exchange that carries requests to all workers.
+/// The fanout exchange that carries requests to all workers.
+///
+/// The exchange must not be auto-delete. If RabbitMQ 4.3.6 deletes an exchange while a queue is
+/// being bound to it, later declarations close the connection with `INTERNAL_ERROR`. With three
+/// series of short-lived workers, that hit over 100 of 150.
 pub fn exchange(work: &QueueName) -> String {
     format!("{}.control", work.as_str())
 }

@@ -31,7 +31,7 @@ struct Candidate {
     contents: Option<&'static str>,
 }
 
-/// Deletes the queues and the exchange. Without consent, only lists them.
+/// Deletes the queues and exchanges. Without consent, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let work = &config.queue.name;
     let (queues, mut connection) = config.connect(report, |mut connection| {
@@ -50,9 +50,10 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
     if consent == Consent::Given {
         unused.clone()?;
     }
-    // The exchange for requests is auto-delete, so it went with the last worker.
-    let exchange = names::stream(work);
-    if check_name(&exchange).is_ok() {
+    for exchange in [names::stream(work), names::exchange(work)] {
+        if check_name(&exchange).is_err() {
+            continue;
+        }
         if consent == Consent::Given {
             connection.channel()?.delete_exchange(&exchange)?;
         }

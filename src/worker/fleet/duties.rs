@@ -14,6 +14,9 @@ const SLOW_FAILURE_FACTOR: u32 = 20;
 /// the connection. A call that stalled this long before the connection was lost is taken as the cause.
 const STALL: Duration = Duration::from_secs(10);
 
+/// The reply code with which the broker closes a connection after one of its channels has crashed.
+const INTERNAL_ERROR: u16 = 541;
+
 /// One optional job of the listener. Each needs its own permissions and may fail alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
@@ -111,8 +114,13 @@ impl Schedule {
     }
 
     /// The connection was lost during an attempt that began at `started`.
-    pub fn lost_connection(&mut self, duty: Duty, started: Instant, now: Instant) {
-        if now >= started + STALL {
+    pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
+        // Postponing the probe lets cancelled tasks run, so only a stall justifies it.
+        let has_crashed_channel = duty != Duty::Probe
+            && fault
+                .reply()
+                .is_some_and(|reply| reply.code == INTERNAL_ERROR);
+        if has_crashed_channel || now >= started + STALL {
             self.backoff(duty).step();
             self.postpone(duty, now + MAX_BACKOFF);
         }
@@ -143,12 +151,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_stalled_call_is_blamed_for_a_lost_connection() {
+    fn only_a_stalled_probe_is_blamed_for_a_lost_connection() {
         let now = Instant::now();
         let mut schedule = Schedule::new(now);
-        schedule.lost_connection(Duty::Probe, now, now);
+        let lost = Fault::new(Kind::Lost, "reset");
+        schedule.lost_connection(Duty::Probe, &lost, now, now);
         assert!(schedule.expedite(Duty::Probe));
-        schedule.lost_connection(Duty::Probe, now, now + STALL);
+        schedule.lost_connection(Duty::Probe, &lost, now, now + STALL);
         schedule.reconnected();
         assert!(!schedule.expedite(Duty::Probe));
     }

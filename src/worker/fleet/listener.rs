@@ -330,7 +330,8 @@ impl Listener {
         if connection.is_alive() {
             self.schedule.refused(duty, &fault, started, Instant::now());
         } else {
-            self.schedule.lost_connection(duty, started, Instant::now());
+            self.schedule
+                .lost_connection(duty, &fault, started, Instant::now());
         }
         (self.notify)(Notice::Failed(fault));
         Closed::Channel

@@ -1,7 +1,7 @@
 //! Declares and deletes the queues that the listener consumes from.
 
-use crate::amqp::Channel;
 use crate::amqp::connector::Connector;
+use crate::amqp::{Channel, ExchangeKind};
 use crate::base::Fault;
 use crate::control::names;
 use crate::queues::{QueueName, QueueType, inspect_briefly};
@@ -47,7 +47,7 @@ impl Topology {
         let exchange = names::exchange(&self.queue);
         channel.declare_exclusive_with(&name, &names::request_queue_arguments())?;
         self.declared.insert(name.clone());
-        channel.declare_auto_delete_fanout(&exchange)?;
+        channel.declare_exchange(&exchange, ExchangeKind::Fanout)?;
         channel.bind(&name, &exchange)?;
         Ok(name)
     }

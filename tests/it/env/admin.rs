@@ -273,6 +273,7 @@ impl Drop for Admin {
         }
         if let Ok(channel) = self.connection.borrow_mut().open_channel(None) {
             let _ = channel.exchange_delete(format!("{}.cancelled", self.queue), false);
+            let _ = channel.exchange_delete(format!("{}.control", self.queue), false);
         }
     }
 }

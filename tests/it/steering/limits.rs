@@ -87,7 +87,7 @@ fn all_workers_give_up_their_control_queues_for_retries_and_dead_letters() {
     let (tenant, job) = Tenant::new();
     let mut failing = job.consumer(&["--retries", "1", "--backoff", "10ms", "--", "false"]);
     // This worker takes no task, so only its peer can tell it about the limit.
-    let _idle = job.start(&["--min-memory", "100%", "--", "false"]);
+    let _idle = job.start(&["--min-memory", "900T", "--", "false"]);
     job.await_workers(2);
     env::shared().ctl(&["set_vhost_limits", "-p", &tenant.0, r#"{"max-queues":3}"#]);
     job.send(&["bad"]);

@@ -56,3 +56,21 @@ fn only_the_selected_worker_stops_and_a_frozen_one_is_reported() {
         .expect(1)
         .says("1 consumer did not reply");
 }
+
+#[test]
+fn workers_that_exit_while_others_join_lose_no_connection() {
+    let (job, admin) = Job::new(env::shared());
+    admin.publish(&["."; 36]);
+    std::thread::scope(|scope| {
+        for _ in 0..3 {
+            scope.spawn(|| {
+                // Workers join the control exchange 100 ms after they connect.
+                for milliseconds in (100..148).step_by(4) {
+                    let dot = format!("{milliseconds}ms");
+                    let ended = job.run(&["--max-tasks", "1", "--dot", &dot]).expect(0);
+                    assert!(!ended.stderr.contains("connection"), "{ended}");
+                }
+            });
+        }
+    });
+}
