@@ -29,7 +29,7 @@ pub use http::Http;
 pub use long_way::LongWay;
 pub use proxy::Proxy;
 pub use running::{Running, spawn};
-pub use shell::Shell;
+pub use shell::{Shell, ShellOutput, bin_dir};
 pub use terminal::{Terminal, in_terminal};
 pub use tls::{Certificates, Tls};
 pub use transcript::replay;
