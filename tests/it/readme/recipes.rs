@@ -1,0 +1,131 @@
+//! Every recipe in docs/recipes.md, run as it is printed.
+
+use crate::env::{Shell, ShellOutput};
+
+const PAGE: &str = include_str!("../../../docs/recipes.md");
+
+/// Runs the recipe's shell block, which must succeed and leave no task waiting.
+fn run(heading: &str) -> (Shell, ShellOutput) {
+    let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
+    let (_, block) = section.split_once("```sh\n").unwrap();
+    let (script, _) = block.split_once("```").unwrap();
+    let mut shell = Shell::new();
+    let output = shell.run(&format!("(set -eu\n{script})"));
+    assert_eq!(output.code, 0, "{output:#?}");
+    assert_eq!(shell.admin().ready(), 0);
+    (shell, output)
+}
+
+/// Deletes the second queue of a recipe.
+fn delete_queue(shell: &mut Shell, suffix: &str) {
+    shell.run(&format!("worker delete --yes -q \"$TASK_QUEUE{suffix}\""));
+}
+
+#[test]
+fn every_recipe_has_a_test() {
+    for heading in PAGE.lines().filter_map(|line| line.strip_prefix("## ")) {
+        let call = format!("run({heading:?})");
+        assert!(include_str!("recipes.rs").contains(&call), "{heading}");
+    }
+}
+
+#[test]
+fn images_are_converted_on_several_workers() {
+    let (shell, _) = run("Convert files on many machines");
+    for number in 1..=12 {
+        let png = shell.read(&format!("png/{number}.png"));
+        assert!(png.starts_with("\u{fffd}PNG"));
+    }
+}
+
+#[test]
+fn files_that_fail_are_replayed() {
+    let (shell, output) = run("Fix failures and replay them");
+    for text in [
+        "after 2 attempts",
+        "stderr: sha256sum: pages/4",
+        " [x] Replayed pages/4",
+    ] {
+        assert!(output.stdout.contains(text), "{output:#?}");
+    }
+    assert_eq!(shell.read("sums").lines().count(), 4);
+}
+
+#[test]
+fn a_failed_task_leaves_no_output_file() {
+    let (mut shell, _) = run("Atomic output");
+    assert_eq!(shell.read("names.sorted"), "a\nb\n");
+    assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\nsort-file\n");
+}
+
+#[test]
+fn the_second_stage_gets_the_output_of_the_first() {
+    let (mut shell, _) = run("A two-stage pipeline");
+    delete_queue(&mut shell, "-checksums");
+    let checked = shell.run("sha256sum -c sums | sort");
+    assert_eq!(checked.stdout, "a.txt.gz: OK\nb.txt.gz: OK\n");
+}
+
+#[test]
+fn an_urgent_task_overtakes() {
+    let (mut shell, _) = run("Urgent work");
+    delete_queue(&mut shell, "-ranked");
+    assert_eq!(shell.read("order"), "urgent\nroutine-1\nroutine-2\n");
+}
+
+#[test]
+fn squares_are_printed_in_order() {
+    let (shell, _) = run("Print results in order");
+    let expected: Vec<String> = (1..=100_u32).map(|n| (n * n).to_string()).collect();
+    assert_eq!(shell.read("squares").lines().collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn spreadsheet_columns_become_arguments() {
+    let (shell, _) = run("A task for each row of a spreadsheet");
+    let expected = "Smith, J sits at table 4\nOkafor sits at table 7\n";
+    assert_eq!(shell.read("cards"), expected);
+}
+
+#[test]
+fn json_fields_become_arguments() {
+    let (shell, _) = run("Tasks from JSON");
+    let expected = "convert in/cat.jpg -resize 640 cat.png\n\
+                    convert in/dog.jpg -resize 320 dog.png\n";
+    assert_eq!(shell.read("plan"), expected);
+}
+
+#[test]
+fn every_task_gets_a_gpu() {
+    let (mut shell, _) = run("One GPU per slot");
+    let placed = shell.run("grep -cx '[a-d] on GPU [01]' placement");
+    assert_eq!(placed.stdout, "4\n");
+}
+
+#[test]
+fn each_file_is_sent_once() {
+    let (mut shell, _) = run("Send new files from cron");
+    let processed = shell.run("sort processed");
+    assert_eq!(processed.stdout, "in/1.jpg\nin/2.jpg\nin/3.jpg\n");
+}
+
+#[test]
+fn a_slow_program_starts_once() {
+    let (mut shell, output) = run("A program that is slow to start");
+    assert_eq!(output.stderr.matches("loading the model").count(), 1);
+    let expected = shell.run("seq 1000 | awk '{ print $0, length }'");
+    assert_eq!(shell.run("sort -n lengths").stdout, expected.stdout);
+}
+
+#[test]
+fn a_delayed_task_runs() {
+    let (shell, _) = run("Run a task later");
+    assert_eq!(shell.read("reminders"), "remind me");
+}
+
+#[test]
+fn scripts_can_be_tasks() {
+    let (shell, output) = run("Scripts as tasks");
+    assert!(output.stdout.contains(" has run"), "{output:#?}");
+    assert_ne!(shell.read("today"), "");
+}
