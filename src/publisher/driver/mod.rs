@@ -219,7 +219,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     self.client.on_connection(ConnectionEvent::QueueDeclared {
                         queue_type,
                         version: self.version,
-                    })
+                    });
                 }
                 Action::Wait(until) => return Ok(NextStep::Wait(until)),
             }

@@ -77,7 +77,7 @@ fn fuzz_records() {
             let (records, bytes) = read(&input, separator, step);
             prop_assert_eq!(bytes, input.len() as u64);
             prop_assert_eq!(&records, &read(&input, separator, READ_SIZE).0);
-            // Written as they were and read again, they are the same.
+            // Records survive a round trip through the `--unsent` format.
             let mut written = Vec::new();
             for record in &records {
                 prop_assert!(!record.body.is_empty());
@@ -89,7 +89,7 @@ fn fuzz_records() {
                 records.iter().map(|record| record.body.clone()).collect()
             };
             prop_assert_eq!(bodies(&reread), bodies(&records));
-            // What is written is the input without its empty records and with an end.
+            // The written records keep every byte of the input except separators.
             let empties = |bytes: &[u8]| {
                 bytes
                     .iter()
