@@ -37,7 +37,7 @@ impl Peers {
     }
 
     /// Starts a check that always ends with one [`Input::Peers`]. If the peers cannot be reached,
-    /// the worker counts as alone.
+    /// the check is inconclusive.
     pub fn check(&self) {
         let peers = self.clone();
         let started = spawn("peer check", move || {
@@ -57,7 +57,7 @@ impl Peers {
     fn survey(self) -> Result<PeerHealth, Fault> {
         let mut health = PeerHealth::default();
         let mut client = Client::new(self.connector, self.queue);
-        client.broadcast_with(&Request::Status, REPLY_TIMEOUT, |reply| {
+        let survey = client.broadcast_with(&Request::Status, REPLY_TIMEOUT, |reply| {
             health.replies += 1;
             if reply.status.id != self.own_id && is_healthy(&reply.status) {
                 health.any_healthy = true;
@@ -65,6 +65,7 @@ impl Peers {
             }
             ControlFlow::Continue(())
         })?;
+        health.is_conclusive = health.any_healthy || (survey.silent == 0 && survey.alarm.is_none());
         Ok(health)
     }
 }

@@ -9,22 +9,13 @@
 
 use super::exit_status::Outcome;
 use super::interface::{Event, PeerHealth};
-use super::messages;
 use super::settings::BreakerMode;
-use crate::base::{Backoff, escape};
+use super::streak::{FIRST_ATTEMPTS_TO_TRIP, Streak};
+use crate::base::Backoff;
 use crate::control::{WorkerState, WorkerStatus};
 use crate::task::Task;
 use humantime::format_duration;
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
-
-/// This many failed first attempts in a row trip the breaker. If a tenth of all tasks are bad, that
-/// happens by chance once in 100,000 tasks.
-const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
-
-/// The threshold for different tasks when retries are included. It is higher because the retries
-/// of bad tasks gather at the end of a job.
-const TASKS_TO_TRIP: usize = 20;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -35,8 +26,9 @@ const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Lengthens the check interval in a large fleet, where every worker replies to every check.
 const CHECK_INTERVAL_PER_PEER: Duration = Duration::from_millis(100);
 
-/// How many bytes of stderr the last error quotes.
-const ERROR_PREVIEW: usize = 200;
+/// An open breaker stays open through this many inconclusive checks in a row. A slow broker must not
+/// set a broken host loose, but peers that never reply must not block the job either.
+const MAX_INCONCLUSIVE_CHECKS: u32 = 3;
 
 /// Whether a worker with this status can be expected to do the tasks that fail here.
 pub fn is_healthy(peer: &WorkerStatus) -> bool {
@@ -63,15 +55,12 @@ enum State {
     ProbeFailed,
 }
 
-/// The failures since the last success.
+/// The results of the peer checks since the last success.
 #[derive(Debug, Default)]
-struct Streak {
-    first_attempts: usize,
-    /// Hashes of the different tasks, up to [`TASKS_TO_TRIP`].
-    tasks: BTreeSet<u64>,
-    last_error: String,
-    /// The earliest time for another peer check; `None` before the first.
-    next_check: Option<Instant>,
+struct Checks {
+    /// The earliest time for another check; `None` before the first.
+    next: Option<Instant>,
+    inconclusive_in_a_row: u32,
     /// When the worker first found no healthy peer.
     outage_since: Option<Instant>,
 }
@@ -90,6 +79,7 @@ pub(super) struct Breaker {
     mode: BreakerMode,
     state: State,
     streak: Streak,
+    checks: Checks,
     backoff: Backoff,
     is_checking_peers: bool,
     has_hinted: bool,
@@ -101,6 +91,7 @@ impl Breaker {
             mode,
             state: State::Closed,
             streak: Streak::default(),
+            checks: Checks::default(),
             backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
             is_checking_peers: false,
             has_hinted: false,
@@ -117,11 +108,11 @@ impl Breaker {
 
     /// The number of different tasks that have failed since the last success.
     pub fn failed_tasks(&self) -> usize {
-        self.streak.tasks.len().max(self.streak.first_attempts)
+        self.streak.len()
     }
 
     pub fn last_error(&self) -> &str {
-        &self.streak.last_error
+        self.streak.last_error()
     }
 
     pub fn next_probe(&self) -> Option<Instant> {
@@ -137,7 +128,7 @@ impl Breaker {
     /// During an outage no peer removes it, so it waits until another task has been tried.
     pub fn free_retry_delay(&self, task: &Task) -> Option<Duration> {
         let has_priority = task.properties.priority() > Some(0);
-        (has_priority && self.streak.outage_since.is_some()).then_some(2 * MAX_BACKOFF)
+        (has_priority && self.checks.outage_since.is_some()).then_some(2 * MAX_BACKOFF)
     }
 
     /// Returns whether a probe has become due. Must not be called while a probe runs.
@@ -164,22 +155,19 @@ impl Breaker {
     }
 
     pub fn on_success(&mut self) -> Option<Event> {
-        self.streak = Streak::default();
+        self.streak.record_success();
+        self.checks = Checks::default();
         self.close("a task succeeded")
     }
 
     /// Records a failure, and returns whether the peers must be checked now.
     pub fn on_failure(&mut self, failure: &Failure, now: Instant) -> bool {
-        self.streak.record(failure);
-        // Failures are often faster than successes, so with many slots a few bad tasks finish
-        // before any good one.
-        let is_over_threshold = self.streak.first_attempts
-            >= FIRST_ATTEMPTS_TO_TRIP + failure.still_running
-            || self.streak.tasks.len() >= TASKS_TO_TRIP;
+        self.streak.record_failure(failure.task, failure.outcome);
+        let is_over_threshold = self.streak.is_suspicious(failure.still_running);
         match self.state {
             State::Probing if failure.is_probe => self.state = State::ProbeFailed,
             State::Closed if is_over_threshold && self.mode != BreakerMode::Off => {
-                match self.streak.next_check {
+                match self.checks.next {
                     None => self.state = State::Tripped,
                     Some(at) if at <= now => {}
                     Some(_) => return false,
@@ -192,9 +180,8 @@ impl Breaker {
 
     /// A hint at `--circuit-breaker`, once, after a long run of failures that was not stopped.
     pub fn take_hint(&mut self) -> Option<Event> {
-        let applies = self.mode == BreakerMode::Peers
-            && self.state == State::Closed
-            && self.streak.first_attempts >= TASKS_TO_TRIP;
+        let applies =
+            self.mode == BreakerMode::Peers && self.state == State::Closed && self.streak.is_long();
         if !applies || self.has_hinted {
             return None;
         }
@@ -209,18 +196,26 @@ impl Breaker {
     /// Opens or closes the breaker according to the peers' replies.
     pub fn on_peers(&mut self, health: PeerHealth, now: Instant) -> Option<Event> {
         self.is_checking_peers = false;
-        if self.state == State::Closed && self.streak.next_check.is_none() {
+        if self.state == State::Closed && self.checks.next.is_none() {
             // A task succeeded while the check was in progress.
             return None;
         }
         let interval = MIN_CHECK_INTERVAL.max(CHECK_INTERVAL_PER_PEER * health.replies);
-        self.streak.next_check = Some(now + interval);
-        if health.any_healthy {
+        self.checks.next = Some(now + interval);
+        if health.is_conclusive {
+            self.checks.inconclusive_in_a_row = 0;
+        } else {
+            self.checks.inconclusive_in_a_row += 1;
+        }
+        let may_still_have_peer = self.is_open()
+            && self.checks.outage_since.is_none()
+            && (1..=MAX_INCONCLUSIVE_CHECKS).contains(&self.checks.inconclusive_in_a_row);
+        if health.any_healthy || may_still_have_peer {
             return self.open(now, MAX_BACKOFF, " here, but not on another worker");
         }
         match self.mode {
-            BreakerMode::Outage(limit) if self.streak.first_attempts >= FIRST_ATTEMPTS_TO_TRIP => {
-                let since = *self.streak.outage_since.get_or_insert(now);
+            BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
+                let since = *self.checks.outage_since.get_or_insert(now);
                 let remaining = (since + limit).saturating_duration_since(now);
                 let limit = format_duration(limit);
                 if remaining.is_zero() {
@@ -247,7 +242,7 @@ impl Breaker {
                 "{} tasks failed in a row{circumstances}",
                 self.failed_tasks()
             ),
-            error: self.streak.last_error.clone(),
+            error: self.streak.last_error().to_owned(),
         })
     }
 
@@ -259,25 +254,4 @@ impl Breaker {
             reason: reason.to_owned(),
         })
     }
-}
-
-impl Streak {
-    fn record(&mut self, failure: &Failure) {
-        let task = failure.task;
-        if messages::attempt(task) == 1 {
-            self.first_attempts += 1;
-        }
-        if self.tasks.len() < TASKS_TO_TRIP {
-            self.tasks.insert(messages::hash((task.id(), &task.body)));
-        }
-        let status = failure.outcome.status.describe();
-        self.last_error = match failure.outcome.last_stderr_line() {
-            Some(line) => format!("{}: {}", preview(status.as_bytes()), preview(line)),
-            None => preview(status.as_bytes()),
-        };
-    }
-}
-
-fn preview(text: &[u8]) -> String {
-    escape(&text[..text.len().min(ERROR_PREVIEW)])
 }

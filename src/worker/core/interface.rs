@@ -101,6 +101,8 @@ pub struct Counts {
 pub struct PeerHealth {
     /// Some other worker takes tasks and does not keep failing.
     pub any_healthy: bool,
+    /// A healthy worker was found, or all consumers replied.
+    pub is_conclusive: bool,
     /// How many workers replied.
     pub replies: u32,
 }

@@ -45,6 +45,7 @@ mod settlement;
 mod snapshot;
 mod start;
 mod stop;
+mod streak;
 mod tasks;
 #[cfg(test)]
 pub(super) mod testing;

@@ -45,6 +45,7 @@ impl Run {
         let mut workers = self.workers.iter().enumerate();
         PeerHealth {
             any_healthy: workers.any(|(index, worker)| index != asker && is_helpful(worker)),
+            is_conclusive: self.workers.iter().all(|worker| worker.life == Life::Runs),
             replies: self.workers.len().try_into().unwrap(),
         }
     }

@@ -16,6 +16,7 @@ fn with_breaker(breaker: BreakerMode) -> Settings {
 fn peers(any_healthy: bool) -> Input {
     Input::Peers(PeerHealth {
         any_healthy,
+        is_conclusive: true,
         replies: 2,
     })
 }
@@ -133,6 +134,19 @@ fn the_circuit_closes_when_the_peers_fail_too() {
     script.probes(&task("probe"));
     script.probe_fails();
     assert_eq!(script.on(peers(false)), ["circuit closed", "consume"]);
+}
+
+#[test]
+fn the_circuit_stays_open_through_a_few_unanswered_checks() {
+    let mut script = opened(with_breaker(BreakerMode::Peers), true);
+    let closes = [(); 4].map(|()| {
+        script.probes(&task("probe"));
+        script.probe_fails();
+        script
+            .on(Input::Peers(PeerHealth::default()))
+            .contains(&"circuit closed".to_owned())
+    });
+    assert_eq!(closes, [false, false, false, true]);
 }
 
 #[test]
