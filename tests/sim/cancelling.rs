@@ -1,13 +1,13 @@
-//! Users who cancel tasks.
+//! Faults in which users cancel tasks.
 
 use crate::fault::Fault;
 use crate::random::Random;
 use std::time::Duration;
 
-/// Somebody may cancel tasks, also several times. By a copy of chance, so that it changes nothing else.
+/// Adds cancellations to some schedules. Clones the generator to leave other draws unchanged.
 pub fn with_faults(random: &Random, mut faults: Vec<(Duration, Fault)>) -> Vec<(Duration, Fault)> {
     let mut random = random.clone();
-    // Another draw than that of busy hosts.
+    // Skips one draw so that cancellations do not always coincide with busy hosts.
     random.next();
     if faults.is_empty() || !random.chance(30) {
         return faults;

@@ -1,31 +1,31 @@
-//! What goes wrong, and how it is mended.
+//! Injected faults and their repairs.
 
 use crate::broker::{QueueState, Settings};
 use crate::ledger::Ledger;
 use crate::random::Random;
-use crate::world::{ActorId, Line, World};
+use crate::world::{ActorId, Role, World};
 use std::time::Duration;
 
-/// A body that is always taken, in bytes.
-pub const SMALL: usize = 500;
+/// The body size, in bytes, that the broker accepts under every fault.
+pub const SAFE_BODY_SIZE: usize = 500;
 
-/// Something that goes wrong.
+/// A fault to inject.
 #[derive(Clone, Debug)]
 pub enum Fault {
-    /// `kill -9`, and a start after this time.
+    /// The broker is killed with `kill -9` and restarts after this time.
     KillBroker(Duration),
-    /// An orderly stop, and a start after this time.
+    /// The broker shuts down cleanly and restarts after this time.
     RestartBroker(Duration),
     Freeze(Duration),
     Alarm(Duration),
-    /// A connection of this process breaks. It notices after the first, the broker after the second
-    /// length of time.
+    /// An actor's connections break. The durations are the detection delays of the actor and the
+    /// broker, in that order.
     Cut(ActorId, Duration, Duration),
     /// An administrator closes all connections.
     CloseConnections,
-    /// A worker is killed, and another one started after this time.
+    /// A worker is killed and restarts after this time.
     KillWorker(ActorId, Duration),
-    /// A worker is asked to stop, and another one started after this time.
+    /// A worker gets a stop signal and restarts after this time.
     StopWorker(ActorId, Duration),
     /// The host of a worker is busy for this time.
     BusyHost(ActorId, Duration),
@@ -36,25 +36,24 @@ pub enum Fault {
     LoseLeader(Queue, Duration),
     NodeDown(Duration),
     DeleteQueue(Queue),
-    /// The broker takes smaller bodies from now on.
+    /// The maximum message size drops to this many bytes.
     SmallerBodies(usize),
-    /// From now on the broker closes a connection over a body that is larger than this, with this
-    /// code.
-    DeadlyBodies(usize, u16),
+    /// From now on, a body above this size makes the broker close the connection with this code.
+    FatalBodies(usize, u16),
 }
 
-/// Which queue.
+/// The queue that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Queue {
     Work,
     Dead,
-    /// The first delay queue there is.
+    /// The first existing delay queue.
     Delay,
-    /// The one that keeps results.
+    /// The result queue.
     Results,
 }
 
-/// The end of something that went wrong.
+/// The action that ends a fault.
 #[derive(Clone, Debug)]
 pub enum Repair {
     StartBroker,
@@ -66,8 +65,8 @@ pub enum Repair {
     FreeHost(ActorId),
 }
 
-/// What a fault asks of the code that runs the actors.
-pub enum Ask {
+/// A fault's effect on the actors, which the run loop applies.
+pub enum ActorEffect {
     Nothing,
     Kill(ActorId),
     Stop(ActorId),
@@ -77,7 +76,7 @@ pub enum Ask {
 
 pub const WORK: &str = "work";
 
-/// Keeps results until the end of the run.
+/// The queue that stores results until the run ends.
 pub const RESULTS: &str = "work.results.kept";
 
 /// The name of a queue.
@@ -96,12 +95,14 @@ pub fn queue_name(queue: Queue, world: &World) -> String {
 }
 
 impl Fault {
-    /// One of those that may happen at any time.
+    /// Draws one of the faults that can occur at any time.
     pub fn pick(random: &mut Random, senders: usize, workers: usize) -> Self {
-        let mut span = |least: u64, most: u64| {
-            random.between(Duration::from_millis(least), Duration::from_millis(most))
+        let mut span = |min: u64, max: u64| {
+            random.between(Duration::from_millis(min), Duration::from_millis(max))
         };
-        let (short, long, notice) = (span(50, 5_000), span(500, 100_000), span(1, 60_000));
+        let short = span(50, 5_000);
+        let long = span(500, 100_000);
+        let notice = span(1, 60_000);
         let worker = senders + random.index(workers);
         let anyone = random.index(senders + workers);
         let queue = *random.pick(&[Queue::Work, Queue::Dead, Queue::Delay]);
@@ -119,21 +120,21 @@ impl Fault {
             13 => Self::LoseLeader(queue, long),
             14 if random.chance(20) => Self::DeleteQueue(queue),
             14 => Self::NodeDown(long),
-            _ => Self::SmallerBodies(SMALL),
+            _ => Self::SmallerBodies(SAFE_BODY_SIZE),
         }
     }
 
-    /// Lets it happen. Returns what ends it, and when.
-    pub fn happen(
+    /// Injects the fault. Returns its effect on the actors, and its repair with a delay.
+    pub fn apply(
         &self,
         world: &mut World,
         ledger: &mut Ledger,
-    ) -> (Ask, Option<(Duration, Repair)>) {
+    ) -> (ActorEffect, Option<(Duration, Repair)>) {
         world.trace.note(world.now, || format!("fault: {self:?}"));
         let repair = match self {
             Self::KillBroker(down) => {
                 let gone = world.broker.kill();
-                excuse_unknowing(world, ledger);
+                excuse_new_queue_losses(world, ledger);
                 world.broker_killed(gone);
                 Some((*down, Repair::StartBroker))
             }
@@ -166,17 +167,17 @@ impl Fault {
             }
             Self::KillWorker(worker, down) => {
                 let repair = Some((*down, Repair::StartWorker(*worker)));
-                return (Ask::Kill(*worker), repair);
+                return (ActorEffect::Kill(*worker), repair);
             }
             Self::StopWorker(worker, down) => {
                 let repair = Some((*down, Repair::StartWorker(*worker)));
-                return (Ask::Stop(*worker), repair);
+                return (ActorEffect::Stop(*worker), repair);
             }
             Self::BusyHost(worker, length) => {
                 let repair = Some((*length, Repair::FreeHost(*worker)));
-                return (Ask::Pause(*worker), repair);
+                return (ActorEffect::Pause(*worker), repair);
             }
-            Self::Cancel(share) => return (Ask::Cancel(*share), None),
+            Self::Cancel(share) => return (ActorEffect::Cancel(*share), None),
             Self::Fill(queue, length) => {
                 let name = queue_name(*queue, world);
                 world.broker.limit_length(&name, Some(0));
@@ -197,30 +198,30 @@ impl Fault {
                 world.broker.delete_queue(&name);
                 None
             }
-            Self::SmallerBodies(most) => {
-                world.broker.settings.max_message_size = *most;
+            Self::SmallerBodies(max) => {
+                world.broker.settings.max_message_size = *max;
                 None
             }
-            Self::DeadlyBodies(most, code) => {
-                world.broker.settings.deadly = Some((*most, *code));
+            Self::FatalBodies(max, code) => {
+                world.broker.settings.fatal_body = Some((*max, *code));
                 None
             }
         };
         world.settle_broker();
-        (Ask::Nothing, repair)
+        (ActorEffect::Nothing, repair)
     }
 }
 
-/// A queue that was made less than a second before the broker was killed: only its maker can know how
-/// old it was.
-fn excuse_unknowing(world: &mut World, ledger: &mut Ledger) {
+/// Excuses losses from a queue created less than a second before the broker was killed, unless the
+/// publisher created it: no other client can know the queue's age.
+fn excuse_new_queue_losses(world: &mut World, ledger: &mut Ledger) {
     for lost in world.broker.take_lost() {
-        let (_, maker) = lost.made;
+        let (_, creator) = lost.created;
         let from = lost.message.from;
-        let knows = from.is_some_and(|from| world.owner(from) == world.owner(maker));
-        // The work queue's age is its senders' business: a worker that has made it counts returns
-        // in it at once, and hands tasks on.
-        let is_workers = world.line(maker) == Some(Line::Consuming);
+        let knows = from.is_some_and(|from| world.owner(from) == world.owner(creator));
+        // Only senders guard against a new work queue. A worker that created it publishes copies of
+        // redelivered and released tasks immediately.
+        let is_workers = world.role(creator) == Some(Role::Consuming);
         if !knows || is_workers {
             ledger.excuse(&lost.message.task);
         }
@@ -228,9 +229,11 @@ fn excuse_unknowing(world: &mut World, ledger: &mut Ledger) {
 }
 
 impl Repair {
-    /// Mends it. The code that runs the actors starts workers.
-    pub fn happen(&self, world: &mut World) {
-        world.trace.note(world.now, || format!("mended: {self:?}"));
+    /// Applies the repair. The run loop handles the repairs that concern workers.
+    pub fn apply(&self, world: &mut World) {
+        world
+            .trace
+            .note(world.now, || format!("repaired: {self:?}"));
         match self {
             Self::StartBroker => world.broker.start(),
             Self::Thaw => {
@@ -247,20 +250,20 @@ impl Repair {
     }
 }
 
-/// Mends all that may still be wrong, as an administrator would.
-pub fn mend_all(world: &mut World) {
+/// Repairs all remaining faults, as an administrator would.
+pub fn repair_all(world: &mut World) {
     for repair in [
         Repair::StartBroker,
         Repair::Thaw,
         Repair::ClearAlarm,
         Repair::NodeUp,
     ] {
-        repair.happen(world);
+        repair.apply(world);
     }
-    world.broker.settings.deadly = None;
+    world.broker.settings.fatal_body = None;
     let whole = Settings::new(world.broker.settings.series).max_message_size;
     if world.broker.settings.max_message_size < whole {
-        // It is read when the broker starts.
+        // The broker reads this setting only at startup.
         world.broker.settings.max_message_size = whole;
         world.broker.stop();
         world.settle_broker();
@@ -270,7 +273,7 @@ pub fn mend_all(world: &mut World) {
     for name in names {
         world.broker.limit_length(&name, None);
         if world.broker.state_of(&name) == Some(QueueState::Dead) {
-            // It was made less than a second before the broker was killed, and nothing else helps.
+            // The queue was created less than a second before a crash, and can only be deleted.
             world.broker.delete_queue(&name);
         }
     }

@@ -1,7 +1,7 @@
 //! Schedules with broken hosts, outages, circuit breakers, rate limits and concurrency changes.
 
 use crate::random::Random;
-use crate::scenario::{Course, Scenario};
+use crate::scenario::{Scenario, ScheduleKind};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;
@@ -29,9 +29,11 @@ impl Default for FleetPlan {
     }
 }
 
-/// Adds a fleet plan for some seeds. The remainders leave the schedules of older kept seeds intact.
+/// Adds a fleet plan for some seeds, chosen so that older regression seeds keep their schedules.
 pub fn extend(scenario: &mut Scenario, seed: u64) {
-    if ![0, 5, 6, 7, 15, 20, 22].contains(&(seed % 23)) || scenario.course != Course::Any {
+    if ![0, 5, 6, 7, 15, 20, 22].contains(&(seed % 23))
+        || scenario.schedule_kind != ScheduleKind::Any
+    {
         return;
     }
     let random = &mut Random::new(!seed);

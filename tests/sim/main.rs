@@ -1,10 +1,10 @@
-//! Both commands' decisions against a model of RabbitMQ, under a virtual clock: a seed decides
-//! what goes wrong and when. `scripts/simulate` runs it.
+//! Deterministic simulation of both commands' cores against a model of RabbitMQ, with a virtual
+//! clock. A seed determines the schedule of faults. Run it with `scripts/simulate`.
 
 #![allow(clippy::print_stdout, reason = "scripts/simulate shows what it prints")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-/// Chance that can be repeated.
+/// Seeded random numbers.
 mod random;
 
 /// The model of RabbitMQ.
@@ -14,43 +14,43 @@ mod random;
 )]
 mod broker;
 
-/// Time, and wires with delays and limits.
+/// Virtual time and the network.
 mod world;
 
-/// Senders and workers: the real cores, and model commands.
+/// Senders and workers: the real cores with simulated commands.
 mod actors;
 
-/// Tasks whose results a queue keeps.
-mod kept;
+/// Tasks that use a result queue.
+mod result_queue;
 
-/// Hosts that are busy for a while.
-mod busy;
+/// Temporarily busy hosts.
+mod busy_hosts;
 mod cancelling;
-mod deadly;
+mod fatal_bodies;
 
 /// Broken hosts, outages and steering.
 mod fleet;
 
-/// What became of every task.
+/// Task histories and invariants.
 mod ledger;
 
 /// Fair dispatch, without faults.
 mod dispatch;
 
-/// What goes wrong.
+/// Injected faults and their repairs.
 mod fault;
 
-/// What a seed decides.
+/// Scenario generation.
 mod scenario;
 
-/// One run, from its seed to its verdict.
+/// One run, from its seed to its report.
 mod run;
 
-/// Mistakes on purpose.
+/// Deliberate bugs that the simulation must detect.
 mod sabotage;
 
-/// The command line of `scripts/simulate`, and what it prints.
+/// Parallel runs and their summary.
 mod simulate;
 
-/// The tests.
+/// The test entry points.
 mod tests;

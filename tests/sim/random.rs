@@ -1,8 +1,8 @@
-//! Chance that can be repeated: splitmix64.
+//! Reproducible random numbers, using splitmix64.
 
 use std::time::Duration;
 
-/// A source of numbers that a seed decides.
+/// A seeded random number generator.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
@@ -19,31 +19,31 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`; 0 where that is 0.
+    /// A number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.next().checked_rem(bound).unwrap_or(0)
     }
 
-    /// An index into something with `len` elements.
+    /// An index into a collection of `len` elements.
     pub fn index(&mut self, len: usize) -> usize {
         usize::try_from(self.below(len as u64)).unwrap_or(0)
     }
 
-    /// Whether something happens that does in `percent` of a hundred cases.
+    /// Returns true with a probability of `percent` in 100.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
-    /// A length of time between both, the shorter ones likelier: its magnitude is as chance wills.
-    pub fn between(&mut self, least: Duration, most: Duration) -> Duration {
-        let least = u64::try_from(least.as_micros()).unwrap_or(u64::MAX).max(1);
-        let most = u64::try_from(most.as_micros()).unwrap_or(u64::MAX);
-        let magnitudes = u64::from((most / least).max(1).ilog2()) + 1;
-        let low = least << self.below(magnitudes);
-        Duration::from_micros((low + self.below(low)).min(most))
+    /// A duration between the bounds, roughly log-uniform, so short durations are more likely.
+    pub fn between(&mut self, min: Duration, max: Duration) -> Duration {
+        let min = u64::try_from(min.as_micros()).unwrap_or(u64::MAX).max(1);
+        let max = u64::try_from(max.as_micros()).unwrap_or(u64::MAX);
+        let magnitudes = u64::from((max / min).max(1).ilog2()) + 1;
+        let low = min << self.below(magnitudes);
+        Duration::from_micros((low + self.below(low)).min(max))
     }
 
-    /// One of these.
+    /// A random element of the slice.
     pub fn pick<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         &of[self.index(of.len())]
     }

@@ -1,48 +1,48 @@
-//! Mistakes that are made on purpose, each in one place between a core and the broker: a simulation
-//! that does not find them is not good enough.
+//! Deliberate bugs, each injected at one point between a core and the broker. The simulation must
+//! detect every one.
 
-/// A mistake.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sabotage {
-    /// What was in flight when a connection broke is forgotten.
+    /// Messages in flight are forgotten when a connection breaks.
     ForgetsInFlight,
-    /// A nack is taken for an ack.
-    TakesNackForAck,
-    /// `multiple` in a confirm is overlooked.
+    /// A nack is treated as an ack.
+    TreatsNackAsAck,
+    /// The `multiple` flag of a confirm is ignored.
     IgnoresMultiple,
-    /// What comes back as unroutable is overlooked.
-    MissesReturns,
-    /// The end of an alarm is overlooked.
-    MissesUnblocked,
-    /// A message of the worker's counts as safe once it is handed over.
+    /// Messages returned as unroutable are ignored.
+    IgnoresReturns,
+    /// `connection.unblocked` is ignored.
+    IgnoresUnblocked,
+    /// A worker treats a message as confirmed as soon as it is submitted.
     AcksBeforeConfirm,
-    /// A retry counts as two.
+    /// A retry counts as two attempts.
     CountsRetryTwice,
-    /// Nothing else is sent while one destination refuses.
-    BlocksAllOnOne,
-    /// Tokens of a connection that is gone are used on the next one.
+    /// A nack from one destination blocks all publishing.
+    BlocksAllOnNack,
+    /// Ack tokens of a lost connection are used on the next connection.
     ReusesTokens,
-    /// An acknowledgement of one task settles those before it as well.
+    /// An acknowledgement also settles all earlier deliveries.
     AcksTooMuch,
-    /// The verdict on a message is lost now and then.
-    LosesVerdicts,
-    /// A delivery is lost now and then.
+    /// Some publish outcomes are lost.
+    LosesPublishOutcomes,
+    /// Some deliveries are lost.
     LosesDeliveries,
-    /// The end of a consumer is overlooked.
-    MissesCancellation,
-    /// A retry does not count.
-    CountsNoRetry,
-    /// A dead letter does not tell its reason.
+    /// The broker's cancellation of a consumer is ignored.
+    IgnoresConsumerCancel,
+    /// A retry loses its attempt count.
+    LosesAttemptCount,
+    /// A dead letter lacks its reason.
     DropsReason,
-    /// Equal tasks are taken for one.
-    TakesEqualForSame,
+    /// Identical tasks without IDs are treated as duplicates.
+    MergesIdenticalTasks,
     /// A failed task is acknowledged as if it were done.
-    TakesFailureForSuccess,
-    /// A result for a queue that keeps it counts as safe and is not sent, now and then.
+    TreatsFailureAsSuccess,
+    /// Some results for a result queue are treated as confirmed but never sent.
     LosesResults,
-    /// A task counts as done once it was written as a line to its command.
-    TakesLineForAnswer,
-    /// Tasks are cancelled that no user has named.
+    /// A task counts as done as soon as it is written to a persistent command.
+    AcksBeforeReply,
+    /// Workers cancel tasks that no user named.
     CancelsOthers,
     /// A worker backs off although no peer is healthy, so that all wait for each other.
     TrustsFailingPeers,
@@ -51,24 +51,24 @@ pub enum Sabotage {
 impl Sabotage {
     pub const ALL: [Self; 21] = [
         Self::ForgetsInFlight,
-        Self::TakesNackForAck,
+        Self::TreatsNackAsAck,
         Self::IgnoresMultiple,
-        Self::MissesReturns,
-        Self::MissesUnblocked,
+        Self::IgnoresReturns,
+        Self::IgnoresUnblocked,
         Self::AcksBeforeConfirm,
         Self::CountsRetryTwice,
-        Self::BlocksAllOnOne,
+        Self::BlocksAllOnNack,
         Self::ReusesTokens,
         Self::AcksTooMuch,
-        Self::LosesVerdicts,
+        Self::LosesPublishOutcomes,
         Self::LosesDeliveries,
-        Self::MissesCancellation,
-        Self::CountsNoRetry,
+        Self::IgnoresConsumerCancel,
+        Self::LosesAttemptCount,
         Self::DropsReason,
-        Self::TakesEqualForSame,
-        Self::TakesFailureForSuccess,
+        Self::MergesIdenticalTasks,
+        Self::TreatsFailureAsSuccess,
         Self::LosesResults,
-        Self::TakesLineForAnswer,
+        Self::AcksBeforeReply,
         Self::CancelsOthers,
         Self::TrustsFailingPeers,
     ];

@@ -1,13 +1,13 @@
-//! What a seed decides.
+//! Generates a scenario from a seed.
 
-use crate::actors::{Kind, Mode, Order, SenderPlan, WorkerPlan};
+use crate::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
 use crate::broker::declaration::Kind as QueueKind;
-use crate::broker::{ASKS, DIRECT_REPLY, Series};
+use crate::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
 use crate::fault::{Fault, Queue, RESULTS};
 use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, Make, body};
+use crate::ledger::{Ledger, Origin, body};
 use crate::random::Random;
-use crate::{busy, cancelling, deadly, kept};
+use crate::{busy_hosts, cancelling, fatal_bodies, result_queue};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,37 +17,37 @@ use work_queue::queues::{Care, QueueType};
 use work_queue::task::Task;
 use work_queue::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 
-/// All that a seed decides beforehand.
+/// The broker settings, actors and faults of one run.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     pub series: Series,
     pub default_type: QueueKind,
-    /// The work queue, where another client has made it before.
+    /// The type of the work queue, if it exists before the run.
     pub existing: Option<QueueKind>,
     pub consumer_timeout: Duration,
     pub senders: Vec<SenderPlan>,
     pub workers: Vec<WorkerPlan>,
     pub faults: Vec<(Duration, Fault)>,
     pub retries: u32,
-    pub course: Course,
+    pub schedule_kind: ScheduleKind,
 }
 
-/// What kind of course a run takes.
+/// The kind of fault schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Course {
-    /// Whatever may happen does.
+pub enum ScheduleKind {
+    /// Any fault can occur.
     Any,
-    /// The dead-letter queue refuses all from the beginning on, and nothing else goes wrong: all but
-    /// dead letters must go on.
+    /// The dead-letter queue is full from the start. Everything except dead-lettering must
+    /// continue.
     DeadLettersRefused,
 }
 
 impl Scenario {
-    /// The scenario of a seed; its tasks are entered into the ledger.
+    /// Draws a scenario and registers its tasks in a new ledger.
     pub fn new(random: &mut Random) -> (Self, Ledger) {
-        let course = match random.below(40) {
-            0 => Course::DeadLettersRefused,
-            _ => Course::Any,
+        let schedule_kind = match random.below(40) {
+            0 => ScheduleKind::DeadLettersRefused,
+            _ => ScheduleKind::Any,
         };
         let queue_type = match random.below(4) {
             0 => Some(QueueType::Quorum),
@@ -63,22 +63,22 @@ impl Scenario {
         let senders = 1 + random.index(2);
         let workers = 1 + random.index(3);
         let senders: Vec<SenderPlan> = (0..senders)
-            .map(|_| sender(random, course, &all, &mut ledger))
+            .map(|_| sender(random, schedule_kind, &all, &mut ledger))
             .collect();
         let workers: Vec<WorkerPlan> = {
             let each = |random: &mut Random| WorkerPlan {
                 slots: 1 + random.index(3),
                 prefetch: u16::try_from(random.below(6)).unwrap_or(1),
-                scarcity: random.below(2) * random.below(30),
+                spawn_failure_percent: random.below(2) * random.below(30),
                 ..all.clone()
             };
             let each = |random: &mut Random| {
                 let plan = each(random);
-                // By a copy of chance, so that it changes nothing else.
+                // Clones the generator to leave other draws unchanged.
                 let mut random = random.clone();
                 match random.below(4) {
                     0 => WorkerPlan {
-                        reads_lines: random.chance(30),
+                        is_persistent: random.chance(30),
                         ..plan.with_auto_prefetch()
                     },
                     _ => plan,
@@ -89,22 +89,22 @@ impl Scenario {
         let series = *random.pick(&[Series::V3_10, Series::V4_0, Series::V4_3]);
         let faults = match random.below(8) {
             0 => 0,
-            most => random.below(2 * most),
+            max => random.below(2 * max),
         };
         let faults = (0..faults).map(|_| {
             let at = random.between(Duration::from_millis(1), Duration::from_secs(60));
             (at, Fault::pick(random, senders.len(), workers.len()))
         });
-        let faults = match course {
-            Course::Any => faults.collect(),
-            Course::DeadLettersRefused => {
+        let faults = match schedule_kind {
+            ScheduleKind::Any => faults.collect(),
+            ScheduleKind::DeadLettersRefused => {
                 let long = Duration::from_secs(1000);
                 vec![(Duration::ZERO, Fault::Fill(Queue::Dead, long))]
             }
         };
-        let faults = kept::with_fault(random, faults, &senders);
-        let faults = deadly::with_fault(random, faults, course);
-        let faults = busy::with_faults(random, faults, senders.len(), workers.len());
+        let faults = result_queue::with_fault(random, faults, &senders);
+        let faults = fatal_bodies::with_fault(random, faults, schedule_kind);
+        let faults = busy_hosts::with_faults(random, faults, senders.len(), workers.len());
         let faults = cancelling::with_faults(random, faults);
         let existing = match random.below(4) {
             0 => Some(QueueKind::Quorum),
@@ -116,15 +116,16 @@ impl Scenario {
             default_type: QueueKind::Classic,
             existing: existing.filter(|_| queue_type.is_none()),
             consumer_timeout: match all.max_redeliveries {
-                // A task that takes longer would come back without end.
+                // Without a redelivery limit, a task that exceeds the timeout would repeat forever.
                 0 => Duration::from_secs(1800),
-                // The same of those that cannot be told from equal ones.
-                _ if ledger.has_slow_ones_alike() => Duration::from_secs(1800),
+                // Slow tasks without IDs would repeat forever, as their redeliveries are not
+                // recognised.
+                _ if ledger.has_slow_tasks_without_id() => Duration::from_secs(1800),
                 _ => {
                     let picked =
                         *random.pick(&[Duration::from_secs(30), Duration::from_secs(1800)]);
-                    // Over a slow link a copy and a result may take longer than half a minute. Then
-                    // the task comes back each time, and its copies grow without end.
+                    // On a slow link, publishing a copy and a result can take over 30 s. The task
+                    // would be redelivered every time, and its copies would multiply without limit.
                     all.rate.map_or(picked, |_| Duration::from_secs(1800))
                 }
             },
@@ -132,20 +133,20 @@ impl Scenario {
             workers,
             faults,
             retries,
-            course,
+            schedule_kind,
         };
         (scenario, ledger)
     }
 
-    /// The tasks whose results a queue keeps.
+    /// The ledger keys of the tasks that use the result queue.
     pub fn kept(&self) -> BTreeSet<usize> {
-        kept::keys(&self.senders)
+        result_queue::keys(&self.senders)
     }
 
-    /// The smallest body that is too large at some time is larger than this.
+    /// The largest body size that the broker accepts throughout the run.
     pub fn smallest_limit(&self) -> usize {
         let limits = self.faults.iter().filter_map(|(_, fault)| match fault {
-            Fault::SmallerBodies(most) | Fault::DeadlyBodies(most, _) => Some(*most),
+            Fault::SmallerBodies(max) | Fault::FatalBodies(max, _) => Some(*max),
             _ => None,
         });
         limits.min().unwrap_or(usize::MAX)
@@ -154,19 +155,19 @@ impl Scenario {
     /// Whether an administrator may delete the work queue.
     pub fn deletes_the_work_queue(&self) -> bool {
         let mut faults = self.faults.iter();
-        // Where there is no other queue yet it is that one.
+        // A fault aimed at a delay queue hits the work queue if no delay queue exists.
         faults.any(|(_, fault)| matches!(fault, Fault::DeleteQueue(_)))
     }
 
-    /// Whether nothing goes wrong but what tasks do themselves.
-    pub fn is_calm(&self) -> bool {
-        let mut orders = self.senders.iter().flat_map(|sender| &sender.orders);
-        // The connection may end with an answer to such an address.
-        let has_address = orders.any(|order| {
-            let reply_to = order.task.properties.reply_to();
+    /// Whether the run has no faults other than failing tasks.
+    pub fn is_fault_free(&self) -> bool {
+        let mut planned_tasks = self.senders.iter().flat_map(|sender| &sender.planned_tasks);
+        // Publishing to a direct reply-to address can close the connection.
+        let has_address = planned_tasks.any(|planned| {
+            let reply_to = planned.task.properties.reply_to();
             reply_to.is_some_and(|reply_to| reply_to != RESULTS)
         });
-        // Over a slow link what was sent may be given up, and sent again.
+        // On a slow link, a publish can time out and be repeated.
         let is_slow = self.senders.iter().any(|sender| sender.rate.is_some());
         !has_address
             && !is_slow
@@ -181,38 +182,38 @@ impl Scenario {
 
 fn sender(
     random: &mut Random,
-    course: Course,
+    schedule_kind: ScheduleKind,
     worker: &WorkerPlan,
     ledger: &mut Ledger,
 ) -> SenderPlan {
     let waits = random.chance(20);
     let delays = random.chance(15) && !waits;
-    // It is `new_task` that waits.
+    // Only `new_task` waits for results.
     let ours = random.chance(80) || waits;
     let count = random.between(Duration::from_micros(1), Duration::from_micros(30));
     let mut last = None;
-    let orders = (0..count.as_micros()).map(|_| {
+    let planned_tasks = (0..count.as_micros()).map(|_| {
         let kind = match Kind::pick(random) {
-            Kind::Crashes(_) | Kind::Slow if course != Course::Any => Kind::Sound,
-            // Nobody would ever stop it.
-            Kind::Crashes(_) if worker.max_redeliveries == 0 => Kind::Sound,
+            Kind::Crashes(_) | Kind::Slow if schedule_kind != ScheduleKind::Any => Kind::Succeeds,
+            // Without a redelivery limit, the task could crash workers forever.
+            Kind::Crashes(_) if worker.max_redeliveries == 0 => Kind::Succeeds,
             kind => kind,
         };
-        let make = match ours {
-            // With a slow link it would not be moved within the time that a consumer has, and with
-            // the address of its sender it could not be moved at all.
-            true if random.chance(3) && worker.rate.is_none() && !waits => Make::Large,
-            true => Make::Ours,
-            false => Make::Foreign,
+        let origin = match ours {
+            // A task with large headers cannot be republished within the consumer timeout on a slow
+            // link, or at all once a reply address is added.
+            true if random.chance(3) && worker.rate.is_none() && !waits => Origin::Large,
+            true => Origin::Ours,
+            false => Origin::Foreign,
         };
         let kind = match kind {
-            // What takes no count is begun again and again.
-            Kind::Crashes(_) if make == Make::Large => Kind::Sound,
+            // With no room for a redelivery count, the task could crash workers forever.
+            Kind::Crashes(_) if origin == Origin::Large => Kind::Succeeds,
             kind => kind,
         };
-        // Another program may send equal tasks, and means each of them.
-        let equal = last.filter(|_| make == Make::Foreign && random.chance(30));
-        let key = equal.unwrap_or_else(|| ledger.add(kind, make));
+        // Another client may publish identical tasks, each of which must run.
+        let equal = last.filter(|_| origin == Origin::Foreign && random.chance(30));
+        let key = equal.unwrap_or_else(|| ledger.add(kind, origin));
         last = Some(key);
         let size = match random.below(10) {
             0 => 2000,
@@ -223,13 +224,13 @@ fn sender(
         } else {
             Destination::Work
         };
-        Order {
+        PlannedTask {
             key,
-            task: Rc::new(task(random, key, size, make, waits)),
+            task: Rc::new(task(random, key, size, origin, waits)),
             to,
         }
     });
-    let orders = orders.collect();
+    let planned_tasks = planned_tasks.collect();
     SenderPlan {
         mode: *random.pick(&[Mode::AsRoomAllows, Mode::AllAtOnce]),
         window: 1 + random.index(20),
@@ -237,19 +238,19 @@ fn sender(
         queue_type: worker.queue_type,
         waits,
         care: {
-            // The kept seeds mean what they mean by as many draws.
+            // This unused draw preserves the schedules of the regression seeds.
             random.next();
             *random.pick(&[Care::Quick, Care::Quick, Care::Thorough])
         },
-        orders,
+        planned_tasks,
         pause: random.between(Duration::from_micros(1), Duration::from_secs(4)),
     }
 }
 
-/// A task as `new_task` makes it, or as another program does.
-fn task(random: &mut Random, key: usize, size: usize, make: Make, waits: bool) -> Task {
+/// Builds a task as `new_task` or another client would publish it.
+fn task(random: &mut Random, key: usize, size: usize, origin: Origin, waits: bool) -> Task {
     let mut properties = Properties::persistent();
-    if make != Make::Foreign {
+    if origin != Origin::Foreign {
         let mut rest = [0; 10];
         rest[..8].copy_from_slice(&random.next().to_be_bytes());
         let id = uuid::Builder::from_unix_timestamp_millis(1_700_000_000_000, &rest);
@@ -259,20 +260,20 @@ fn task(random: &mut Random, key: usize, size: usize, make: Make, waits: bool) -
     }
     if waits {
         properties = properties
-            .with_reply_to(ASKS.to_owned())
+            .with_reply_to(DIRECT_REPLY_TO.to_owned())
             .with_correlation_id(key.to_string());
     }
-    // By a copy of chance, so that it changes nothing else.
-    if make == Make::Ours && !waits && random.clone().chance(40) {
+    // Clones the generator to leave other draws unchanged.
+    if origin == Origin::Ours && !waits && random.clone().chance(40) {
         properties = properties
             .with_reply_to(RESULTS.to_owned())
             .with_correlation_id(key.to_string());
     }
-    if make == Make::Foreign && random.clone().chance(5) {
-        // No channel ever had this address, and some series fall over it.
-        properties = properties.with_reply_to(format!("{DIRECT_REPLY}no.address"));
+    if origin == Origin::Foreign && random.clone().chance(5) {
+        // This malformed address causes an internal error in some broker versions.
+        properties = properties.with_reply_to(format!("{DIRECT_REPLY_PREFIX}no.address"));
     }
-    if make == Make::Large {
+    if origin == Origin::Large {
         let large = "h".repeat(130_000 + random.index(1100));
         properties = properties.with_header("large", large);
     }
@@ -299,8 +300,8 @@ fn worker(random: &mut Random, queue_type: Option<QueueType>, retries: u32) -> W
         max_redeliveries: *random.pick(&[0, 2, 3, 4, 20]),
         exit_when_empty: random.chance(20),
         rate: random.chance(10).then(|| 500 << random.below(6)),
-        reads_lines: false,
-        scarcity: 0,
+        is_persistent: false,
+        spawn_failure_percent: 0,
         fleet: FleetPlan::default(),
     }
 }

@@ -1,4 +1,4 @@
-//! Many runs on all cores, and what is told of them.
+//! Runs many seeds in parallel and summarises the results.
 
 use crate::run::{Record, Report, run};
 use crate::sabotage::Sabotage;
@@ -8,72 +8,82 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// How long it goes on.
+/// When a simulation stops.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub runs: u64,
     pub time: Duration,
-    pub failure: Failure,
+    pub on_failure: OnFailure,
 }
 
-/// What follows when a schedule fails.
+/// What to do when a schedule fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
-    EndsAll,
-    /// All that fail are told.
-    IsNoted,
+pub enum OnFailure {
+    Stop,
+    /// Continue, and report every failing seed.
+    Continue,
 }
 
-/// The seeds of many runs.
+/// A sequence of seeds: any regression seeds, then consecutive numbers.
 #[derive(Debug)]
 pub struct Seeds {
-    kept: Vec<u64>,
-    /// Those that follow begin here.
-    then: u64,
+    regressions: Vec<u64>,
+    /// The first of the consecutive seeds.
+    first_new: u64,
 }
 
 impl Seeds {
-    /// From this one on.
-    pub fn from(then: u64) -> Self {
-        let kept = Vec::new();
-        Self { kept, then }
+    /// Consecutive seeds, starting at `first_new`.
+    pub fn from(first_new: u64) -> Self {
+        let regressions = Vec::new();
+        Self {
+            regressions,
+            first_new,
+        }
     }
 
-    /// Those that ever failed, and then from this one on.
-    pub fn kept_and(then: u64) -> Self {
-        let kept = kept();
-        Self { kept, then }
+    /// The regression seeds, followed by consecutive seeds starting at `first_new`.
+    pub fn regressions_then(first_new: u64) -> Self {
+        let regressions = regressions();
+        Self {
+            regressions,
+            first_new,
+        }
     }
 
-    /// Those that ever failed, and then new ones, from a seed that the clock decides.
-    pub fn kept_and_new() -> Self {
+    /// The regression seeds, followed by new seeds derived from the clock.
+    pub fn regressions_then_new() -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-        Self::kept_and(u64::from(now.subsec_nanos()) * 1_000_000)
+        Self::regressions_then(u64::from(now.subsec_nanos()) * 1_000_000)
     }
 
-    /// How many were kept.
-    pub fn kept(&self) -> u64 {
-        self.kept.len() as u64
+    /// The number of regression seeds.
+    pub fn regressions(&self) -> u64 {
+        self.regressions.len() as u64
     }
 
     fn get(&self, number: u64) -> u64 {
-        let kept = usize::try_from(number)
+        let regressions = usize::try_from(number)
             .ok()
-            .and_then(|at| self.kept.get(at));
-        let new = || self.then.wrapping_add(number - self.kept());
-        kept.copied().unwrap_or_else(new)
+            .and_then(|at| self.regressions.get(at));
+        let new = || self.first_new.wrapping_add(number - self.regressions());
+        regressions.copied().unwrap_or_else(new)
     }
 }
 
 impl fmt::Display for Seeds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (kept, then) = (self.kept(), self.then);
-        write!(f, "{kept} seeds that failed once, then from seed {then} on")
+        let regressions = self.regressions();
+        let first_new = self.first_new;
+        write!(
+            f,
+            "{regressions} seeds that failed once, then from seed {first_new} on"
+        )
     }
 }
 
-/// The seeds that ever failed.
-fn kept() -> Vec<u64> {
+/// The regression seeds, each of which once exposed a bug.
+fn regressions() -> Vec<u64> {
     let lines = include_str!("seeds").lines();
     let numbers = lines.filter_map(|line| line.split('#').next());
     numbers
@@ -81,23 +91,25 @@ fn kept() -> Vec<u64> {
         .collect()
 }
 
-/// What came of many runs.
+/// The combined result of many runs.
 pub struct Summary {
     pub runs: u64,
     pub events: u64,
     pub took: Duration,
-    /// Those that failed; the first one with its trace.
+    /// The failed runs. Only the first has a trace.
     pub failed: Vec<Report>,
 }
 
 /// Runs these seeds until one fails, or the limits are reached.
 pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Summary {
-    let begun = Instant::now();
-    let (next, runs, events) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
+    let started = Instant::now();
+    let next = AtomicU64::new(0);
+    let runs = AtomicU64::new(0);
+    let events = AtomicU64::new(0);
     let failed: Mutex<Vec<Report>> = Mutex::new(Vec::new());
     let stop = AtomicBool::new(false);
     let work = || {
-        while !stop.load(Ordering::Relaxed) && begun.elapsed() < limits.time {
+        while !stop.load(Ordering::Relaxed) && started.elapsed() < limits.time {
             let number = next.fetch_add(1, Ordering::Relaxed);
             if number >= limits.runs {
                 return;
@@ -105,8 +117,8 @@ pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Su
             let mut report = run(seeds.get(number), sabotage, Record::No);
             runs.fetch_add(1, Ordering::Relaxed);
             events.fetch_add(report.events, Ordering::Relaxed);
-            if !report.wrongs.is_empty() && is_to_blame(&report, sabotage) {
-                if limits.failure == Failure::EndsAll {
+            if !report.violations.is_empty() && is_caused_by_sabotage(&report, sabotage) {
+                if limits.on_failure == OnFailure::Stop {
                     stop.store(true, Ordering::Relaxed);
                 }
                 let mut failed = failed.lock().unwrap();
@@ -126,41 +138,42 @@ pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Su
     Summary {
         runs: runs.into_inner(),
         events: events.into_inner(),
-        took: begun.elapsed(),
+        took: started.elapsed(),
         failed: failed.into_inner().unwrap(),
     }
 }
 
-/// Whether it is the mistake on purpose that was found, if one was made.
-fn is_to_blame(report: &Report, sabotage: Option<Sabotage>) -> bool {
-    sabotage.is_none() || run(report.seed, None, Record::No).wrongs.is_empty()
+/// Whether the failure is caused by the sabotage. Always true without a sabotage.
+fn is_caused_by_sabotage(report: &Report, sabotage: Option<Sabotage>) -> bool {
+    sabotage.is_none() || run(report.seed, None, Record::No).violations.is_empty()
 }
 
 impl Report {
-    /// All that happened, if it was written down, the seed, and what is wrong.
+    /// Formats the trace, if recorded, the seed and the violations.
     pub fn describe(&self) -> String {
         format!(
             "{}\n\nseed {}:\n  {}\n\nscripts/simulate --seed {} repeats it.",
             self.trace.join("\n"),
             self.seed,
-            self.wrongs.join("\n  "),
+            self.violations.join("\n  "),
             self.seed
         )
     }
 }
 
 impl Summary {
-    /// Fails where a schedule did.
+    /// Panics if any schedule failed.
     #[track_caller]
     pub fn expect_all_to_pass(&self) {
         let first = self.failed.first().map(Report::describe);
         assert!(self.failed.is_empty(), "{}", first.unwrap_or_default());
     }
 
-    /// Schedules a second, and how many.
+    /// Formats the number of schedules and the throughput.
     pub fn describe(&self) -> String {
         let seconds = self.took.as_secs_f64().max(0.001);
-        let (runs, events) = (self.runs as f64 / seconds, self.events as f64 / seconds);
+        let runs = self.runs as f64 / seconds;
+        let events = self.events as f64 / seconds;
         format!(
             "{} schedules in {seconds:.1} s: {runs:.0} a second, {events:.0} events a second",
             self.runs

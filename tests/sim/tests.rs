@@ -1,35 +1,35 @@
-//! What is asserted of the simulation.
+//! The simulation's test entry points.
 
 use crate::run::{Record, Report, run};
 use crate::sabotage::Sabotage;
-use crate::simulate::{Failure, Limits, Seeds, simulate};
+use crate::simulate::{Limits, OnFailure, Seeds, simulate};
 use std::env;
 use std::time::Duration;
 
-/// So many schedules are tried in every test run, always the same. `scripts/simulate` tries new ones.
-const OTHERS: u64 = 2000;
+/// The number of fixed seeds that every test run tries. `scripts/simulate` tries new ones.
+const FIXED_SEEDS: u64 = 2000;
 
-/// A sabotage is found within this many runs.
-const ENOUGH: u64 = 4000;
+/// The number of runs within which every sabotage must be detected.
+const MAX_SABOTAGE_RUNS: u64 = 4000;
 
 fn limited(runs: u64) -> Limits {
     Limits {
         runs,
         time: Duration::MAX,
-        failure: Failure::EndsAll,
+        on_failure: OnFailure::Stop,
     }
 }
 
 #[test]
-fn seeds_that_ever_failed_pass_and_so_do_others() {
-    let seeds = Seeds::kept_and(0);
-    let all = simulate(&seeds, limited(seeds.kept() + OTHERS), None);
+fn regression_seeds_and_fixed_seeds_pass() {
+    let seeds = Seeds::regressions_then(0);
+    let all = simulate(&seeds, limited(seeds.regressions() + FIXED_SEEDS), None);
     all.expect_all_to_pass();
-    assert_eq!(all.runs, seeds.kept() + OTHERS);
+    assert_eq!(all.runs, seeds.regressions() + FIXED_SEEDS);
 }
 
 #[test]
-fn a_seed_decides_everything() {
+fn runs_are_deterministic() {
     for seed in 0..20 {
         let [first, again] = [(); 2].map(|()| run(seed, None, Record::Yes));
         for (number, (one, other)) in first.trace.iter().zip(&again.trace).enumerate() {
@@ -42,8 +42,9 @@ fn a_seed_decides_everything() {
 #[test]
 fn every_sabotage_is_found() {
     for sabotage in Sabotage::ALL {
-        let summary = simulate(&Seeds::from(0), limited(ENOUGH), Some(sabotage));
-        let (name, seconds) = (sabotage.name(), summary.took.as_secs_f64());
+        let summary = simulate(&Seeds::from(0), limited(MAX_SABOTAGE_RUNS), Some(sabotage));
+        let name = sabotage.name();
+        let seconds = summary.took.as_secs_f64();
         let Some(found) = summary.failed.first() else {
             panic!("{name} was not found in {} schedules", summary.runs);
         };
@@ -51,11 +52,12 @@ fn every_sabotage_is_found() {
     }
 }
 
-/// What `scripts/simulate` runs.
+/// The entry point of `scripts/simulate`.
 #[test]
-#[ignore = "it is scripts/simulate that runs it"]
+#[ignore = "run by scripts/simulate"]
 fn simulation() {
-    let (runs, seed) = (number("SIM_RUNS"), number("SIM_SEED"));
+    let runs = number("SIM_RUNS");
+    let seed = number("SIM_SEED");
     let limits = Limits {
         runs: runs.unwrap_or(if seed.is_some() { 1 } else { u64::MAX }),
         time: match (runs, seed, number("SIM_SECONDS")) {
@@ -63,12 +65,12 @@ fn simulation() {
             (None, None, None) => Duration::from_secs(10),
             _ => Duration::MAX,
         },
-        failure: match env::var_os("SIM_ALL") {
-            Some(_) => Failure::IsNoted,
-            None => Failure::EndsAll,
+        on_failure: match env::var_os("SIM_ALL") {
+            Some(_) => OnFailure::Continue,
+            None => OnFailure::Stop,
         },
     };
-    let seeds = seed.map_or_else(Seeds::kept_and_new, Seeds::from);
+    let seeds = seed.map_or_else(Seeds::regressions_then_new, Seeds::from);
     println!("{seeds}");
     let summary = simulate(&seeds, limits, sabotage());
     for failed in &summary.failed {
@@ -86,7 +88,7 @@ fn simulation() {
 fn number(name: &str) -> Option<u64> {
     let text = env::var(name).ok()?;
     let number = text.parse();
-    Some(number.unwrap_or_else(|_| panic!("{name}: `{text}` is no number")))
+    Some(number.unwrap_or_else(|_| panic!("{name}: `{text}` is not a number")))
 }
 
 fn sabotage() -> Option<Sabotage> {

@@ -1,23 +1,23 @@
-//! One script for each claim.
+//! Request builders, and scripts for declarations, routing, length limits and prefetch.
 
 use super::Comparison;
-use super::broker::declaration::{Answer, Arguments, Declaration, Wish};
-use super::broker::method::{ChannelId, Publish, Request, Settle, Settlement};
+use super::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use super::broker::method::{AckMode, ChannelId, Publish, Request, Settle};
 use crate::env::{shared, unique};
 
 pub fn durable(queue: &str, arguments: &Arguments) -> Request {
-    declare(queue, Wish::Durable(arguments.clone()))
+    declare(queue, DeclareKind::Durable(arguments.clone()))
 }
 
 pub fn passive(queue: &str) -> Request {
-    declare(queue, Wish::Passive)
+    declare(queue, DeclareKind::Passive)
 }
 
-fn declare(queue: &str, wish: Wish) -> Request {
+fn declare(queue: &str, declare_kind: DeclareKind) -> Request {
     Request::Declare(Declaration {
         queue: queue.to_owned(),
-        wish,
-        answer: Answer::Wanted,
+        declare_kind,
+        reply_mode: ReplyMode::Wanted,
     })
 }
 
@@ -29,7 +29,7 @@ pub fn consume(queue: &str, consumer: u32) -> Request {
     Request::Consume {
         queue: queue.to_owned(),
         consumer,
-        settlement: Settlement::ByTheClient,
+        ack_mode: AckMode::Manual,
     }
 }
 
@@ -38,14 +38,14 @@ pub fn settle(tag: u64, multiple: bool, how: Settle) -> Request {
 }
 
 pub fn confirms() -> Request {
-    Request::Confirms(Answer::Wanted)
+    Request::Confirms(ReplyMode::Wanted)
 }
 
 pub fn quorum() -> Arguments {
     Arguments::default().with_text("x-queue-type", "quorum")
 }
 
-/// Each step with the number of its client. The queues are deleted at the end.
+/// Runs `(client, request)` steps and then deletes `queues`.
 fn run(queues: &[&str], steps: impl IntoIterator<Item = (ChannelId, Request)>) {
     let mut comparison = Comparison::new(shared());
     comparison.run(steps);
@@ -61,8 +61,9 @@ pub fn delete(queues: &[&str]) -> impl Iterator<Item = (ChannelId, Request)> {
 }
 
 #[test]
-fn declarations_that_differ_are_refused_in_the_same_words() {
-    let (plain, replicated) = (unique("model"), unique("model"));
+fn conflicting_declarations_are_refused_with_the_same_text() {
+    let plain = unique("model");
+    let replicated = unique("model");
     let classic = Arguments::default().with_text("x-queue-type", "classic");
     let none = Arguments::default();
     let priorities = none.clone().with_number("x-max-priority", 5);
@@ -91,7 +92,7 @@ fn declarations_that_differ_are_refused_in_the_same_words() {
             each(&timed, &ttl),
             each(&timed, &other_ttl),
             each(&timed, &none),
-            (40, declare(&plain, Wish::Transient)),
+            (40, declare(&plain, DeclareKind::Transient)),
             (41, passive(&plain)),
             (42, passive(&unique("missing"))),
             (43, consume(&unique("missing"), 1)),
@@ -102,7 +103,7 @@ fn declarations_that_differ_are_refused_in_the_same_words() {
 }
 
 #[test]
-fn what_no_queue_takes_comes_back_and_is_confirmed_all_the_same() {
+fn unroutable_messages_are_returned_and_still_confirmed() {
     let queue = unique("model");
     run(
         &[&queue],
@@ -119,7 +120,8 @@ fn what_no_queue_takes_comes_back_and_is_confirmed_all_the_same() {
 
 #[test]
 fn full_queues_refuse_beyond_their_limit() {
-    let (classic, replicated) = (unique("model"), unique("model"));
+    let classic = unique("model");
+    let replicated = unique("model");
     let full = |arguments: Arguments| {
         arguments
             .with_number("x-max-length", 2)
@@ -147,7 +149,7 @@ fn full_queues_refuse_beyond_their_limit() {
 }
 
 #[test]
-fn prefetch_bounds_what_is_handed_out_and_returns_keep_their_places() {
+fn prefetch_limits_deliveries_and_requeued_messages_keep_their_position() {
     for arguments in [Arguments::default(), quorum()] {
         let queue = unique("model");
         let publishes = (0..6).map(|body: u32| (1, publish(&queue, &body.to_string())));

@@ -1,4 +1,4 @@
-//! Messages that lie aside, and then reach the work queue.
+//! Messages that expire in a delay queue and move to the work queue.
 
 use super::Comparison;
 use super::broker::declaration::Arguments;
@@ -18,14 +18,14 @@ fn delay(milliseconds: i64, work: &str) -> Arguments {
 }
 
 #[test]
-fn what_has_expired_reaches_the_work_queue_with_its_history() {
+fn expired_messages_reach_the_work_queue_with_death_headers() {
     for work_arguments in [Arguments::default(), quorum()] {
         let (work, [first, second]) = (unique("model"), ["model", "model"].map(unique));
         let mut comparison = Comparison::new(shared());
         comparison.run([
             (1, durable(&work, &work_arguments)),
             (1, durable(&first, &delay(100, &work))),
-            // The work queue of the second is the first delay queue: two deaths.
+            // The second delay queue feeds the first, so its messages expire twice.
             (1, durable(&second, &delay(100, &first))),
             (1, confirms()),
             (2, consume(&work, 1)),
@@ -40,33 +40,34 @@ fn what_has_expired_reaches_the_work_queue_with_its_history() {
     }
 }
 
-/// Tries again what has expired after a second.
-fn impatient() -> Broker {
+/// A broker that retries refused dead-lettering after one second.
+fn fast_retry_broker() -> Broker {
     let advanced = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 1000}]}].\n";
     Broker::private("", advanced)
 }
 
 #[test]
-fn what_has_expired_waits_for_a_work_queue_that_is_missing_or_full() {
-    let broker = impatient();
+fn expired_messages_wait_for_a_missing_or_full_work_queue() {
+    let broker = fast_retry_broker();
     let mut comparison = Comparison::with(&broker, &broker.url, |settings| {
-        settings.transfers_again = Duration::from_secs(1);
+        settings.dead_letter_retry = Duration::from_secs(1);
     });
-    let (work, aside) = (unique("model"), unique("model"));
+    let work = unique("model");
+    let delayed = unique("model");
     let full = Arguments::default()
         .with_number("x-max-length", 1)
         .with_text("x-overflow", "reject-publish");
     comparison.run([
-        (1, durable(&aside, &delay(100, &work))),
+        (1, durable(&delayed, &delay(100, &work))),
         (1, confirms()),
-        (1, publish(&aside, "a")),
-        (1, publish(&aside, "b")),
-        (1, passive(&aside)),
+        (1, publish(&delayed, "a")),
+        (1, publish(&delayed, "b")),
+        (1, passive(&delayed)),
         (1, durable(&work, &full)),
-        (1, passive(&aside)),
+        (1, passive(&delayed)),
         (2, Request::Prefetch(1)),
         (2, consume(&work, 1)),
         (2, settle(1, false, Settle::Ack)),
-        (1, passive(&aside)),
+        (1, passive(&delayed)),
     ]);
 }

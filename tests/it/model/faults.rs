@@ -1,18 +1,18 @@
-//! Brokers that are killed, restarted, or short of memory.
+//! Broker crashes, restarts and memory alarms.
 
 use super::broker::declaration::Arguments;
 use super::broker::method::{ChannelId, Request, Settle};
 use super::claims::{confirms, consume, durable, passive, publish, quorum, settle};
-use super::{Comparison, Step, Trouble};
+use super::{Comparison, Fault, Step};
 use crate::env::{Broker, unique};
 use std::time::Duration;
 
-/// What was declared is on the broker's disk: it takes a moment for that.
-fn note_queues(broker: &Broker) {
+/// Flushes queue metadata, which the broker otherwise writes to disk after a delay.
+fn sync_queues(broker: &Broker) {
     broker.ctl(&["eval", "[dets:sync(T) || T <- dets:all()]."]);
 }
 
-/// A queue with three messages, two of which are held by a client.
+/// Steps that publish three messages and leave two of them unacknowledged.
 fn fill(client: ChannelId, queue: &str, arguments: &Arguments) -> Vec<(ChannelId, Request)> {
     let holder = client + 1;
     vec![
@@ -26,7 +26,7 @@ fn fill(client: ChannelId, queue: &str, arguments: &Arguments) -> Vec<(ChannelId
     ]
 }
 
-/// All three are there, and no others.
+/// Steps that fetch the three messages and verify that there is no fourth.
 fn fetch(client: ChannelId, queue: &str) -> Vec<(ChannelId, Request)> {
     let mut all = vec![(client, passive(queue))];
     all.extend((0..4).map(|_| (client, Request::Get(queue.to_owned()))));
@@ -34,7 +34,7 @@ fn fetch(client: ChannelId, queue: &str) -> Vec<(ChannelId, Request)> {
 }
 
 #[test]
-fn what_was_confirmed_outlives_a_restart_and_a_kill() {
+fn confirmed_messages_survive_a_restart_and_a_kill() {
     let broker = Broker::private("", "");
     let queues = [
         (10, unique("model"), Arguments::default()),
@@ -49,12 +49,12 @@ fn what_was_confirmed_outlives_a_restart_and_a_kill() {
     for (client, queue, arguments) in &queues {
         comparison.run(fill(*client, queue, arguments));
     }
-    note_queues(&broker);
-    for trouble in [Trouble::Restarted, Trouble::Killed] {
-        comparison.step(&Step::Trouble(trouble));
+    sync_queues(&broker);
+    for fault in [Fault::Restarted, Fault::Killed] {
+        comparison.step(&Step::Fault(fault));
         for (client, queue, _) in &queues {
             comparison.run(fetch(*client, queue));
-            comparison.step(&Step::Leave(*client));
+            comparison.step(&Step::Disconnect(*client));
             comparison.run([
                 (*client + 1, passive(queue)),
                 (*client + 1, Request::Prefetch(2)),
@@ -64,10 +64,10 @@ fn what_was_confirmed_outlives_a_restart_and_a_kill() {
     }
 }
 
-/// Quorum queues note a moment later that they are there. Our publisher waits for that.
+/// The broker persists a new quorum queue after a delay, which our publisher waits out.
 #[test]
-fn a_quorum_queue_that_was_just_made_may_lose_what_it_confirmed() {
-    /// The moment is missed where the machine is slow.
+fn a_newly_declared_quorum_queue_may_lose_confirmed_messages() {
+    /// On a slow machine the kill can come too late, so the test retries.
     const TRIES: u32 = 5;
     let broker = Broker::private("", "");
     for _ in 0..TRIES {
@@ -79,7 +79,7 @@ fn a_quorum_queue_that_was_just_made_may_lose_what_it_confirmed() {
             (1, confirms()),
             (1, publish(&queue, "a")),
         ]);
-        comparison.step(&Step::Trouble(Trouble::Killed));
+        comparison.step(&Step::Fault(Fault::Killed));
         let admin = crate::env::Admin::new(&broker, "model");
         if admin.ready_in(&queue) == 0 {
             comparison.run([(2, passive(&queue))]);
@@ -90,7 +90,7 @@ fn a_quorum_queue_that_was_just_made_may_lose_what_it_confirmed() {
 }
 
 #[test]
-fn a_broker_short_of_memory_reads_no_publishes_and_goes_on_with_the_rest() {
+fn a_memory_alarm_blocks_only_publishers() {
     let broker = Broker::private("", "");
     let queue = unique("model");
     let mut comparison = Comparison::new(&broker);
@@ -102,11 +102,11 @@ fn a_broker_short_of_memory_reads_no_publishes_and_goes_on_with_the_rest() {
         (2, confirms()),
         (3, Request::Prefetch(1)),
     ]);
-    comparison.step(&Step::Trouble(Trouble::Alarm));
+    comparison.step(&Step::Fault(Fault::Alarm));
     comparison.run([
         (1, publish(&queue, "c")),
         (1, publish(&queue, "d")),
-        // Without a body.
+        // A message without a body is complete once its header is read.
         (2, publish(&queue, "")),
         (2, publish(&queue, "e")),
         (3, consume(&queue, 1)),
@@ -114,5 +114,5 @@ fn a_broker_short_of_memory_reads_no_publishes_and_goes_on_with_the_rest() {
         (3, settle(2, false, Settle::Ack)),
         (4, passive(&queue)),
     ]);
-    comparison.step(&Step::Trouble(Trouble::AlarmOver));
+    comparison.step(&Step::Fault(Fault::AlarmOver));
 }

@@ -1,4 +1,4 @@
-//! What a broker refuses: what is too large, what nobody may, and deliveries that nobody settles.
+//! Size limits, permissions and the consumer timeout.
 
 use super::broker::declaration::Arguments;
 use super::broker::method::{Publish, Request, Settle};
@@ -12,7 +12,7 @@ use work_queue::amqp::Properties;
 use work_queue::task::Task;
 
 #[test]
-fn a_header_that_fits_into_no_frame_ends_the_connection() {
+fn an_oversized_header_frame_closes_the_connection() {
     let queue = unique("model");
     let with_header = |len: usize| {
         let none = Properties::persistent().with_header("large", String::new());
@@ -30,7 +30,7 @@ fn a_header_that_fits_into_no_frame_ends_the_connection() {
     comparison.run([
         (1, durable(&queue, &Arguments::default())),
         (1, confirms()),
-        // The broker is not strict.
+        // The broker tolerates eight bytes above the limit.
         (1, with_header(FRAME_MAX + 8)),
         (1, with_header(FRAME_MAX + 9)),
         (2, passive(&queue)),
@@ -39,7 +39,7 @@ fn a_header_that_fits_into_no_frame_ends_the_connection() {
 }
 
 #[test]
-fn who_may_not_declare_or_publish_loses_the_channel() {
+fn a_forbidden_declare_or_publish_closes_the_channel() {
     let broker = shared();
     let (queue, [reader, writer]) = (unique("model"), ["reader", "writer"].map(unique));
     let owner = &mut Comparison::new(broker);
@@ -54,7 +54,7 @@ fn who_may_not_declare_or_publish_loses_the_channel() {
             user.clone_into(&mut settings.user);
             settings.permissions = permissions;
         });
-        comparison.make_known(&queue);
+        comparison.add_existing_queue(&queue);
         comparison.run([(1, passive(&queue)), (1, confirms()), (1, request)]);
     };
     compare(&reader, Permissions::NoWrite, publish(&queue, "x"));
@@ -64,11 +64,11 @@ fn who_may_not_declare_or_publish_loses_the_channel() {
     compare(&writer, Permissions::NoConfigure, missing);
     compare(&writer, Permissions::NoConfigure, publish(&queue, "x"));
     broker.delete_users([&*reader, &*writer]);
-    owner.step(&super::Step::Leave(1));
+    owner.step(&super::Step::Disconnect(1));
     crate::env::Admin::new(broker, "model").delete_queue(&queue);
 }
 
-/// Its largest body is 100,000 bytes, and a consumer has a second for each delivery.
+/// A broker with a maximum body of 100,000 bytes and a consumer timeout of one second.
 fn strict() -> Broker {
     let advanced = "[{rabbit, [{consumer_timeout, 1000}, {channel_tick_interval, 300}, \
                     {quorum_tick_interval, 300}]}].\n";
@@ -76,13 +76,14 @@ fn strict() -> Broker {
 }
 
 #[test]
-fn bodies_that_are_too_large_and_deliveries_that_nobody_settles() {
+fn message_size_limit_and_consumer_timeout() {
     let broker = strict();
     let mut comparison = Comparison::with(&broker, &broker.url, |settings| {
         settings.max_message_size = 100_000;
         settings.consumer_timeout = Duration::from_secs(1);
     });
-    let (plain, replicated) = (unique("model"), unique("model"));
+    let plain = unique("model");
+    let replicated = unique("model");
     comparison.run([
         (1, durable(&plain, &Arguments::default())),
         (1, durable(&replicated, &quorum())),
@@ -102,7 +103,7 @@ fn bodies_that_are_too_large_and_deliveries_that_nobody_settles() {
         (6, settle(1, false, Settle::Ack)),
     ]);
     if series(&broker) == Some(Series::V4_3) {
-        // The one is in time, however late; the other comes too late, and does no harm.
+        // The classic queue has no timeout. The quorum queue ignores the late ack.
         comparison.run([
             (4, settle(1, false, Settle::Ack)),
             (5, settle(1, false, Settle::Ack)),

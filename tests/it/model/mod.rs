@@ -1,5 +1,5 @@
-//! What the simulation's model claims about RabbitMQ: the same script of operations is run on the
-//! model and on a real broker, and what is observed must be the same, step by step.
+//! Validates the simulation's broker model. Each script runs against the model and a real RabbitMQ,
+//! and the observations must match after every step.
 
 #[path = "../../sim/broker/mod.rs"]
 #[allow(dead_code, reason = "the simulation uses the rest of it")]
@@ -8,25 +8,25 @@ mod broker;
 #[allow(dead_code, reason = "the simulation uses the rest of it")]
 mod random;
 
-/// The tests with scripts that chance writes.
-mod chance;
-/// The tests with scripts written by hand, one for each claim.
+/// Fixed scripts, one for each modelled behaviour.
 mod claims;
-/// Messages that lie aside, and then reach the work queue.
+/// Delay queues.
 mod delays;
-/// Killed and restarted brokers, and those that are short of memory.
+/// Broker crashes, restarts and memory alarms.
 mod faults;
-/// What a broker refuses: what is too large, what nobody may, what takes too long.
+/// Randomly generated scripts.
+mod generated;
+/// Size limits, permissions and the consumer timeout.
 mod limits;
 /// A client of the model.
 mod modelled;
 /// A client of a real broker.
 mod real;
-/// Answers straight to the channel that asked.
+/// Direct reply-to.
 mod replies;
 
 use crate::env::{Broker, Version, left_out};
-use broker::DIRECT_REPLY;
+use broker::DIRECT_REPLY_PREFIX;
 use broker::method::{ChannelId, Request};
 use broker::{Series, Settings};
 use modelled::Modelled;
@@ -34,41 +34,41 @@ use real::Real;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// The body of every answer.
-const ANSWER: &str = "answer";
+/// The body of every direct reply.
+const REPLY_BODY: &str = "answer";
 
 /// One step of a script. Each client has a connection with one channel.
 #[derive(Clone, Debug)]
 enum Step {
-    /// A client asks for something.
-    Ask(ChannelId, Request),
-    /// It answers what it was handed by this tag, straight to the channel that asked.
-    Answer(ChannelId, u64),
-    /// It leaves without a word.
-    Leave(ChannelId),
-    /// Something happens to the broker.
-    Trouble(Trouble),
+    /// A client sends a request.
+    Send(ChannelId, Request),
+    /// A client sends a direct reply to the delivery with this tag.
+    Reply(ChannelId, u64),
+    /// A client disconnects without settling its deliveries.
+    Disconnect(ChannelId),
+    /// A fault is injected into the broker.
+    Fault(Fault),
 }
 
-/// What happens to the broker.
+/// A broker fault, or its end.
 #[derive(Clone, Copy, Debug)]
-enum Trouble {
-    /// `kill -9`, and a start.
+enum Fault {
+    /// `kill -9`, followed by a restart.
     Killed,
-    /// An orderly stop, and a start.
+    /// A clean shutdown, followed by a restart.
     Restarted,
-    /// It is short of memory.
+    /// A memory alarm is raised.
     Alarm,
-    /// It is so no more.
+    /// The memory alarm is cleared.
     AlarmOver,
 }
 
-/// A model and a real broker, to which the same happens.
+/// A model and a real broker that run the same steps.
 struct Comparison<'b> {
-    /// None: it is of a series that the model does not know.
+    /// `None` if the model does not support the broker's version.
     real: Option<Real<'b>>,
     model: Modelled,
-    told: String,
+    transcript: String,
 }
 
 impl<'b> Comparison<'b> {
@@ -76,7 +76,7 @@ impl<'b> Comparison<'b> {
         Self::with(broker, &broker.url, |_| {})
     }
 
-    /// With clients that connect to this URL, and a broker that is set up like that.
+    /// Connects clients to `url`. `set_up` configures the model to match the real broker.
     fn with(broker: &'b Broker, url: &str, set_up: impl FnOnce(&mut Settings)) -> Self {
         let series = series(broker);
         if series.is_none() {
@@ -85,43 +85,47 @@ impl<'b> Comparison<'b> {
         let real = series.map(|_| Real::new(broker, url));
         let mut settings = Settings::new(series.unwrap_or(Series::V4_3));
         set_up(&mut settings);
-        let told = format!("on {:?}:\n", settings.series);
+        let transcript = format!("on {:?}:\n", settings.series);
         let model = Modelled::new(settings);
-        Self { real, model, told }
+        Self {
+            real,
+            model,
+            transcript,
+        }
     }
 
-    /// Runs a step on both, fails where they differ, and tells what was observed.
+    /// Runs a step on both brokers and returns the observations. Panics if they differ.
     fn step(&mut self, step: &Step) -> Vec<String> {
         let Some(real) = &mut self.real else {
             return Vec::new();
         };
-        writeln!(self.told, "{step:?}").unwrap();
+        writeln!(self.transcript, "{step:?}").unwrap();
         let expected = self.model.run(step);
         let seen = real.run(step, &expected);
         assert!(
             seen == expected,
             "the model differs from RabbitMQ in the last step of this script, {}\n\nRabbitMQ: \
              {seen:#?}\n\nmodel: {expected:#?}",
-            self.told
+            self.transcript
         );
-        writeln!(self.told, "    {seen:?}").unwrap();
+        writeln!(self.transcript, "    {seen:?}").unwrap();
         seen
     }
 
-    /// The model has this queue, too, which was made before.
-    fn make_known(&mut self, queue: &str) {
-        self.model.make_known(queue);
+    /// Adds a queue to the model that already exists on the real broker.
+    fn add_existing_queue(&mut self, queue: &str) {
+        self.model.add_existing_queue(queue);
     }
 
-    /// Runs a script: each request with the number of its client.
+    /// Runs a script of `(client, request)` steps.
     fn run(&mut self, steps: impl IntoIterator<Item = (ChannelId, Request)>) {
         for (client, request) in steps {
-            self.step(&Step::Ask(client, request));
+            self.step(&Step::Send(client, request));
         }
     }
 }
 
-/// How a delivery is told: the tag, the mark, the body, and what brokers write into headers.
+/// Formats a delivery's tag, redelivered flag, body and headers.
 fn delivery(
     tag: u64,
     redelivered: bool,
@@ -138,7 +142,7 @@ fn delivery(
     format!("delivered {tag}{mark}: {body} {headers:?}")
 }
 
-/// Joint confirms, told one by one.
+/// Tracks publishes in order to expand `multiple` confirms into single ones.
 #[derive(Default)]
 struct Published {
     count: u64,
@@ -157,14 +161,14 @@ impl Published {
         for tag in &settled {
             self.open.remove(tag);
         }
-        let told = settled.iter().map(|tag| format!("{what} {tag}"));
-        told.collect()
+        let lines = settled.iter().map(|tag| format!("{what} {tag}"));
+        lines.collect()
     }
 }
 
-/// How the address of a publish is told: no two brokers write those of channels alike.
+/// Normalises a routing key, because direct reply-to addresses differ between brokers.
 fn address(to: &str) -> &str {
-    let direct = to.starts_with(DIRECT_REPLY);
+    let direct = to.starts_with(DIRECT_REPLY_PREFIX);
     if direct { "the channel that asked" } else { to }
 }
 

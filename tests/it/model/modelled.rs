@@ -1,15 +1,15 @@
-//! A client of the model: asks, lets time pass until nothing more happens, and tells what it saw.
+//! Runs script steps against the broker model and collects the observations.
 
 use super::broker::declaration::{Arguments, Kind};
-use super::broker::method::{ChannelId, ConnectionId, Reply, Request, Verdict};
+use super::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply, Request};
 use super::broker::{Broker, Input, Settings, Time};
 use super::claims::publish;
 use super::random::Random;
-use super::{Published, Step, Trouble, address};
+use super::{Fault, Published, Step, address};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Nothing is awaited that takes longer than this of itself.
+/// The virtual time for which each step collects observations.
 const QUIET: Duration = Duration::from_secs(3);
 
 /// How long the broker is down.
@@ -18,12 +18,12 @@ const DOWN: Duration = Duration::from_secs(1);
 pub struct Modelled {
     broker: Broker,
     now: Time,
-    /// The least time between two steps.
+    /// The virtual time between two steps.
     pub quiet: Duration,
     clients: BTreeMap<ChannelId, ConnectionId>,
     published: BTreeMap<ConnectionId, Published>,
-    /// Where those want their answer whose messages a client holds.
-    askers: BTreeMap<(ChannelId, u64), String>,
+    /// The reply address of each delivery, by client and delivery tag.
+    reply_addresses: BTreeMap<(ChannelId, u64), String>,
 }
 
 impl Modelled {
@@ -34,35 +34,35 @@ impl Modelled {
             quiet: QUIET,
             clients: BTreeMap::new(),
             published: BTreeMap::new(),
-            askers: BTreeMap::new(),
+            reply_addresses: BTreeMap::new(),
         }
     }
 
-    /// There is a plain queue of this name.
-    pub fn make_known(&mut self, queue: &str) {
+    /// Creates a classic queue without arguments.
+    pub fn add_existing_queue(&mut self, queue: &str) {
         let none = Arguments::default();
-        self.broker.make_queue(queue, Kind::Classic, none);
+        self.broker.create_queue(queue, Kind::Classic, none);
     }
 
-    /// Runs a step, and tells what all clients observed until nothing more happened.
+    /// Runs a step and returns the observations of all clients.
     pub fn run(&mut self, step: &Step) -> Vec<String> {
         match step {
-            Step::Ask(client, request) => self.ask(*client, request.clone()),
-            Step::Answer(client, tag) => {
-                let to = self.askers[&(*client, *tag)].clone();
-                self.ask(*client, publish(&to, super::ANSWER));
+            Step::Send(client, request) => self.send(*client, request.clone()),
+            Step::Reply(client, tag) => {
+                let to = self.reply_addresses[&(*client, *tag)].clone();
+                self.send(*client, publish(&to, super::REPLY_BODY));
             }
-            Step::Leave(client) => {
+            Step::Disconnect(client) => {
                 if let Some(id) = self.clients.remove(client) {
                     self.broker.receive(id, Input::End);
                 }
             }
-            Step::Trouble(trouble) => self.trouble(*trouble),
+            Step::Fault(fault) => self.fault(*fault),
         }
         self.wait()
     }
 
-    fn ask(&mut self, client: ChannelId, request: Request) {
+    fn send(&mut self, client: ChannelId, request: Request) {
         let broker = &mut self.broker;
         let id = *self.clients.entry(client).or_insert_with(|| {
             let id = broker.open().unwrap();
@@ -75,19 +75,19 @@ impl Modelled {
         self.broker.receive(id, Input::Request(1, request));
     }
 
-    fn trouble(&mut self, trouble: Trouble) {
-        match trouble {
-            Trouble::Killed => {
+    fn fault(&mut self, fault: Fault) {
+        match fault {
+            Fault::Killed => {
                 self.broker.kill();
                 self.clients.clear();
                 self.start();
             }
-            Trouble::Restarted => {
+            Fault::Restarted => {
                 self.broker.stop();
                 self.start();
             }
-            Trouble::Alarm => self.broker.raise_alarm(),
-            Trouble::AlarmOver => self.broker.clear_alarm(),
+            Fault::Alarm => self.broker.raise_alarm(),
+            Fault::AlarmOver => self.broker.clear_alarm(),
         }
     }
 
@@ -105,9 +105,9 @@ impl Modelled {
             for sent in self.broker.take_sent() {
                 let client = self.clients.iter().find(|(_, id)| **id == sent.connection);
                 let client = client.map_or(0, |(client, _)| *client);
-                self.note_asker(client, &sent.reply);
-                let told = self.describe(sent.connection, &sent.reply).into_iter();
-                seen.extend(told.map(|text| format!("{client}: {text}")));
+                self.record_reply_address(client, &sent.reply);
+                let observed = self.describe(sent.connection, &sent.reply).into_iter();
+                seen.extend(observed.map(|text| format!("{client}: {text}")));
                 if matches!(
                     sent.reply,
                     Reply::ChannelClosed { .. } | Reply::ConnectionClosed { .. }
@@ -125,15 +125,15 @@ impl Modelled {
         seen
     }
 
-    fn note_asker(&mut self, client: ChannelId, reply: &Reply) {
+    fn record_reply_address(&mut self, client: ChannelId, reply: &Reply) {
         if let Reply::Delivered { tag, task, .. } = reply {
             if let Some(to) = task.properties.reply_to() {
-                self.askers.insert((client, *tag), to.to_owned());
+                self.reply_addresses.insert((client, *tag), to.to_owned());
             }
         }
     }
 
-    /// What a client sees; none of what our client library keeps to itself.
+    /// Formats a reply, omitting those that amiquip does not expose.
     fn describe(&mut self, id: ConnectionId, reply: &Reply) -> Vec<String> {
         let text = match reply {
             Reply::Opened
@@ -146,16 +146,17 @@ impl Modelled {
             Reply::Confirmed {
                 tag,
                 multiple,
-                verdict,
+                confirm,
             } => {
-                let what = match verdict {
-                    Verdict::Ack => "acked",
-                    Verdict::Nack => "nacked",
+                let what = match confirm {
+                    ConfirmKind::Ack => "acked",
+                    ConfirmKind::Nack => "nacked",
                 };
                 let published = self.published.entry(id).or_default();
                 return published.settle(*tag, *multiple, what);
             }
-            // Not how many consumers: a quorum queue goes on to count one that still holds something.
+            // The consumer count is omitted: quorum queues include cancelled consumers that have
+            // unsettled deliveries.
             Reply::Declared { ready, .. } => format!("{ready} ready"),
             Reply::Deleted { messages } => format!("deleted with {messages}"),
             Reply::Returned {

@@ -1,7 +1,7 @@
-//! Answers straight to the channel that asked, and what becomes of them where nobody asks any more.
+//! Direct reply-to, including replies to requesters that have disconnected.
 
-use super::broker::method::{Publish, Request, Settle, Settlement};
-use super::broker::{ASKS, DIRECT_REPLY};
+use super::broker::method::{AckMode, Publish, Request, Settle};
+use super::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO};
 use super::claims::{confirms, consume, delete, durable, publish, settle};
 use super::{Comparison, Step};
 use crate::env::{shared, unique};
@@ -9,10 +9,10 @@ use std::rc::Rc;
 use work_queue::amqp::Properties;
 use work_queue::task::Task;
 
-/// A task whose sender wants the answer on the channel that it comes from.
-fn question(to: &str) -> Request {
+/// A task that requests a direct reply.
+fn rpc_request(to: &str) -> Request {
     let properties = Properties::persistent()
-        .with_reply_to(ASKS.to_owned())
+        .with_reply_to(DIRECT_REPLY_TO.to_owned())
         .with_correlation_id("1".to_owned());
     let body = b"question".to_vec().into();
     Request::Publish(Publish {
@@ -24,28 +24,28 @@ fn question(to: &str) -> Request {
 
 fn listen() -> Request {
     Request::Consume {
-        queue: ASKS.to_owned(),
+        queue: DIRECT_REPLY_TO.to_owned(),
         consumer: 7,
-        settlement: Settlement::ByTheBroker,
+        ack_mode: AckMode::Auto,
     }
 }
 
 #[test]
-fn answers_reach_the_channel_that_asked_as_long_as_it_is_there() {
+fn direct_replies_reach_the_requester_while_it_is_connected() {
     let queue = unique("model");
     let mut comparison = Comparison::new(shared());
     comparison.run([
         (1, durable(&queue, &super::claims::quorum())),
         (1, confirms()),
         (1, listen()),
-        (1, question(&queue)),
+        (1, rpc_request(&queue)),
         (2, confirms()),
         (2, consume(&queue, 1)),
     ]);
-    comparison.step(&Step::Answer(2, 1));
-    comparison.step(&Step::Leave(1));
-    comparison.step(&Step::Answer(2, 1));
-    // The one who answers goes on, whatever became of the answer.
+    comparison.step(&Step::Reply(2, 1));
+    comparison.step(&Step::Disconnect(1));
+    comparison.step(&Step::Reply(2, 1));
+    // The responder's channel stays usable after an undeliverable reply.
     comparison.run([
         (2, settle(1, false, Settle::Ack)),
         (2, publish(&queue, "x")),
@@ -54,22 +54,22 @@ fn answers_reach_the_channel_that_asked_as_long_as_it_is_there() {
 }
 
 #[test]
-fn an_answer_wanted_without_a_consumer_for_it_is_refused() {
+fn direct_reply_to_without_a_reply_consumer_is_refused() {
     let queue = unique("model");
     let mut comparison = Comparison::new(shared());
     comparison.run([
         (1, durable(&queue, &super::claims::quorum())),
         (1, confirms()),
-        (1, question(&queue)),
+        (1, rpc_request(&queue)),
     ]);
     comparison.run(delete(&[&queue]));
 }
 
 #[test]
-fn addresses_that_no_channel_ever_had() {
+fn malformed_direct_reply_addresses() {
     let mut comparison = Comparison::new(shared());
     for (client, end) in [(1, "nonsense"), (2, "g1h2AA.key"), (3, "")] {
-        let to = format!("{DIRECT_REPLY}{end}");
+        let to = format!("{DIRECT_REPLY_PREFIX}{end}");
         comparison.run([(client, confirms()), (client, publish(&to, "answer"))]);
     }
 }

@@ -1,24 +1,24 @@
-//! What the commands of a run do, by task.
+//! Simulated commands.
 
 use crate::random::Random;
 use std::time::Duration;
 use work_queue::worker::core::{ExitStatus, Outcome};
 
-/// What becomes of a task when it is run.
+/// How a task's command behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    Sound,
-    /// It fails every time.
+    Succeeds,
+    /// Always fails.
     Fails,
-    /// It fails so often, and then works.
+    /// Fails this many times, then succeeds.
     Flaky(u64),
-    /// It fails with a code that says that a retry cannot help.
+    /// Fails with a fatal exit code, which rules out retries.
     Fatal,
-    /// It kills its worker so often, and then works.
+    /// Crashes its worker this many times, then succeeds.
     Crashes(u64),
-    /// It takes minutes.
+    /// Succeeds after 20 to 150 seconds.
     Slow,
-    /// It is sound, and takes exactly this long.
+    /// Succeeds after exactly this duration.
     Takes(Duration),
 }
 
@@ -28,7 +28,7 @@ pub const FATAL: u8 = 65;
 impl Kind {
     pub fn pick(random: &mut Random) -> Self {
         match random.below(60) {
-            0..=31 => Self::Sound,
+            0..=31 => Self::Succeeds,
             32..=40 => Self::Fails,
             41..=50 => Self::Flaky(1 + random.below(3)),
             51..=53 => Self::Fatal,
@@ -38,15 +38,15 @@ impl Kind {
         }
     }
 
-    /// How long a run takes, and how it ends; `None`: it kills its worker. `before`: how often it
-    /// was run before, with an outcome where it is flaky.
+    /// Returns the duration and outcome of one run; no outcome means that the worker crashes.
+    /// `before` is the number of earlier runs.
     pub fn run(self, before: u64, random: &mut Random) -> (Duration, Option<Outcome>) {
-        let (least, most) = match self {
+        let (min, max) = match self {
             Self::Slow => (Duration::from_secs(20), Duration::from_secs(150)),
             _ => (Duration::from_micros(100), Duration::from_secs(2)),
         };
-        let took = random.between(least, most);
-        let ending = match self {
+        let took = random.between(min, max);
+        let status = match self {
             Self::Takes(took) => return (took, Some(ExitStatus::Exit(0).into())),
             Self::Fails => ExitStatus::Exit(1),
             Self::Flaky(times) if before < times => {
@@ -58,11 +58,11 @@ impl Kind {
             }
             Self::Fatal => ExitStatus::Exit(i32::from(FATAL)),
             Self::Crashes(times) if before < times => return (took, None),
-            Self::Sound | Self::Flaky(_) | Self::Crashes(_) | Self::Slow => ExitStatus::Exit(0),
+            Self::Succeeds | Self::Flaky(_) | Self::Crashes(_) | Self::Slow => ExitStatus::Exit(0),
         };
         let outcome = Outcome {
             stderr: b"said on stderr".to_vec(),
-            ..Outcome::from(ending)
+            ..Outcome::from(status)
         };
         (took, Some(outcome))
     }

@@ -1,5 +1,5 @@
-//! The processes of a run: senders and workers. Each joins the real cores to the world as the shells
-//! around them do, and nothing more.
+//! The simulated processes: senders and workers. Each connects the real cores to the simulated
+//! world, in place of the I/O layer.
 
 mod command;
 mod consuming;
@@ -9,36 +9,37 @@ mod side;
 mod worker;
 
 pub use command::Kind;
-pub use sender::{Mode, Order, Sender, SenderPlan};
+pub use sender::{Mode, PlannedTask, Sender, SenderPlan};
 pub use side::typed;
-pub use worker::{Host, Life, WorkerActor, WorkerPlan};
+pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan};
 
-use crate::broker::method::Reply as Said;
+use crate::broker::method::Reply as BrokerReply;
 use std::rc::Rc;
 use work_queue::base::{Fault, Kind as FaultKind, Reply};
 use work_queue::publisher::core::Content;
 use work_queue::task::Task;
 
-/// A message on its way through a publishing core.
+/// The payload of a message in the publisher core.
 #[derive(Clone, Debug)]
-pub struct Parcel(pub Rc<Task>);
+pub struct Payload(pub Rc<Task>);
 
-impl Content for Parcel {
+impl Content for Payload {
     fn task(&self) -> &Task {
         &self.0
     }
 }
 
-/// Why a channel was closed, as the wall around the client library tells it.
+/// The fault that the AMQP wrapper reports for a closed channel.
 fn channel_fault(code: u16, text: String) -> Fault {
     work_queue::base::refusal::explain(Reply { code, text })
 }
 
-/// Why a connection was closed, or that it is gone.
-fn connection_fault(said: Option<&Said>) -> Fault {
-    match said {
-        Some(Said::ConnectionClosed { code, text }) => {
-            let (code, text) = (*code, text.clone());
+/// The fault for a connection that the broker closed or that was lost.
+fn connection_fault(reply: Option<&BrokerReply>) -> Fault {
+    match reply {
+        Some(BrokerReply::ConnectionClosed { code, text }) => {
+            let code = *code;
+            let text = text.clone();
             let message = format!("the broker closed the connection: {text}");
             Fault::new(FaultKind::Lost, message).with_reply(Reply { code, text })
         }

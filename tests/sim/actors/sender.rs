@@ -1,10 +1,10 @@
-//! A model `new_task`: tasks of a list, sent one after the other.
+//! A simulated `new_task` that publishes a list of tasks in order.
 
 use super::publishing::{Output, Publishing, Results};
-use crate::fault::{RESULTS, SMALL};
-use crate::ledger::{Ledger, Make, Sent};
+use crate::fault::{RESULTS, SAFE_BODY_SIZE};
+use crate::ledger::{Ledger, Origin, Sent};
 use crate::sabotage::Sabotage;
-use crate::world::{ActorId, Happening, Line, Port, Rest, Wakes, World};
+use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use work_queue::publisher::core::{Config, Destination, Scope, Size, Upkeep};
 use work_queue::queues::{Care, Declare, QueueType, WorkQueue};
 use work_queue::task::Task;
 
-/// How tasks are handed to the core.
+/// How tasks are submitted to the publisher core.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// When it has room for one, as from a file.
+    /// Whenever the core has room, as when reading a file.
     AsRoomAllows,
-    /// All at once.
+    /// Without waiting for room.
     AllAtOnce,
 }
 
 /// A task to be sent.
 #[derive(Clone, Debug)]
-pub struct Order {
-    /// Its number in the ledger.
+pub struct PlannedTask {
+    /// The task's key in the ledger.
     pub key: usize,
     pub task: Rc<Task>,
     pub to: Destination,
 }
 
-/// What a sender does.
+/// A sender's settings and tasks.
 #[derive(Clone, Debug)]
 pub struct SenderPlan {
     pub mode: Mode,
@@ -39,23 +39,23 @@ pub struct SenderPlan {
     pub queue_type: Option<QueueType>,
     pub waits: bool,
     pub care: Care,
-    pub orders: Vec<Order>,
+    pub planned_tasks: Vec<PlannedTask>,
     /// The pause between two tasks.
     pub pause: Duration,
 }
 
-/// A model `new_task`.
+/// A simulated `new_task`.
 pub struct Sender {
     publishing: Publishing,
     plan: SenderPlan,
     port: Port,
-    left: VecDeque<Order>,
+    left: VecDeque<PlannedTask>,
     next_number: u64,
-    /// What was handed to the core and has no verdict, by number.
-    open: BTreeMap<u64, Order>,
+    /// Submitted tasks that await a publish outcome, by message number.
+    open: BTreeMap<u64, PlannedTask>,
     next_at: Duration,
     wakes: Wakes,
-    /// It will not send anything more.
+    /// The sender has exited.
     pub is_over: bool,
 }
 
@@ -63,8 +63,8 @@ impl Sender {
     pub fn new(plan: SenderPlan, actor: ActorId, queue: &str, world: &mut World) -> Self {
         let port = Port {
             actor,
-            life: 0,
-            line: Line::Publishing,
+            generation: 0,
+            role: Role::Publishing,
         };
         let config = config(&plan, queue);
         let results = if plan.waits {
@@ -73,14 +73,14 @@ impl Sender {
             Results::Unwanted
         };
         let mut publishing = Publishing::new(config, (port, plan.rate), results, world);
-        for order in &plan.orders {
-            publishing.core.prepare(&order.to);
+        for planned in &plan.planned_tasks {
+            publishing.core.prepare(&planned.to);
         }
-        world.happen(world.now, port, Happening::Starts);
+        world.notify(world.now, port, ActorEvent::Starts);
         Self {
             publishing,
             port,
-            left: plan.orders.iter().cloned().collect(),
+            left: plan.planned_tasks.iter().cloned().collect(),
             plan,
             next_number: 0,
             open: BTreeMap::new(),
@@ -90,15 +90,15 @@ impl Sender {
         }
     }
 
-    pub fn happen(&mut self, world: &mut World, ledger: &mut Ledger, happening: Happening) {
+    pub fn handle(&mut self, world: &mut World, ledger: &mut Ledger, event: ActorEvent) {
         if self.is_over {
             return;
         }
-        self.publishing.happen(world, happening);
+        self.publishing.handle(world, event);
         loop {
             let mut changed = self.drive(world, ledger);
             changed |= self.feed(world);
-            // To ask for room may have begun a question to the broker.
+            // Checking for room may have queued a request to the broker.
             changed |= self.drive(world, ledger);
             if !changed || self.is_over {
                 break;
@@ -109,7 +109,7 @@ impl Sender {
         }
     }
 
-    /// Lets the core go on. Whether it decided anything.
+    /// Drives the core and returns whether it produced any output.
     fn drive(&mut self, world: &mut World, ledger: &mut Ledger) -> bool {
         let outputs = self.publishing.drive(world);
         let decided = !outputs.is_empty();
@@ -119,27 +119,28 @@ impl Sender {
         decided
     }
 
-    /// Hands over what may be.
+    /// Submits the tasks that are due and fit. Returns whether there were any.
     fn feed(&mut self, world: &mut World) -> bool {
         let mut fed = false;
-        while let Some(order) = self.left.front() {
+        while let Some(planned) = self.left.front() {
             if self.next_at > world.now {
                 self.wakes.wake_at(world, self.port, self.next_at);
                 break;
             }
             let now = world.instant();
             if self.plan.mode == Mode::AsRoomAllows
-                && !self.publishing.core.has_room(&order.to, now)
+                && !self.publishing.core.has_room(&planned.to, now)
             {
                 break;
             }
-            let Some(order) = self.left.pop_front() else {
+            let Some(planned) = self.left.pop_front() else {
                 break;
             };
             self.next_number += 1;
             self.next_at = world.now + self.plan.pause;
-            let (to, task) = (order.to.clone(), Rc::clone(&order.task));
-            self.open.insert(self.next_number, order);
+            let to = planned.to.clone();
+            let task = Rc::clone(&planned.task);
+            self.open.insert(self.next_number, planned);
             self.publishing.send(world, self.next_number, to, task);
             fed = true;
         }
@@ -149,7 +150,7 @@ impl Sender {
     fn take(&mut self, world: &mut World, ledger: &mut Ledger, output: Output) {
         match output {
             Output::Confirmed { number, .. } => {
-                self.verdict(world, ledger, number, Sent::Confirmed);
+                self.publish_outcome(world, ledger, number, Sent::Confirmed);
             }
             Output::Refused {
                 number,
@@ -159,23 +160,23 @@ impl Sender {
                 world
                     .trace
                     .note(world.now, || format!("refused {number}: {fault}"));
-                let is_innocent = |order: &Order| {
-                    let task = &order.task;
-                    task.body.len() <= SMALL
+                let is_valid = |planned: &PlannedTask| {
+                    let task = &planned.task;
+                    task.body.len() <= SAFE_BODY_SIZE
                         && task.properties.reply_to().is_none_or(|to| to == RESULTS)
-                        && ledger.make(order.key) != Make::Large
+                        && ledger.origin(planned.key) != Origin::Large
                 };
-                if scope == Scope::Message && self.open.get(&number).is_some_and(is_innocent) {
-                    ledger.wrong(format!("message {number} is refused: {fault}"));
+                if scope == Scope::Message && self.open.get(&number).is_some_and(is_valid) {
+                    ledger.violation(format!("message {number} is refused: {fault}"));
                 }
                 let sent = match scope {
                     Scope::Message => Sent::Refused,
                     Scope::Destination => Sent::Unsent,
                 };
-                self.verdict(world, ledger, number, sent);
+                self.publish_outcome(world, ledger, number, sent);
             }
             Output::Withdrawn { number, .. } => {
-                ledger.wrong(format!("message {number} of a sender was withdrawn"));
+                ledger.violation(format!("message {number} of a sender was withdrawn"));
             }
             Output::Result(result) => self.result(world, ledger, &result),
             Output::GaveUp(fault) => {
@@ -183,23 +184,23 @@ impl Sender {
                     .trace
                     .note(world.now, || format!("{:?} gives up: {fault}", self.port));
                 for (number, ..) in self.publishing.core.take_unfinished() {
-                    self.verdict(world, ledger, number, Sent::Unsent);
+                    self.publish_outcome(world, ledger, number, Sent::Unsent);
                 }
-                for order in self.left.drain(..) {
-                    ledger.sent(order.key, Sent::Never, world.now);
+                for planned in self.left.drain(..) {
+                    ledger.sent(planned.key, Sent::Never, world.now);
                 }
                 self.end(world);
             }
         }
     }
 
-    fn verdict(&mut self, world: &mut World, ledger: &mut Ledger, number: u64, sent: Sent) {
-        if world.sabotage == Some(Sabotage::LosesVerdicts) && world.random.chance(10) {
+    fn publish_outcome(&mut self, world: &mut World, ledger: &mut Ledger, number: u64, sent: Sent) {
+        if world.sabotage == Some(Sabotage::LosesPublishOutcomes) && world.random.chance(10) {
             return;
         }
         match self.open.remove(&number) {
-            Some(order) => ledger.sent(order.key, sent, world.now),
-            None => ledger.wrong(format!("message {number} of a sender has two verdicts")),
+            Some(planned) => ledger.sent(planned.key, sent, world.now),
+            None => ledger.violation(format!("message {number} of a sender has two outcomes")),
         }
     }
 
@@ -207,10 +208,10 @@ impl Sender {
         let id = result.properties.correlation_id();
         let key = id.and_then(|id| id.parse().ok());
         let Some(key) = key else {
-            return ledger.wrong("a result without its task".to_owned());
+            return ledger.violation("a result without its task".to_owned());
         };
         ledger.answered(key, result);
-        let number = self.open.iter().find(|(_, order)| order.key == key);
+        let number = self.open.iter().find(|(_, planned)| planned.key == key);
         if let Some((number, _)) = number {
             let number = *number;
             self.publishing.answered(world, number);
@@ -218,23 +219,23 @@ impl Sender {
     }
 
     fn end(&mut self, world: &mut World) {
-        // One that waits for results stays until the end of the run.
+        // A sender that waits for results stays connected until the run ends.
         if !self.plan.waits {
-            self.publishing.end(world, Rest::All);
+            self.publishing.end(world, InFlight::All);
         }
         self.is_over = !self.plan.waits;
     }
 
-    /// Whether all that it sent has its verdict.
+    /// Whether every task has a publish outcome.
     pub fn is_done(&self) -> bool {
         self.left.is_empty() && self.open.is_empty()
     }
 
-    /// What has no verdict, for people.
+    /// Describes the tasks without a publish outcome, for failure reports.
     pub fn unfinished(&self) -> String {
-        let open: Vec<usize> = self.open.values().map(|order| order.key).collect();
+        let open: Vec<usize> = self.open.values().map(|planned| planned.key).collect();
         format!(
-            "{} not handed over, without a verdict: {open:?}",
+            "{} not submitted, without an outcome: {open:?}",
             self.left.len()
         )
     }
@@ -255,7 +256,7 @@ fn config(plan: &SenderPlan, queue: &str) -> Config {
     }
 }
 
-/// The work queue as both commands want it.
+/// The work queue as both commands declare it.
 pub fn work_queue(name: &str, queue_type: Option<QueueType>) -> WorkQueue {
     WorkQueue {
         name: name.parse().unwrap(),

@@ -1,9 +1,9 @@
-//! What is asked on channels of its own, not on the one that is published on: a refusal closes the
-//! channel, and must not touch the others.
+//! Queue declarations on separate channels. A refusal closes its channel, which must not affect
+//! publishing.
 
 use super::channel_fault;
 use crate::broker::Time;
-use crate::broker::declaration::{Answer, Arguments, Declaration, Value, Wish};
+use crate::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode, Value};
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::world::World;
 use std::collections::BTreeMap;
@@ -12,24 +12,24 @@ use work_queue::amqp::{Argument, QueueArguments};
 use work_queue::base::Fault;
 use work_queue::queues::{Ask, What};
 
-/// How long a request may take before the connection is given up.
-pub const RPC_LIMIT: Duration = Duration::from_secs(30);
+/// How long a request may take before the connection is dropped.
+pub const RPC_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The questions under way, by channel: the number of each, and when it has taken too long.
+/// The number and deadline of each pending request, by channel.
 #[derive(Default)]
-pub struct Side(BTreeMap<ChannelId, (u64, Time)>);
+pub struct SideChannels(BTreeMap<ChannelId, (u64, Time)>);
 
-impl Side {
+impl SideChannels {
     pub fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// When a question has taken too long.
+    /// When the earliest pending request times out.
     pub fn deadline(&self) -> Option<Time> {
         self.0.values().map(|(_, deadline)| *deadline).min()
     }
 
-    /// Asks on a new channel.
+    /// Sends a declaration on a new channel.
     pub fn ask(
         &mut self,
         world: &mut World,
@@ -37,22 +37,22 @@ impl Side {
         number: u64,
         ask: Ask,
     ) {
-        let wish = match &ask.what {
-            What::Look => Wish::Passive,
-            What::Declare(arguments) | What::Make(arguments) => wish(arguments),
+        let declare_kind = match &ask.what {
+            What::Look => DeclareKind::Passive,
+            What::Declare(arguments) | What::Make(arguments) => declare_kind(arguments),
         };
         world.send(wire, channel, Request::Open);
         let declaration = Declaration {
             queue: ask.queue,
-            wish,
-            answer: Answer::Wanted,
+            declare_kind,
+            reply_mode: ReplyMode::Wanted,
         };
         world.send(wire, channel, Request::Declare(declaration));
-        self.0.insert(channel, (number, world.now + RPC_LIMIT));
+        self.0.insert(channel, (number, world.now + RPC_TIMEOUT));
     }
 
-    /// What the broker says on one of these channels: the question's number, and its answer.
-    pub fn heard(
+    /// Handles a reply on a side channel. Returns the number and result of the completed request.
+    pub fn on_reply(
         &mut self,
         world: &mut World,
         (wire, channel): (ConnectionId, ChannelId),
@@ -71,8 +71,8 @@ impl Side {
     }
 }
 
-/// A declaration with these arguments.
-pub fn wish(arguments: &QueueArguments) -> Wish {
+/// A durable declaration with `arguments`.
+pub fn declare_kind(arguments: &QueueArguments) -> DeclareKind {
     let arguments = arguments.0.iter().map(|(name, value)| {
         let value = match value {
             Argument::Text(text) => Value::Text(text.clone()),
@@ -81,10 +81,10 @@ pub fn wish(arguments: &QueueArguments) -> Wish {
         };
         ((*name).to_owned(), value)
     });
-    Wish::Durable(Arguments(arguments.collect()))
+    DeclareKind::Durable(Arguments(arguments.collect()))
 }
 
-/// The arguments of a queue of this type, if one is stated.
+/// Queue arguments that set `x-queue-type` to `kind`, if given.
 pub fn typed(kind: Option<&str>) -> Arguments {
     let none = Arguments::default();
     kind.map_or(none.clone(), |kind| none.with_text("x-queue-type", kind))

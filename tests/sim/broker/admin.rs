@@ -1,4 +1,4 @@
-//! What an administrator does and sees, and what a test looks at.
+//! Administrative operations, and inspection for tests.
 
 use super::declaration::{Arguments, Kind};
 use super::queue::{Lost, Queue};
@@ -11,17 +11,17 @@ impl Broker {
         self.now
     }
 
-    /// Makes a queue as another client did long ago.
-    pub fn make_queue(&mut self, name: &str, kind: Kind, arguments: Arguments) {
-        self.make(name, kind, arguments, None);
+    /// Creates a queue that predates the simulation.
+    pub fn create_queue(&mut self, name: &str, kind: Kind, arguments: Arguments) {
+        self.create(name, kind, arguments, None);
     }
 
-    /// Deletes a queue with all that is in it.
+    /// Deletes a queue and its messages.
     pub fn delete_queue(&mut self, name: &str) {
         self.remove(name);
     }
 
-    /// A policy: the queue of this name refuses beyond this many messages.
+    /// Sets or clears a policy that rejects publishes beyond `limit` messages.
     pub fn limit_length(&mut self, name: &str, limit: Option<u64>) {
         match limit {
             Some(limit) => self.policies.insert(name.to_owned(), limit),
@@ -33,7 +33,7 @@ impl Broker {
         self.queues.keys().map(String::as_str)
     }
 
-    /// How many messages of a queue are ready, or on their way to another one.
+    /// The number of messages that are ready or being dead-lettered.
     pub fn stored(&self, name: &str) -> usize {
         self.queues.get(name).map_or(0, |queue| queue.ready.len())
     }
@@ -42,7 +42,7 @@ impl Broker {
         self.queues.get(name).map(|queue| queue.state)
     }
 
-    /// What is ready in a queue, in its order.
+    /// A queue's ready messages, in order.
     pub fn messages(&self, name: &str) -> Vec<Rc<Task>> {
         let ready = self.queues.get(name).map(|queue: &Queue| &queue.ready);
         let messages = ready.into_iter().flat_map(|ready| ready.values());
@@ -58,12 +58,12 @@ impl Broker {
         channels.map(|channel| channel.unsettled.len()).sum()
     }
 
-    /// What was lost because its queue was made just before the broker was killed.
+    /// Takes the messages lost because their queue was created just before the broker was killed.
     pub fn take_lost(&mut self) -> Vec<Lost> {
         std::mem::take(&mut self.lost)
     }
 
-    /// What quorum queues dropped, because it came back too often.
+    /// Takes the messages that quorum queues dropped at their delivery limit.
     pub fn take_dropped(&mut self) -> Vec<Rc<Task>> {
         std::mem::take(&mut self.dropped)
     }

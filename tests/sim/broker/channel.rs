@@ -1,28 +1,27 @@
-//! A channel: what it published, what it was handed.
+//! Channel state: confirms, consumers and unsettled deliveries.
 
 use super::Time;
 use super::confirms::Confirms;
 use super::message::Message;
-use super::method::{ConsumerTag, Reply, Settlement};
+use super::method::{AckMode, ConsumerTag, Reply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An open channel.
 #[derive(Debug, Default)]
 pub struct Channel {
-    /// In confirm mode.
+    /// Present if the channel is in confirm mode.
     pub confirms: Option<Confirms>,
-    /// For consumers to come; 0 is unlimited.
+    /// The prefetch count for new consumers; 0 is unlimited.
     pub prefetch: u16,
     pub consumers: BTreeMap<ConsumerTag, Consumer>,
-    /// What was handed out and is not settled, by delivery tag.
+    /// Unsettled deliveries, by delivery tag.
     pub unsettled: BTreeMap<u64, Unsettled>,
-    /// Tags that were taken away from their consumer: settling them late is no mistake.
-    pub lapsed: BTreeSet<u64>,
-    /// The consumer of answers to what is published here.
+    /// Tags of revoked deliveries. Settling one of them is not an error.
+    pub revoked: BTreeSet<u64>,
+    /// The channel's direct reply-to consumer.
     pub direct: Option<ConsumerTag>,
-    /// Deliveries that the queue has made, and the channel has yet to send: it answers a request
-    /// first that it is busy with.
-    pub mailbox: Vec<Reply>,
+    /// Deliveries that the channel has not sent yet. A reply to a request can overtake them.
+    pub buffered: Vec<Reply>,
     delivered: u64,
 }
 
@@ -31,8 +30,8 @@ pub struct Channel {
 pub struct Consumer {
     pub queue: String,
     pub prefetch: u16,
-    pub settlement: Settlement,
-    /// How many of its deliveries are unsettled, as the broker counts.
+    pub ack_mode: AckMode,
+    /// The broker's count of this consumer's unsettled deliveries.
     pub held: i32,
 }
 
@@ -40,18 +39,16 @@ pub struct Consumer {
 #[derive(Debug)]
 pub struct Unsettled {
     pub queue: String,
-    /// None: it was fetched.
+    /// `None` for a message fetched with `basic.get`.
     pub consumer: Option<ConsumerTag>,
     pub message: Message,
     pub since: Time,
 }
 
 impl Consumer {
-    /// Whether it is handed another message.
+    /// Whether the prefetch count allows another delivery.
     pub fn has_room(&self) -> bool {
-        self.prefetch == 0
-            || self.settlement == Settlement::ByTheBroker
-            || self.held < i32::from(self.prefetch)
+        self.prefetch == 0 || self.ack_mode == AckMode::Auto || self.held < i32::from(self.prefetch)
     }
 }
 
@@ -62,7 +59,7 @@ impl Channel {
         self.delivered
     }
 
-    /// Takes out what an acknowledgement names. None: it names nothing that is there.
+    /// Removes the deliveries that an ack or nack covers. Returns `None` for an unknown tag.
     pub fn take(&mut self, tag: u64, multiple: bool) -> Option<Vec<Unsettled>> {
         if !multiple {
             return Some(vec![self.unsettled.remove(&tag)?]);
@@ -78,20 +75,20 @@ impl Channel {
         Some(taken.into_values().collect())
     }
 
-    /// Takes away all that came from `queue`.
+    /// Revokes all deliveries from `queue`.
     pub fn take_all_of(&mut self, queue: &str) -> Vec<Unsettled> {
         let tags = self.unsettled.iter();
         let tags: Vec<u64> = tags
             .filter(|(_, held)| held.queue == queue)
             .map(|(tag, _)| *tag)
             .collect();
-        self.lapsed.extend(&tags);
+        self.revoked.extend(&tags);
         tags.iter()
             .filter_map(|tag| self.unsettled.remove(tag))
             .collect()
     }
 
-    /// A consumer may be handed one more.
+    /// Frees one place in the consumer's prefetch window.
     pub fn release(&mut self, consumer: ConsumerTag) {
         if let Some(consumer) = self.consumers.get_mut(&consumer) {
             consumer.held -= 1;

@@ -1,15 +1,15 @@
-//! Publisher confirms of one channel, joined and reordered as RabbitMQ does.
+//! Publisher confirms of one channel, coalesced and reordered as in RabbitMQ.
 
-use super::method::{Reply, Verdict};
+use super::method::{ConfirmKind, Reply};
 use std::collections::BTreeSet;
 
-/// What was published on a channel in confirm mode, and not yet confirmed.
+/// The outstanding confirms of a channel.
 #[derive(Debug, Default)]
 pub struct Confirms {
     published: u64,
     unconfirmed: BTreeSet<u64>,
-    /// Settled, and not told yet.
-    settled: Vec<(u64, Verdict)>,
+    /// Confirms that are decided but not sent yet.
+    settled: Vec<(u64, ConfirmKind)>,
 }
 
 impl Confirms {
@@ -20,35 +20,36 @@ impl Confirms {
         self.published
     }
 
-    pub fn settle(&mut self, tag: u64, verdict: Verdict) {
+    pub fn settle(&mut self, tag: u64, confirm: ConfirmKind) {
         if self.unconfirmed.remove(&tag) {
-            self.settled.push((tag, verdict));
+            self.settled.push((tag, confirm));
         }
     }
 
-    /// What is told now: first the confirmed, then the refused; of both what lies below all that is
-    /// undecided or decided otherwise with one `multiple`, the rest one by one.
-    pub fn tell(&mut self) -> Vec<Reply> {
+    /// Returns the decided confirms, acks before nacks. In each group, one `multiple` frame covers
+    /// the tags below every undecided tag and every tag of the other group. The rest go singly.
+    pub fn take_replies(&mut self) -> Vec<Reply> {
         let mut settled = std::mem::take(&mut self.settled);
         settled.sort_unstable_by_key(|(tag, _)| *tag);
-        let of = |verdict: Verdict| {
-            let tags = settled.iter().filter(move |(_, found)| *found == verdict);
+        let of = |confirm: ConfirmKind| {
+            let tags = settled.iter().filter(move |(_, found)| *found == confirm);
             tags.map(|(tag, _)| *tag).collect::<Vec<u64>>()
         };
-        let (acked, nacked) = (of(Verdict::Ack), of(Verdict::Nack));
+        let acked = of(ConfirmKind::Ack);
+        let nacked = of(ConfirmKind::Nack);
         let mut replies = match acked[..] {
             [tag] => vec![Reply::Confirmed {
                 tag,
                 multiple: false,
-                verdict: Verdict::Ack,
+                confirm: ConfirmKind::Ack,
             }],
-            _ => self.joined(&acked, Verdict::Ack, nacked.first()),
+            _ => self.coalesced(&acked, ConfirmKind::Ack, nacked.first()),
         };
-        replies.extend(self.joined(&nacked, Verdict::Nack, acked.first()));
+        replies.extend(self.coalesced(&nacked, ConfirmKind::Nack, acked.first()));
         replies
     }
 
-    fn joined(&self, tags: &[u64], verdict: Verdict, otherwise: Option<&u64>) -> Vec<Reply> {
+    fn coalesced(&self, tags: &[u64], confirm: ConfirmKind, otherwise: Option<&u64>) -> Vec<Reply> {
         let undecided = self.unconfirmed.first().copied().unwrap_or(u64::MAX);
         let cutoff = otherwise.map_or(undecided, |tag| undecided.min(*tag));
         let (joint, single) = tags.split_at(tags.partition_point(|tag| *tag < cutoff));
@@ -57,7 +58,7 @@ impl Confirms {
         let confirmed = |(tag, multiple)| Reply::Confirmed {
             tag,
             multiple,
-            verdict,
+            confirm,
         };
         joint.into_iter().chain(single).map(confirmed).collect()
     }

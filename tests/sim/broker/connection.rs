@@ -1,7 +1,7 @@
-//! Connections: opening, requests in their order, blocking, the end.
+//! Connections: opening, request ordering, blocking and closing.
 
 use super::channel::Channel;
-use super::method::{Answer, ChannelId, ConnectionId, Reply, Request};
+use super::method::{ChannelId, ConnectionId, Reply, ReplyMode, Request};
 use super::{Alarm, Broker, Power};
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,15 +9,14 @@ use std::collections::{BTreeMap, VecDeque};
 #[derive(Debug, Default)]
 pub struct Connection {
     pub channels: BTreeMap<ChannelId, Channel>,
-    /// It came over the connection and is not read, because the connection is blocked or the
-    /// broker frozen.
+    /// Input that is buffered while the connection is blocked or the broker is frozen.
     unread: VecDeque<Input>,
     flow: Flow,
-    /// Requests behind one that takes its time.
+    /// Requests queued behind a slow request, by channel.
     pub busy: BTreeMap<ChannelId, VecDeque<Request>>,
 }
 
-/// What comes over a connection.
+/// What the broker receives on a connection.
 #[derive(Clone, Debug)]
 pub enum Input {
     Request(ChannelId, Request),
@@ -29,12 +28,12 @@ pub enum Input {
 enum Flow {
     #[default]
     Running,
-    /// An alarm, and it has published.
+    /// The connection published during an alarm.
     Blocked,
 }
 
 impl Broker {
-    /// Accepts a connection. None: the broker is down, or hangs.
+    /// Accepts a connection. Returns `None` if the broker is down or frozen.
     pub fn open(&mut self) -> Option<ConnectionId> {
         if self.power != Power::On {
             return None;
@@ -45,7 +44,7 @@ impl Broker {
         Some(id)
     }
 
-    /// Something arrives.
+    /// Buffers input from a client and processes it if possible.
     pub fn receive(&mut self, id: ConnectionId, input: Input) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -72,13 +71,13 @@ impl Broker {
                         self.request(id, channel, request);
                         continue;
                     };
-                    // The header is read, and nothing behind it.
+                    // The broker stops reading after the content header.
                     connection.flow = Flow::Blocked;
                     if body > 0 {
                         let later = Input::Request(channel, request.clone());
                         connection.unread.push_front(later);
                     }
-                    self.say(id, 0, Reply::Blocked);
+                    self.send(id, 0, Reply::Blocked);
                     if body == 0 {
                         self.request(id, channel, request);
                     }
@@ -87,7 +86,7 @@ impl Broker {
         }
     }
 
-    /// All that arrived while nothing was read.
+    /// Processes the buffered input of all connections.
     pub(super) fn read_all(&mut self) {
         let ids: Vec<ConnectionId> = self.connections.keys().copied().collect();
         for id in ids {
@@ -95,14 +94,14 @@ impl Broker {
         }
     }
 
-    /// The alarm is over.
+    /// Unblocks all connections after an alarm.
     pub(super) fn unblock_all(&mut self) {
         let ids: Vec<ConnectionId> = self.connections.keys().copied().collect();
         for id in ids {
             if let Some(connection) = self.connections.get_mut(&id) {
                 if connection.flow == Flow::Blocked {
                     connection.flow = Flow::Running;
-                    self.say(id, 0, Reply::Unblocked);
+                    self.send(id, 0, Reply::Unblocked);
                     self.read(id);
                 }
             }
@@ -113,66 +112,66 @@ impl Broker {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        if let Some(behind) = connection.busy.get_mut(&channel) {
-            behind.push_back(request);
+        if let Some(queued) = connection.busy.get_mut(&channel) {
+            queued.push_back(request);
             return;
         }
         if matches!(request, Request::Open) {
             connection.channels.insert(channel, Channel::default());
-            self.say(id, channel, Reply::Opened);
+            self.send(id, channel, Reply::Opened);
             return;
         }
         if !connection.channels.contains_key(&channel) {
-            // The broker has closed it, and what was under way then is passed over.
+            // Requests in flight when the broker closed the channel are ignored.
             return;
         }
         match request {
             Request::Open => {}
             Request::Close => {
-                self.say(id, channel, Reply::Closed);
+                self.send(id, channel, Reply::Closed);
                 self.close_channel(id, channel);
             }
             Request::Declare(declaration) => self.declare(id, channel, &declaration),
             Request::Delete(queue) => self.delete(id, channel, &queue),
             Request::Purge(queue) => self.purge(id, channel, &queue),
-            Request::Confirms(answer) => self.confirms(id, channel, answer),
+            Request::Confirms(reply_mode) => self.confirms(id, channel, reply_mode),
             Request::Publish(publish) => self.publish(id, channel, &publish),
             Request::Prefetch(count) => {
                 if let Some(channel) = self.channel(id, channel) {
                     channel.prefetch = count;
                 }
-                self.say(id, channel, Reply::PrefetchSet);
+                self.send(id, channel, Reply::PrefetchSet);
             }
             Request::Consume {
                 queue,
                 consumer,
-                settlement,
-            } => self.consume(id, channel, &queue, consumer, settlement),
+                ack_mode,
+            } => self.consume(id, channel, &queue, consumer, ack_mode),
             Request::Cancel(consumer) => {
-                // It is the queue that answers, behind what it has handed out.
-                self.send_mail(id, channel);
+                // The queue sends `cancel-ok`, so it follows the queue's earlier deliveries.
+                self.flush_deliveries(id, channel);
                 self.cancel(id, channel, consumer);
             }
             Request::Get(queue) => self.get(id, channel, &queue),
             Request::Settle { tag, multiple, how } => self.settle(id, channel, tag, multiple, how),
         }
-        self.send_mail(id, channel);
+        self.flush_deliveries(id, channel);
     }
 
-    fn confirms(&mut self, id: ConnectionId, channel: ChannelId, answer: Answer) {
+    fn confirms(&mut self, id: ConnectionId, channel: ChannelId, reply_mode: ReplyMode) {
         if let Some(channel) = self.channel(id, channel) {
             channel.confirms.get_or_insert_default();
         }
-        if answer == Answer::Wanted {
-            self.say(id, channel, Reply::ConfirmsOn);
+        if reply_mode == ReplyMode::Wanted {
+            self.send(id, channel, Reply::ConfirmsOn);
         }
     }
 
-    /// A channel goes on after a request that took its time.
-    pub(super) fn go_on(&mut self, id: ConnectionId, channel: ChannelId) {
+    /// Resumes a channel after a slow request.
+    pub(super) fn resume_channel(&mut self, id: ConnectionId, channel: ChannelId) {
         let connection = self.connections.get_mut(&id);
-        let behind = connection.and_then(|connection| connection.busy.remove(&channel));
-        for request in behind.unwrap_or_default() {
+        let queued = connection.and_then(|connection| connection.busy.remove(&channel));
+        for request in queued.unwrap_or_default() {
             self.request(id, channel, request);
         }
     }
@@ -181,20 +180,20 @@ impl Broker {
         self.connections.get_mut(&id)?.channels.get_mut(&channel)
     }
 
-    /// Closes a channel for a reason that concerns it alone.
+    /// Closes a channel with a channel-level error.
     pub(super) fn refuse(&mut self, id: ConnectionId, channel: ChannelId, code: u16, text: String) {
-        self.say(id, channel, Reply::ChannelClosed { code, text });
+        self.send(id, channel, Reply::ChannelClosed { code, text });
         self.close_channel(id, channel);
     }
 
-    /// Closes a connection, telling why.
-    pub(super) fn throw_out(&mut self, id: ConnectionId, code: u16, text: &str) {
+    /// Closes a connection with a connection-level error.
+    pub(super) fn close_with_error(&mut self, id: ConnectionId, code: u16, text: &str) {
         let text = text.to_owned();
-        self.say(id, 0, Reply::ConnectionClosed { code, text });
+        self.send(id, 0, Reply::ConnectionClosed { code, text });
         self.end(id);
     }
 
-    /// A channel is gone: its consumers too, and what they held goes back.
+    /// Removes a channel and its consumers, and requeues its unsettled deliveries.
     pub(super) fn close_channel(&mut self, id: ConnectionId, channel: ChannelId) {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
@@ -211,14 +210,14 @@ impl Broker {
             if !touched.contains(&unsettled.queue) {
                 touched.push(unsettled.queue.clone());
             }
-            self.put_back(unsettled, None);
+            self.requeue(unsettled, None);
         }
         for queue in touched {
-            self.hand_out(&queue);
+            self.dispatch(&queue);
         }
     }
 
-    /// A connection is gone.
+    /// Removes a connection and its channels.
     pub(super) fn end(&mut self, id: ConnectionId) {
         let Some(connection) = self.connections.get(&id) else {
             return;
@@ -231,7 +230,7 @@ impl Broker {
     }
 }
 
-/// How long the body of a publish is.
+/// The body size, if `request` is a publish.
 fn body_of(request: &Request) -> Option<usize> {
     match request {
         Request::Publish(publish) => Some(publish.task.body.len()),

@@ -1,16 +1,16 @@
-//! Consumers: who is handed what.
+//! Consumers and message dispatch.
 
 use super::channel::{Consumer, Unsettled};
 use super::declaring::{home_down, no_queue};
-use super::message::{By, Message};
-use super::method::{ChannelId, ConnectionId, ConsumerTag, Reply, Settlement};
+use super::message::{DeliveryMethod, Message};
+use super::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Reply};
 use super::publishing::LEADER_TIMEOUT;
 use super::queue::{State, Subscriber};
 use super::timers::Due;
 use super::{Broker, Kind};
 use std::time::Duration;
 
-/// Where answers to what is published on a channel are consumed.
+/// The pseudo-queue from which a channel consumes direct replies.
 pub const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
 impl Broker {
@@ -20,13 +20,13 @@ impl Broker {
         channel: ChannelId,
         queue: &str,
         consumer: ConsumerTag,
-        settlement: Settlement,
+        ack_mode: AckMode,
     ) {
         if queue == DIRECT_REPLY_TO {
             if let Some(channel) = self.channel(id, channel) {
                 channel.direct = Some(consumer);
             }
-            self.say(id, channel, Reply::Consuming(consumer));
+            self.send(id, channel, Reply::Consuming(consumer));
             return;
         }
         let state = self.queues.get(queue).map(|queue| queue.state);
@@ -38,7 +38,7 @@ impl Broker {
                 return;
             }
             Some(State::Running | State::Electing) => {
-                self.subscribe(id, channel, queue, consumer, settlement);
+                self.subscribe(id, channel, queue, consumer, ack_mode);
                 return;
             }
         };
@@ -51,16 +51,16 @@ impl Broker {
         channel: ChannelId,
         queue: &str,
         consumer: ConsumerTag,
-        settlement: Settlement,
+        ack_mode: AckMode,
     ) {
-        self.say(id, channel, Reply::Consuming(consumer));
+        self.send(id, channel, Reply::Consuming(consumer));
         let Some(open) = self.channel(id, channel) else {
             return;
         };
         let state = Consumer {
             queue: queue.to_owned(),
             prefetch: open.prefetch,
-            settlement,
+            ack_mode,
             held: 0,
         };
         open.consumers.insert(consumer, state);
@@ -71,7 +71,7 @@ impl Broker {
                 consumer,
             });
         }
-        self.hand_out(queue);
+        self.dispatch(queue);
     }
 
     pub(super) fn cancel(&mut self, id: ConnectionId, channel: ChannelId, consumer: ConsumerTag) {
@@ -80,7 +80,7 @@ impl Broker {
         if let Some(cancelled) = cancelled {
             self.unsubscribe(id, channel, consumer, &cancelled.queue);
         }
-        self.say(id, channel, Reply::CancelOk(consumer));
+        self.send(id, channel, Reply::CancelOk(consumer));
     }
 
     pub(super) fn unsubscribe(
@@ -99,22 +99,22 @@ impl Broker {
         }
     }
 
-    /// The broker ends a consumer. What it holds stays with its channel.
+    /// Cancels a consumer from the broker's side. Its deliveries stay unsettled on the channel.
     pub(super) fn cancel_by_broker(&mut self, subscriber: Subscriber) {
         let Subscriber {
             connection,
             channel,
             consumer,
         } = subscriber;
-        self.send_mail(connection, channel);
+        self.flush_deliveries(connection, channel);
         let open = self.channel(connection, channel);
         if open.is_some_and(|open| open.consumers.remove(&consumer).is_some()) {
-            self.say(connection, channel, Reply::Cancelled(consumer));
+            self.send(connection, channel, Reply::Cancelled(consumer));
         }
     }
 
-    /// Hands out what is ready to consumers with room, each in its turn.
-    pub(super) fn hand_out(&mut self, name: &str) {
+    /// Delivers ready messages to consumers that have prefetch capacity.
+    pub(super) fn dispatch(&mut self, name: &str) {
         while let Some(subscriber) = self.next_subscriber(name) {
             let Some(queue) = self.queues.get_mut(name) else {
                 return;
@@ -127,8 +127,9 @@ impl Broker {
     }
 
     fn deliver(&mut self, name: &str, kind: Kind, message: Message, subscriber: Subscriber) {
-        let task = message.delivered(self.settings.series, kind, By::Delivery);
-        let (redelivered, serial) = (message.redelivered, message.serial);
+        let task = message.delivered(self.settings.series, kind, DeliveryMethod::Delivery);
+        let redelivered = message.redelivered;
+        let serial = message.serial;
         let since = self.now;
         let Subscriber {
             connection,
@@ -148,7 +149,7 @@ impl Broker {
         let Some(state) = open.consumers.get_mut(&consumer) else {
             return;
         };
-        if state.settlement == Settlement::ByTheClient {
+        if state.ack_mode == AckMode::Manual {
             state.held += 1;
             open.unsettled.insert(tag, held);
             self.watch_consumers();
@@ -160,33 +161,34 @@ impl Broker {
             task,
             serial,
         };
-        self.mail(connection, channel, delivered);
+        self.buffer_delivery(connection, channel, delivered);
     }
 
-    /// Hands a delivery to a channel, which sends it in a moment.
-    fn mail(&mut self, id: ConnectionId, channel: ChannelId, delivered: Reply) {
+    /// Passes a delivery to its channel, which may delay it briefly.
+    fn buffer_delivery(&mut self, id: ConnectionId, channel: ChannelId, delivered: Reply) {
         let later = Duration::from_micros(500);
         let is_busy = self.random.chance(20);
         let Some(open) = self.channel(id, channel) else {
             return;
         };
-        if is_busy || !open.mailbox.is_empty() {
-            open.mailbox.push(delivered);
-            self.timers.note(self.now + later, Due::Sends(id, channel));
+        if is_busy || !open.buffered.is_empty() {
+            open.buffered.push(delivered);
+            self.timers
+                .schedule(self.now + later, Due::FlushDeliveries(id, channel));
         } else {
-            self.say(id, channel, delivered);
+            self.send(id, channel, delivered);
         }
     }
 
-    pub(super) fn send_mail(&mut self, id: ConnectionId, channel: ChannelId) {
+    pub(super) fn flush_deliveries(&mut self, id: ConnectionId, channel: ChannelId) {
         let open = self.channel(id, channel);
-        let mail = open.map(|open| std::mem::take(&mut open.mailbox));
-        for delivered in mail.unwrap_or_default() {
-            self.say(id, channel, delivered);
+        let buffered = open.map(|open| std::mem::take(&mut open.buffered));
+        for delivered in buffered.unwrap_or_default() {
+            self.send(id, channel, delivered);
         }
     }
 
-    /// Who is handed the next message, if there is one.
+    /// Picks the consumer for the next ready message, if any.
     fn next_subscriber(&mut self, name: &str) -> Option<Subscriber> {
         let Self {
             queues,
@@ -199,7 +201,7 @@ impl Broker {
             return None;
         }
         if queue.consumers.len() > 1 {
-            // Whose turn it is differs between types and series, and nothing may rest on it.
+            // The order varies by queue type and broker version, so clients must not rely on it.
             let first = random.index(queue.consumers.len());
             queue.consumers.rotate_left(first);
         }

@@ -1,11 +1,11 @@
-//! The declaration of a queue, and whether it is that of the queue there is.
+//! Queue declarations and their equivalence check.
 
 use super::Series;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-/// The kinds of queue.
+/// A queue type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Classic,
@@ -41,25 +41,25 @@ impl fmt::Display for Value {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Declaration {
     pub queue: String,
-    pub wish: Wish,
-    /// Whether an answer is wanted.
-    pub answer: Answer,
+    pub declare_kind: DeclareKind,
+    /// Whether the client expects `declare-ok`.
+    pub reply_mode: ReplyMode,
 }
 
-/// What is declared.
+/// The kind of declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
-    /// Only to be there.
+pub enum DeclareKind {
+    /// Only checks that the queue exists.
     Passive,
-    /// To be durable, with these arguments.
+    /// Declares a durable queue with these arguments.
     Durable(Arguments),
-    /// Not to be durable.
+    /// Declares a non-durable queue.
     Transient,
 }
 
-/// Whether a request has an answer.
+/// Whether the client expects a reply to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum ReplyMode {
     Wanted,
     /// `nowait`
     Unwanted,
@@ -95,7 +95,7 @@ impl Arguments {
         }
     }
 
-    /// The type that is asked for, if one is.
+    /// The requested queue type, if any.
     pub fn kind(&self) -> Option<Kind> {
         match self.text("x-queue-type")? {
             "quorum" => Some(Kind::Quorum),
@@ -107,7 +107,7 @@ impl Arguments {
         self.number("x-message-ttl").map(Duration::from_millis)
     }
 
-    /// Where messages that expire go, by the default exchange.
+    /// The queue to which expired messages are dead-lettered through the default exchange.
     pub fn dead_letters_to(&self) -> Option<&str> {
         self.text("x-dead-letter-exchange")
             .filter(|exchange| exchange.is_empty())?;
@@ -118,7 +118,7 @@ impl Arguments {
         self.number("x-delivery-limit")
     }
 
-    /// How long the queue may become before it refuses.
+    /// The queue length beyond which publishes are rejected.
     pub fn max_length(&self) -> Option<u64> {
         self.text("x-overflow")
             .filter(|overflow| *overflow == "reject-publish")?;
@@ -139,8 +139,7 @@ const COMPARED: [&str; 9] = [
     "x-delivery-limit",
 ];
 
-/// Why a queue of type `kind` that was declared with `current` cannot be declared with `wanted`:
-/// RabbitMQ's words.
+/// RabbitMQ's error text if the `wanted` declaration conflicts with the `current` one.
 pub fn mismatch(
     queue: &str,
     (kind, current): (Kind, &Arguments),
@@ -149,17 +148,18 @@ pub fn mismatch(
 ) -> Option<String> {
     let values = |argument: &str| (wanted.0.get(argument), current.0.get(argument));
     if wanted_kind != kind {
-        // From 4.0 on a type that was not stated is that of the default.
-        let [received, there] = [wanted_kind, kind].map(|kind| Value::Text(kind.name().to_owned()));
+        // Since 4.0, an omitted type is reported as the default type.
+        let [received, existing] =
+            [wanted_kind, kind].map(|kind| Value::Text(kind.name().to_owned()));
         let values = match series {
             Series::V3_10 => values("x-queue-type"),
-            Series::V4_0 | Series::V4_3 => (Some(&received), Some(&there)),
+            Series::V4_0 | Series::V4_3 => (Some(&received), Some(&existing)),
         };
         return Some(inequivalent(queue, "x-queue-type", values));
     }
     let differs = |argument: &&str| {
-        let (received, there) = values(argument);
-        received != there
+        let (received, existing) = values(argument);
+        received != existing
     };
     let argument = COMPARED.into_iter().find(differs)?;
     Some(inequivalent(queue, argument, values(argument)))

@@ -1,6 +1,6 @@
 //! Declaring, deleting and purging queues.
 
-use super::declaration::{Answer, Arguments, Declaration, Kind, Wish, mismatch};
+use super::declaration::{Arguments, Declaration, DeclareKind, Kind, ReplyMode, mismatch};
 use super::method::{ChannelId, ConnectionId, Reply};
 use super::queue::{Queue, State};
 use super::timers::Due;
@@ -22,9 +22,10 @@ impl Broker {
         let Some(queue) = self.queues.get(&declaration.queue) else {
             return;
         };
-        let (ready, consumers) = (queue.len(), queue.subscribed() as u64);
-        if declaration.answer == Answer::Wanted {
-            self.say(id, channel, Reply::Declared { ready, consumers });
+        let ready = queue.len();
+        let consumers = queue.subscribed() as u64;
+        if declaration.reply_mode == ReplyMode::Wanted {
+            self.send(id, channel, Reply::Declared { ready, consumers });
         }
     }
 
@@ -34,29 +35,29 @@ impl Broker {
         declaration: &Declaration,
     ) -> Result<(), (u16, String)> {
         let name = &declaration.queue;
-        let there = self.queues.get(name);
-        let arguments = match &declaration.wish {
-            Wish::Passive => {
-                return match there {
+        let existing = self.queues.get(name);
+        let arguments = match &declaration.declare_kind {
+            DeclareKind::Passive => {
+                return match existing {
                     None => Err(no_queue(name)),
                     Some(queue) if queue.state == State::NodeDown => Err(home_down(name)),
                     Some(_) => Ok(()),
                 };
             }
-            Wish::Durable(arguments) => arguments,
-            Wish::Transient => return Err(not_durable(name)),
+            DeclareKind::Durable(arguments) => arguments,
+            DeclareKind::Transient => return Err(not_durable(name)),
         };
         if self.settings.permissions == Permissions::NoConfigure {
             return Err(self.forbidden("configure access", &format!("queue '{name}'")));
         }
         let kind = arguments.kind().unwrap_or(self.settings.default_type);
-        match there {
-            None => self.make(name, kind, arguments.clone(), Some((self.now, id))),
+        match existing {
+            None => self.create(name, kind, arguments.clone(), Some((self.now, id))),
             Some(queue) if queue.state == State::NodeDown => return Err(home_down(name)),
             Some(queue) => {
-                let there = (queue.kind, &queue.arguments);
+                let existing = (queue.kind, &queue.arguments);
                 let wanted = (kind, arguments);
-                if let Some(text) = mismatch(name, there, wanted, self.settings.series) {
+                if let Some(text) = mismatch(name, existing, wanted, self.settings.series) {
                     return Err((406, text));
                 }
             }
@@ -64,30 +65,30 @@ impl Broker {
         Ok(())
     }
 
-    /// Makes a queue.
-    pub(super) fn make(
+    /// Creates a queue.
+    pub(super) fn create(
         &mut self,
         name: &str,
         kind: Kind,
         arguments: Arguments,
-        made: Option<(Time, ConnectionId)>,
+        created: Option<(Time, ConnectionId)>,
     ) {
-        let queue = Queue::new(kind, arguments, made);
+        let queue = Queue::new(kind, arguments, created);
         self.queues.insert(name.to_owned(), queue);
     }
 
     pub(super) fn delete(&mut self, id: ConnectionId, channel: ChannelId, name: &str) {
-        /// Measured with 3.10.
+        /// How long it takes to delete a queue without a leader. Measured with 3.10.
         const WITHOUT_LEADER: Duration = Duration::from_secs(5);
         let state = self.queues.get(name).map(|queue| queue.state);
         let messages = self.remove(name);
-        self.say(id, channel, Reply::Deleted { messages });
+        self.send(id, channel, Reply::Deleted { messages });
         if state == Some(State::Dead) {
-            self.pause(id, channel, Due::GoesOn(id, channel), WITHOUT_LEADER);
+            self.pause(id, channel, Due::ResumeChannel(id, channel), WITHOUT_LEADER);
         }
     }
 
-    /// Removes a queue; its consumers are told. Returns how many messages were in it.
+    /// Removes a queue and cancels its consumers. Returns its message count.
     pub(super) fn remove(&mut self, name: &str) -> u64 {
         let Some(mut queue) = self.queues.remove(name) else {
             return 0;
@@ -102,10 +103,10 @@ impl Broker {
         if let Some(queue) = self.queues.get_mut(name) {
             queue.ready.clear();
         }
-        self.say(id, channel, Reply::Purged);
+        self.send(id, channel, Reply::Purged);
     }
 
-    /// A request takes its time: what comes behind it on its channel waits.
+    /// Blocks a channel during a slow request, and schedules `then` for its end.
     pub(super) fn pause(
         &mut self,
         id: ConnectionId,
@@ -115,7 +116,7 @@ impl Broker {
     ) {
         if let Some(connection) = self.connections.get_mut(&id) {
             connection.busy.insert(channel, VecDeque::new());
-            self.timers.note(self.now + after, then);
+            self.timers.schedule(self.now + after, then);
         }
     }
 

@@ -1,6 +1,6 @@
-//! Messages that expire, and reach the next queue at least once.
+//! Message expiry and at-least-once dead-lettering.
 
-use super::message::Stay;
+use super::message::Expiry;
 use super::method::Reply;
 use super::queue::Queue;
 use super::timers::Due;
@@ -8,31 +8,31 @@ use super::{Broker, Time};
 use std::time::Duration;
 
 impl Broker {
-    /// What happens of itself, at its time.
-    pub(super) fn happen(&mut self, at: Time, due: Due) {
+    /// Handles a timer that is due.
+    pub(super) fn on_timer(&mut self, at: Time, due: Due) {
         match due {
             Due::Decided {
                 connection,
                 channel,
                 tag,
-                verdict,
+                confirm,
                 stored,
-            } => self.decided((connection, channel), (tag, verdict), stored),
+            } => self.decided((connection, channel), (tag, confirm), stored),
             Due::Transferred { from, to } => self.transferred(&from, &to),
             Due::Expires(queue) => self.expire(&queue, at),
-            Due::Sends(id, channel) => self.send_mail(id, channel),
-            Due::GoesOn(id, channel) => self.go_on(id, channel),
+            Due::FlushDeliveries(id, channel) => self.flush_deliveries(id, channel),
+            Due::ResumeChannel(id, channel) => self.resume_channel(id, channel),
             Due::Fails(id) => {
                 if self.has(id) {
-                    self.throw_out(id, 541, "INTERNAL_ERROR");
+                    self.close_with_error(id, 541, "INTERNAL_ERROR");
                 }
             }
-            Due::LooksAtConsumers => self.look_at_consumers(),
+            Due::CheckConsumerTimeout => self.check_consumer_timeout(),
             Due::Elected(queue) => self.elected(&queue),
         }
     }
 
-    /// What has expired at the head of a queue goes on its way.
+    /// Dead-letters the expired messages at the head of a queue.
     fn expire(&mut self, name: &str, now: Time) {
         let Some(queue) = self.queues.get_mut(name) else {
             return;
@@ -46,31 +46,31 @@ impl Broker {
             if message.expires.is_none_or(|at| at > now) {
                 break;
             }
-            if message.stay != Stay::Leaving {
-                message.stay = Stay::Expired;
-                expired.push(message.place);
+            if message.expiry != Expiry::Transferring {
+                message.expiry = Expiry::Expired;
+                expired.push(message.position);
             }
         }
-        for place in expired {
-            if !self.takes(&target) {
-                let again = now + self.settings.transfers_again;
-                self.timers.note(again, Due::Expires(name.to_owned()));
+        for position in expired {
+            if !self.accepts(&target) {
+                let again = now + self.settings.dead_letter_retry;
+                self.timers.schedule(again, Due::Expires(name.to_owned()));
                 return;
             }
             let Some(queue) = self.queues.get_mut(name) else {
                 return;
             };
-            let Some(message) = queue.ready.get_mut(&place) else {
+            let Some(message) = queue.ready.get_mut(&position) else {
                 continue;
             };
-            message.stay = Stay::Leaving;
-            let copy = message.died_in(name);
+            message.expiry = Expiry::Transferring;
+            let copy = message.dead_lettered_from(name);
             let to = (target.clone(), self.put(&target, copy));
-            let from = (name.to_owned(), place);
+            let from = (name.to_owned(), position);
             let confirmed = Duration::from_micros(500 * (1 + self.random.below(20)));
             self.timers
-                .note(now + confirmed, Due::Transferred { from, to });
-            self.hand_out(&target);
+                .schedule(now + confirmed, Due::Transferred { from, to });
+            self.dispatch(&target);
         }
     }
 
@@ -84,15 +84,15 @@ impl Broker {
     }
 
     fn transferred(&mut self, from: &(String, u64), to: &(String, u64)) {
-        self.make_safe(&to.0, to.1);
+        self.persist(&to.0, to.1);
         let Some(queue) = self.queues.get_mut(&from.0) else {
             return;
         };
         queue.ready.remove(&from.1);
     }
 
-    /// Expiries of a queue that was there before the broker was started.
-    pub(super) fn note_expiries(&mut self) {
+    /// Reschedules the expiry timers after a broker restart.
+    pub(super) fn schedule_expiries(&mut self) {
         let queues: Vec<(String, Vec<Time>)> = self
             .queues
             .iter()
@@ -101,17 +101,18 @@ impl Broker {
         for (name, times) in queues {
             for at in times {
                 self.timers
-                    .note(at.max(self.now), Due::Expires(name.clone()));
+                    .schedule(at.max(self.now), Due::Expires(name.clone()));
             }
         }
     }
 
-    /// Ends every connection, telling why.
+    /// Closes every connection with code 320 and the reason `text`.
     pub fn close_all(&mut self, text: &str) {
         let ids: Vec<_> = self.connections.keys().copied().collect();
         for id in ids {
-            let (code, text) = (320, text.to_owned());
-            self.say(id, 0, Reply::ConnectionClosed { code, text });
+            let code = 320;
+            let text = text.to_owned();
+            self.send(id, 0, Reply::ConnectionClosed { code, text });
             self.end(id);
         }
     }

@@ -1,4 +1,4 @@
-//! A message in a queue, and what a broker writes into its headers.
+//! Queued messages and the headers that the broker adds.
 
 use super::declaration::Kind;
 use super::method::ConnectionId;
@@ -9,37 +9,37 @@ use work_queue::task::Task;
 /// A message in a queue, or delivered and not settled.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// What its sender published.
+    /// The body and properties as published.
     pub task: Rc<Task>,
-    /// Who published it; none: the broker itself.
+    /// The publisher's connection, or `None` if the broker dead-lettered the message.
     pub from: Option<ConnectionId>,
-    /// Tells it from all others, as long as it is in this queue.
+    /// Identifies the message while it is in this queue.
     pub serial: u64,
-    /// Its place in the queue: smaller ones are handed out first.
-    pub place: u64,
-    /// Whether it was handed out before.
+    /// The position in the queue; lower positions are delivered first.
+    pub position: u64,
+    /// Whether the message was delivered before.
     pub redelivered: bool,
-    /// How often it came back, as far as a quorum queue counts that.
-    pub returns: u64,
-    /// How often it was handed out before, which is told from 4.3 on.
+    /// The number of requeues that a quorum queue counts in `x-delivery-count`.
+    pub delivery_count: u64,
+    /// The number of earlier deliveries, reported in `x-acquired-count` since 4.3.
     pub acquired: u64,
-    /// The queues in which it expired, each with how often.
+    /// How often the message expired, by queue.
     pub deaths: Vec<(String, u64)>,
-    /// When it expires.
+    /// When the message expires.
     pub expires: Option<Time>,
-    /// Since when it is safe on disk, which its confirm tells.
-    pub safe: bool,
-    pub stay: Stay,
+    /// Whether the message is on disk, as its confirm guarantees.
+    pub is_persisted: bool,
+    pub expiry: Expiry,
 }
 
-/// Whether a message belongs to its queue.
+/// A message's progress through dead-lettering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stay {
-    Here,
-    /// No more: it waits for room in the next queue.
+pub enum Expiry {
+    Live,
+    /// The message has expired and waits for room in the target queue.
     Expired,
-    /// Its copy is on the way there.
-    Leaving,
+    /// The message was copied to the target queue, which has not confirmed it yet.
+    Transferring,
 }
 
 impl Message {
@@ -48,26 +48,26 @@ impl Message {
             task,
             from,
             serial: 0,
-            place: 0,
+            position: 0,
             redelivered: false,
-            returns: 0,
+            delivery_count: 0,
             acquired: 0,
             deaths: Vec::new(),
             expires: None,
-            safe: false,
-            stay: Stay::Here,
+            is_persisted: false,
+            expiry: Expiry::Live,
         }
     }
 
-    /// If its copy was on the way, that is forgotten.
-    pub fn is_back(&mut self) {
-        if self.stay == Stay::Leaving {
-            self.stay = Stay::Expired;
+    /// Forgets an unconfirmed transfer, so that it is repeated.
+    pub fn abort_transfer(&mut self) {
+        if self.expiry == Expiry::Transferring {
+            self.expiry = Expiry::Expired;
         }
     }
 
-    /// The same message as it arrives in the next queue when it has expired in `queue`.
-    pub fn died_in(&self, queue: &str) -> Self {
+    /// The copy that is dead-lettered when this message expires in `queue`.
+    pub fn dead_lettered_from(&self, queue: &str) -> Self {
         let mut copy = Self::new(Rc::clone(&self.task), None);
         copy.deaths.clone_from(&self.deaths);
         match copy.deaths.iter_mut().find(|(name, _)| name == queue) {
@@ -77,19 +77,20 @@ impl Message {
         copy
     }
 
-    /// What a client gets from a queue of this kind.
-    pub fn delivered(&self, series: Series, kind: Kind, by: By) -> Rc<Task> {
+    /// The message as a client receives it, with the broker's headers.
+    pub fn delivered(&self, series: Series, kind: Kind, by: DeliveryMethod) -> Rc<Task> {
         let counts = kind == Kind::Quorum;
-        // 3.10 tells those that fetch one even that it has never come back.
-        let tells_zero = by == By::Get && series == Series::V3_10;
-        let counted = counts && (self.returns > 0 || tells_zero);
+        // For `basic.get`, 3.10 sets `x-delivery-count` even if it is 0.
+        let reports_zero = by == DeliveryMethod::Get && series == Series::V3_10;
+        let counted = counts && (self.delivery_count > 0 || reports_zero);
         let acquired = counts && self.acquired > 0 && series >= Series::V4_3;
         if !counted && !acquired && self.deaths.is_empty() {
             return Rc::clone(&self.task);
         }
         let mut properties = self.task.properties.clone();
         if counted {
-            properties = properties.with_header("x-delivery-count", self.returns.to_string());
+            properties =
+                properties.with_header("x-delivery-count", self.delivery_count.to_string());
         }
         if acquired {
             properties = properties.with_header("x-acquired-count", self.acquired.to_string());
@@ -101,8 +102,8 @@ impl Message {
         Rc::new(Task { body, properties })
     }
 
-    /// The headers of a message that has expired. Their structure is not modelled, their size is:
-    /// the broker adds them to a header frame whose size it does not look at.
+    /// The headers of an expired message. Only their size is modelled, not their structure: the
+    /// broker adds them without checking the frame size limit.
     fn death_headers(&self, series: Series) -> Vec<(&'static str, String)> {
         const ENTRY: usize = 130;
         let Some((first, _)) = self.deaths.last() else {
@@ -129,10 +130,10 @@ impl Message {
     }
 }
 
-/// How a message is handed out.
+/// How a client receives a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum By {
-    /// To a consumer.
+pub enum DeliveryMethod {
+    /// `basic.deliver`
     Delivery,
     /// `basic.get`
     Get,

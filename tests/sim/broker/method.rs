@@ -1,43 +1,43 @@
-//! What goes over a connection, both ways.
+//! The AMQP methods that clients and the broker exchange.
 
-pub use super::declaration::Answer;
 use super::declaration::Declaration;
+pub use super::declaration::ReplyMode;
 use std::fmt;
 use std::rc::Rc;
 use work_queue::amqp::Properties;
 use work_queue::task::Task;
 
-/// A connection, as the broker numbers it.
+/// The broker's identifier for a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u32);
 
 /// A channel of a connection.
 pub type ChannelId = u16;
 
-/// A consumer's tag; it is the client who chooses it.
+/// A consumer tag, chosen by the client.
 pub type ConsumerTag = u32;
 
-/// What a client asks for on a channel.
+/// A method that a client sends on a channel.
 #[derive(Clone, Debug)]
 pub enum Request {
     Open,
     Close,
-    /// `queue.declare`, of a durable queue or passive.
+    /// `queue.declare`
     Declare(Declaration),
     Delete(String),
     Purge(String),
     /// `confirm.select`
-    Confirms(Answer),
+    Confirms(ReplyMode),
     Publish(Publish),
-    /// `basic.qos`, for consumers to come; 0 is unlimited.
+    /// `basic.qos` for new consumers; 0 is unlimited.
     Prefetch(u16),
     Consume {
         queue: String,
         consumer: ConsumerTag,
-        settlement: Settlement,
+        ack_mode: AckMode,
     },
     Cancel(ConsumerTag),
-    /// `basic.get` of a message that is to be acknowledged.
+    /// `basic.get` with manual acknowledgement.
     Get(String),
     Settle {
         tag: u64,
@@ -46,7 +46,7 @@ pub enum Request {
     },
 }
 
-/// A message on its way to a queue, by the default exchange.
+/// A message published through the default exchange.
 #[derive(Clone)]
 pub struct Publish {
     pub to: String,
@@ -55,9 +55,10 @@ pub struct Publish {
 }
 
 impl Publish {
-    /// With nothing but a body.
+    /// A persistent, mandatory message with no other properties.
     pub fn plain(to: &str, body: &str) -> Self {
-        let (body, properties) = (body.as_bytes().to_vec().into(), Properties::persistent());
+        let body = body.as_bytes().to_vec().into();
+        let properties = Properties::persistent();
         Self {
             to: to.to_owned(),
             mandatory: true,
@@ -69,17 +70,18 @@ impl Publish {
 impl fmt::Debug for Publish {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { to, task, .. } = self;
-        let (id, size) = (task.id(), task.body.len());
+        let id = task.id();
+        let size = task.body.len();
         write!(f, "{:.60} {id} of {size} bytes to {to}", task.line())
     }
 }
 
-/// Who settles what a consumer gets.
+/// A consumer's acknowledgement mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Settlement {
-    ByTheClient,
+pub enum AckMode {
+    Manual,
     /// `no_ack`
-    ByTheBroker,
+    Auto,
 }
 
 /// How a delivery is settled.
@@ -92,7 +94,7 @@ pub enum Settle {
     Reject,
 }
 
-/// What the broker says on a channel, or of the whole connection.
+/// A method that the broker sends on a channel or connection.
 #[derive(Clone, Debug)]
 pub enum Reply {
     Opened,
@@ -109,7 +111,7 @@ pub enum Reply {
     Confirmed {
         tag: u64,
         multiple: bool,
-        verdict: Verdict,
+        confirm: ConfirmKind,
     },
     Returned {
         code: u16,
@@ -120,14 +122,14 @@ pub enum Reply {
     PrefetchSet,
     Consuming(ConsumerTag),
     CancelOk(ConsumerTag),
-    /// The broker ended the consumer.
+    /// The broker cancelled the consumer.
     Cancelled(ConsumerTag),
     Delivered {
         consumer: ConsumerTag,
         tag: u64,
         redelivered: bool,
         task: Rc<Task>,
-        /// Tells the message from all others; a real broker keeps that to itself.
+        /// Identifies the message. A real broker does not expose this number.
         serial: u64,
     },
     Got(Option<(u64, bool, Rc<Task>)>),
@@ -143,9 +145,9 @@ pub enum Reply {
     Unblocked,
 }
 
-/// What the broker made of a publish.
+/// The kind of a publisher confirm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum ConfirmKind {
     Ack,
     Nack,
 }

@@ -1,7 +1,7 @@
-//! A model of RabbitMQ, as far as two commands over work queues meet it: a pure library with a clock
-//! that stands until it is told the time, and chance that a seed decides.
+//! A model of the RabbitMQ features that `new_task` and `worker` use. The model does no I/O: the
+//! caller advances its clock and seeds its randomness.
 //!
-//! What it claims about RabbitMQ is checked against a real one by `tests/it/model/`.
+//! `tests/it/model/` checks the model against a real broker.
 
 mod admin;
 mod channel;
@@ -21,11 +21,11 @@ mod timeouts;
 mod timers;
 
 pub use connection::Input;
-pub use consuming::DIRECT_REPLY_TO as ASKS;
-pub use publishing::DIRECT_REPLY;
+pub use consuming::DIRECT_REPLY_TO;
+pub use publishing::DIRECT_REPLY_PREFIX;
 #[allow(
     unused_imports,
-    reason = "the comparison with real brokers alone asks for it"
+    reason = "used only by the comparison with real brokers"
 )]
 pub use publishing::FRAME_MAX;
 pub use queue::State as QueueState;
@@ -41,10 +41,10 @@ use std::time::Duration;
 use timers::Timers;
 use work_queue::task::Task;
 
-/// Virtual time since the world began.
+/// Virtual time since the start of the simulation.
 pub type Time = Duration;
 
-/// The series of RabbitMQ that differ.
+/// The RabbitMQ release series whose behaviour differs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Series {
     V3_10,
@@ -52,7 +52,7 @@ pub enum Series {
     V4_3,
 }
 
-/// What an administrator has set.
+/// The broker's configuration.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub series: Series,
@@ -60,28 +60,26 @@ pub struct Settings {
     pub default_type: Kind,
     /// The largest body, in bytes.
     pub max_message_size: usize,
-    /// A larger body than this, in bytes, ends the connection with this code: a fault of the broker's
-    /// own.
-    pub deadly: Option<(usize, u16)>,
-    /// After this time without an acknowledgement the broker gives a consumer up.
+    /// A simulated broker bug: a body above this many bytes closes the connection with this code.
+    pub fatal_body: Option<(usize, u16)>,
+    /// How long a delivery may stay unacknowledged.
     pub consumer_timeout: Duration,
     pub permissions: Permissions,
-    /// The name of all users.
+    /// The user name of every client.
     pub user: String,
-    /// After this time a message that has expired, and could not reach the next queue, is sent
-    /// again.
-    pub transfers_again: Duration,
-    /// The longest a healthy queue takes until it confirms.
+    /// The retry interval for dead-lettering to a queue that refused the message.
+    pub dead_letter_retry: Duration,
+    /// The maximum confirm latency of a healthy queue.
     pub confirm_within: Duration,
 }
 
-/// What users may do.
+/// The permissions of every client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permissions {
     All,
-    /// They may not declare.
+    /// Clients may not declare queues.
     NoConfigure,
-    /// They may not publish.
+    /// Clients may not publish.
     NoWrite,
 }
 
@@ -94,40 +92,40 @@ impl Settings {
                 Series::V3_10 => 128 << 20,
                 Series::V4_0 | Series::V4_3 => 16 << 20,
             },
-            deadly: None,
+            fatal_body: None,
             consumer_timeout: Duration::from_secs(30 * 60),
             permissions: Permissions::All,
             user: "guest".to_owned(),
-            transfers_again: Duration::from_secs(180),
+            dead_letter_retry: Duration::from_secs(180),
             confirm_within: Duration::from_millis(10),
         }
     }
 }
 
-/// The broker: one node.
+/// A single-node broker.
 #[derive(Debug)]
 pub struct Broker {
     pub settings: Settings,
     now: Time,
     random: Random,
     queues: BTreeMap<String, Queue>,
-    /// The length of queues as policies limit it: as `x-max-length` with `reject-publish`.
+    /// Length limits by queue, equivalent to `x-max-length` with `reject-publish`.
     policies: BTreeMap<String, u64>,
     connections: BTreeMap<ConnectionId, Connection>,
     connected: u32,
-    /// How often a message was put into a queue.
+    /// The number of enqueues and requeues so far.
     puts: u64,
     timers: Timers,
-    /// Channels on which a confirm is to be told.
+    /// Channels that have confirms to send.
     to_confirm: Vec<(ConnectionId, ChannelId)>,
     /// A memory alarm: connections that publish are blocked.
     alarm: Alarm,
     power: Power,
-    /// Whether deliveries are looked at now and then.
-    watches: bool,
-    /// What came back to a quorum queue too often.
+    /// Whether a consumer timeout check is scheduled.
+    is_timeout_check_scheduled: bool,
+    /// Messages that exceeded a quorum queue's delivery limit.
     dropped: Vec<Rc<Task>>,
-    /// What was lost with young queues.
+    /// Messages lost from newly declared queues when the broker was killed.
     lost: Vec<Lost>,
     outbox: Vec<Sent>,
 }
@@ -143,16 +141,16 @@ enum Alarm {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Power {
     On,
-    /// Its process is stopped in mid-air.
+    /// The process is suspended, as by SIGSTOP.
     Frozen,
     Off,
 }
 
-/// What the broker said.
+/// A method that the broker sent, with its recipient.
 #[derive(Clone, Debug)]
 pub struct Sent {
     pub connection: ConnectionId,
-    /// 0: the connection itself.
+    /// Channel 0 addresses the connection itself.
     pub channel: ChannelId,
     pub reply: Reply,
 }
@@ -172,14 +170,14 @@ impl Broker {
             to_confirm: Vec::new(),
             alarm: Alarm::Off,
             power: Power::On,
-            watches: false,
+            is_timeout_check_scheduled: false,
             dropped: Vec::new(),
             lost: Vec::new(),
             outbox: Vec::new(),
         }
     }
 
-    /// When something happens of itself.
+    /// When the next timer is due.
     pub fn next_due(&self) -> Option<Time> {
         match self.power {
             Power::On => self.timers.next_due(),
@@ -187,24 +185,24 @@ impl Broker {
         }
     }
 
-    /// Lets time pass.
+    /// Advances the clock to `now` and fires the timers that are due.
     pub fn advance(&mut self, now: Time) {
         self.now = self.now.max(now);
         if self.power != Power::On {
             return;
         }
         while let Some((at, due)) = self.timers.pop_due(self.now) {
-            self.happen(at, due);
+            self.on_timer(at, due);
         }
-        self.tell_confirms();
+        self.send_confirms();
     }
 
-    /// What the broker has said since it was last asked.
+    /// Takes the methods sent since the last call.
     pub fn take_sent(&mut self) -> Vec<Sent> {
         std::mem::take(&mut self.outbox)
     }
 
-    fn say(&mut self, connection: ConnectionId, channel: ChannelId, reply: Reply) {
+    fn send(&mut self, connection: ConnectionId, channel: ChannelId, reply: Reply) {
         self.outbox.push(Sent {
             connection,
             channel,

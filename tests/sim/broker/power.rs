@@ -8,44 +8,45 @@ use super::{Alarm, Broker, Power, Random};
 use std::time::Duration;
 
 impl Broker {
-    /// `kill -9`. Returns the connections that are gone.
+    /// Simulates `kill -9`. Returns the lost connections.
     pub fn kill(&mut self) -> Vec<ConnectionId> {
         let gone = self.connections.keys().copied().collect();
         self.power = Power::Off;
         self.timers.clear();
         self.outbox.clear();
-        self.watches = false;
+        self.is_timeout_check_scheduled = false;
         let connections = std::mem::take(&mut self.connections);
         let channels = connections
             .into_values()
             .flat_map(|connection| connection.channels.into_values());
         for held in channels.flat_map(|channel| channel.unsettled.into_values()) {
-            self.put_back(held, None);
+            self.requeue(held, None);
         }
-        let (now, series) = (self.now, self.settings.series);
+        let now = self.now;
+        let series = self.settings.series;
         let mut random = Random::new(self.random.next());
         for queue in self.queues.values_mut() {
-            self.lost.extend(queue.survive(now, series, &mut random));
+            self.lost.extend(queue.crash(now, series, &mut random));
         }
         gone
     }
 
-    /// An orderly stop: all that was stored stays, and clients are told.
+    /// Shuts down cleanly: closes all connections and persists all messages.
     pub fn stop(&mut self) {
         self.close_all(
             "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'",
         );
         self.power = Power::Off;
         self.timers.clear();
-        self.watches = false;
+        self.is_timeout_check_scheduled = false;
         for queue in self.queues.values_mut() {
             if queue.state == State::Electing {
                 queue.state = State::Running;
                 queue.elected = None;
             }
             for message in queue.ready.values_mut() {
-                message.safe = true;
-                message.is_back();
+                message.is_persisted = true;
+                message.abort_transfer();
             }
         }
     }
@@ -54,20 +55,20 @@ impl Broker {
     pub fn start(&mut self) {
         if self.power == Power::Off {
             self.power = Power::On;
-            // A broker that was short of memory no longer is.
+            // A restart clears the memory alarm.
             self.alarm = Alarm::Off;
-            self.note_expiries();
+            self.schedule_expiries();
         }
     }
 
-    /// Stops the process in mid-air.
+    /// Suspends the broker, like SIGSTOP.
     pub fn freeze(&mut self) {
         if self.power == Power::On {
             self.power = Power::Frozen;
         }
     }
 
-    /// Lets it go on.
+    /// Resumes a frozen broker.
     pub fn thaw(&mut self) {
         if self.power == Power::Frozen {
             self.power = Power::On;
@@ -79,14 +80,14 @@ impl Broker {
         self.power
     }
 
-    /// A memory alarm.
+    /// Raises a memory alarm.
     pub fn raise_alarm(&mut self) {
         if self.power == Power::On {
             self.alarm = Alarm::On;
         }
     }
 
-    /// Its end.
+    /// Clears the memory alarm and unblocks publishers.
     pub fn clear_alarm(&mut self) {
         self.alarm = Alarm::Off;
         if self.power == Power::On {
@@ -94,14 +95,14 @@ impl Broker {
         }
     }
 
-    /// A quorum queue loses its leader for a time.
-    pub fn lose_leader(&mut self, name: &str, for_: Duration) {
-        let until = self.now + for_;
+    /// Temporarily removes a quorum queue's leader.
+    pub fn lose_leader(&mut self, name: &str, duration: Duration) {
+        let until = self.now + duration;
         if let Some(queue) = self.queues.get_mut(name) {
             if queue.kind == Kind::Quorum && queue.state == State::Running {
                 queue.state = State::Electing;
                 queue.elected = Some(until);
-                self.timers.note(until, Due::Elected(name.to_owned()));
+                self.timers.schedule(until, Due::Elected(name.to_owned()));
             }
         }
     }
@@ -111,12 +112,12 @@ impl Broker {
             if queue.state == State::Electing {
                 queue.state = State::Running;
                 queue.elected = None;
-                self.hand_out(name);
+                self.dispatch(name);
             }
         }
     }
 
-    /// The node of a classic queue goes down: its consumers are told, and what they hold goes back.
+    /// Stops a classic queue's node, cancelling its consumers and requeueing their deliveries.
     pub fn take_node_down(&mut self, name: &str) {
         let Some(queue) = self.queues.get_mut(name) else {
             return;
@@ -136,16 +137,16 @@ impl Broker {
             }
         }
         for held in held {
-            self.put_back(held, None);
+            self.requeue(held, None);
         }
     }
 
-    /// It comes back.
+    /// Restarts a classic queue's node.
     pub fn bring_node_up(&mut self, name: &str) {
         if let Some(queue) = self.queues.get_mut(name) {
             if queue.state == State::NodeDown {
                 queue.state = State::Running;
-                self.hand_out(name);
+                self.dispatch(name);
             }
         }
     }

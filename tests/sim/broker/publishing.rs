@@ -1,48 +1,48 @@
-//! Publishing: what is refused, what comes back, what is stored and when it is confirmed.
+//! Publishing: validation, routing, storage and confirms.
 
 use super::confirms::Confirms;
 use super::declaration::Kind;
 use super::message::Message;
-use super::method::{ChannelId, ConnectionId, Publish, Reply, Verdict};
-use super::queue::{FRESH, State};
+use super::method::{ChannelId, ConfirmKind, ConnectionId, Publish, Reply};
+use super::queue::{NEW_MESSAGE_OFFSET, State};
 use super::timers::Due;
-use super::{ASKS, Broker, Permissions, Series};
+use super::{Broker, DIRECT_REPLY_TO, Permissions, Series};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::task::Task;
 
-/// A frame of the default size without its envelope.
+/// The maximum frame payload at the default frame size.
 pub const FRAME_MAX: usize = 131_072 - 8;
 
-/// So much larger than the largest a frame may be.
-const TOLERATED: usize = 8;
+/// The number of bytes by which RabbitMQ lets a frame exceed the maximum.
+const FRAME_TOLERANCE: usize = 8;
 
-/// How long a quorum queue without a leader is asked for one. Measured with 3.10.
+/// How long a request waits for a quorum queue's leader. Measured with 3.10.
 pub const LEADER_TIMEOUT: Duration = Duration::from_secs(65);
 
-/// Answers to the channel that asked go to names that begin like this, and then name the channel.
-pub const DIRECT_REPLY: &str = "amq.rabbitmq.reply-to.";
+/// The prefix of direct reply-to addresses. The remainder identifies the requester's channel.
+pub const DIRECT_REPLY_PREFIX: &str = "amq.rabbitmq.reply-to.";
 
-/// What becomes of a publish.
-enum Fate {
-    /// It is stored here.
+/// The result of routing a message.
+enum Routing {
+    /// The message is stored in this queue at this position.
     Stored(String, u64),
-    /// It was handed on at once.
+    /// The message was delivered as a direct reply.
     Delivered,
     Unroutable,
     Refused,
-    /// Nobody decides about it for this time, and then it is refused.
+    /// The queue has no leader, so the message is nacked after [`LEADER_TIMEOUT`].
     Stuck,
 }
 
 impl Broker {
     pub(super) fn publish(&mut self, id: ConnectionId, channel: ChannelId, publish: &Publish) {
         let size = publish.task.properties.header_len();
-        if size > FRAME_MAX + TOLERATED {
+        if size > FRAME_MAX + FRAME_TOLERANCE {
             let text = format!(
                 "FRAME_ERROR - type 2, all octets = <<>>: {{frame_too_large,{size},{FRAME_MAX}}}"
             );
-            self.throw_out(id, 501, &text);
+            self.close_with_error(id, 501, &text);
             return;
         }
         if self.settings.permissions == Permissions::NoWrite {
@@ -50,9 +50,10 @@ impl Broker {
             self.refuse(id, channel, code, text);
             return;
         }
-        let (body, max) = (publish.task.body.len(), self.settings.max_message_size);
-        if let Some((_, code)) = self.settings.deadly.filter(|(most, _)| body > *most) {
-            return self.throw_out(id, code, "a body that this broker cannot bear");
+        let body = publish.task.body.len();
+        let max = self.settings.max_message_size;
+        if let Some((_, code)) = self.settings.fatal_body.filter(|(most, _)| body > *most) {
+            return self.close_with_error(id, code, "a body that this broker cannot bear");
         }
         if body > max {
             let text = format!(
@@ -61,62 +62,67 @@ impl Broker {
             self.refuse(id, channel, 406, text);
             return;
         }
-        let fate = if let Some(asker) = publish.to.strip_prefix(DIRECT_REPLY) {
-            let Some(fate) = self.reply(asker, publish) else {
-                return self.throw_out(id, 541, "INTERNAL_ERROR");
+        let routing = if let Some(requester) = publish.to.strip_prefix(DIRECT_REPLY_PREFIX) {
+            let Some(routing) = self.reply(requester, publish) else {
+                return self.close_with_error(id, 541, "INTERNAL_ERROR");
             };
-            fate
+            routing
         } else {
-            let Some(task) = self.with_its_channel(id, channel, &publish.task) else {
+            let Some(task) = self.with_reply_address(id, channel, &publish.task) else {
                 let text = "PRECONDITION_FAILED - fast reply consumer does not exist";
                 return self.refuse(id, channel, 406, text.to_owned());
             };
             self.store(id, publish, task)
         };
-        self.decide(id, channel, publish, fate);
+        self.decide(id, channel, publish, routing);
     }
 
-    fn decide(&mut self, id: ConnectionId, channel: ChannelId, publish: &Publish, fate: Fate) {
+    fn decide(
+        &mut self,
+        id: ConnectionId,
+        channel: ChannelId,
+        publish: &Publish,
+        routing: Routing,
+    ) {
         let confirms = self
             .channel(id, channel)
             .and_then(|channel| channel.confirms.as_mut());
         let tag = confirms.map(Confirms::published);
-        if matches!(fate, Fate::Unroutable) && publish.mandatory {
+        if matches!(routing, Routing::Unroutable) && publish.mandatory {
             let returned = Reply::Returned {
                 code: 312,
                 text: "NO_ROUTE",
                 to: publish.to.clone(),
                 task: Rc::clone(&publish.task),
             };
-            self.say(id, channel, returned);
+            self.send(id, channel, returned);
         }
         let at_once = Duration::from_micros(self.random.below(3) * 500);
-        let (verdict, stored, after) = match fate {
-            Fate::Stored(queue, place) => {
+        let (confirm, stored, after) = match routing {
+            Routing::Stored(queue, position) => {
                 let after = self.confirm_delay(&queue);
-                (Verdict::Ack, Some((queue, place)), after)
+                (ConfirmKind::Ack, Some((queue, position)), after)
             }
-            Fate::Delivered | Fate::Unroutable => (Verdict::Ack, None, at_once),
-            Fate::Refused => (Verdict::Nack, None, at_once),
-            Fate::Stuck => (Verdict::Nack, None, LEADER_TIMEOUT),
+            Routing::Delivered | Routing::Unroutable => (ConfirmKind::Ack, None, at_once),
+            Routing::Refused => (ConfirmKind::Nack, None, at_once),
+            Routing::Stuck => (ConfirmKind::Nack, None, LEADER_TIMEOUT),
         };
         let touched = stored.as_ref().map(|(queue, _)| queue.clone());
-        // Where nobody wants a confirm, the tag is one that was never given.
+        // Outside confirm mode the tag is 0, which matches no publish.
         let due = Due::Decided {
             connection: id,
             channel,
             tag: tag.unwrap_or(0),
-            verdict,
+            confirm,
             stored,
         };
-        self.timers.note(self.now + after, due);
+        self.timers.schedule(self.now + after, due);
         if let Some(queue) = touched {
-            self.hand_out(&queue);
+            self.dispatch(&queue);
         }
     }
 
-    /// How long it takes until a queue confirms what it just took. In steps of half a millisecond,
-    /// so that some confirms come together.
+    /// Draws a confirm latency, in steps of half a millisecond so that some confirms coincide.
     fn confirm_delay(&mut self, queue: &str) -> Duration {
         let most =
             u64::try_from(self.settings.confirm_within.as_micros() / 500).unwrap_or(u64::MAX);
@@ -125,81 +131,86 @@ impl Broker {
         delay + elected.map_or(Duration::ZERO, |at| at.saturating_sub(self.now))
     }
 
-    /// The task with the address of the channel that it comes from, if it wants its answer there.
-    /// None: there is no consumer for answers.
-    fn with_its_channel(
+    /// Rewrites a direct `reply_to` to the address of the publishing channel. Returns `None` if the
+    /// task needs a reply consumer and the channel has none.
+    fn with_reply_address(
         &mut self,
         id: ConnectionId,
         channel: ChannelId,
         task: &Rc<Task>,
     ) -> Option<Rc<Task>> {
-        let asking = task.properties.clone().with_reply_to(ASKS.to_owned());
-        if asking != task.properties {
+        let direct = task
+            .properties
+            .clone()
+            .with_reply_to(DIRECT_REPLY_TO.to_owned());
+        if direct != task.properties {
             return Some(Rc::clone(task));
         }
         self.channel(id, channel)?.direct?;
-        let address = Asker { id, channel }.address();
+        let address = Requester { id, channel }.address();
         Some(Rc::new(Task {
             body: task.body.clone(),
-            properties: asking.with_reply_to(address),
+            properties: direct.with_reply_to(address),
         }))
     }
 
-    fn store(&mut self, id: ConnectionId, publish: &Publish, task: Rc<Task>) -> Fate {
+    fn store(&mut self, id: ConnectionId, publish: &Publish, task: Rc<Task>) -> Routing {
         let Some(queue) = self.queues.get(&publish.to) else {
-            return Fate::Unroutable;
+            return Routing::Unroutable;
         };
         match queue.state {
-            State::NodeDown => return Fate::Unroutable,
-            State::Dead => return Fate::Stuck,
-            // A channel that knew the leader is refused; others wait for the next one.
-            State::Electing if self.random.chance(50) => return Fate::Refused,
+            State::NodeDown => return Routing::Unroutable,
+            State::Dead => return Routing::Stuck,
+            // A channel that knew the old leader gets a nack; others wait for the election.
+            State::Electing if self.random.chance(50) => return Routing::Refused,
             State::Running | State::Electing => {}
         }
         if queue.is_full(self.policies.get(&publish.to).copied()) {
-            return Fate::Refused;
+            return Routing::Refused;
         }
         let message = Message::new(task, Some(id));
-        let place = self.put(&publish.to, message);
-        Fate::Stored(publish.to.clone(), place)
+        let position = self.put(&publish.to, message);
+        Routing::Stored(publish.to.clone(), position)
     }
 
-    /// Puts a message into a queue that is there.
+    /// Appends a message to an existing queue and returns its position.
     pub(super) fn put(&mut self, name: &str, message: Message) -> u64 {
         self.puts += 1;
-        let (number, now) = (self.puts, self.now);
+        let number = self.puts;
+        let now = self.now;
         let Some(queue) = self.queues.get_mut(name) else {
             return 0;
         };
-        let place = queue.push(message, number, now);
+        let position = queue.push(message, number, now);
         if let Some(ttl) = queue.arguments.message_ttl() {
-            self.timers.note(now + ttl, Due::Expires(name.to_owned()));
+            self.timers
+                .schedule(now + ttl, Due::Expires(name.to_owned()));
         }
-        place
+        position
     }
 
-    /// A direct reply. None: this series cannot read the address and falls over it.
-    fn reply(&mut self, asker: &str, publish: &Publish) -> Option<Fate> {
+    /// Routes a direct reply. Returns `None` if the address causes an internal error.
+    fn reply(&mut self, requester: &str, publish: &Publish) -> Option<Routing> {
         let series = self.settings.series;
-        let Some(asker) = Asker::parse(asker) else {
+        let Some(requester) = Requester::parse(requester) else {
             let is_read = match series {
-                // They fall over what looks like an address, and is none.
-                Series::V3_10 | Series::V4_0 => !asker.contains('.'),
+                // These versions crash on a malformed address that resembles a valid one.
+                Series::V3_10 | Series::V4_0 => !requester.contains('.'),
                 Series::V4_3 => true,
             };
-            return is_read.then_some(Fate::Unroutable);
+            return is_read.then_some(Routing::Unroutable);
         };
-        self.answer(asker, publish);
-        // Series differ in what they say of answers, whether these arrive or not.
+        self.deliver_reply(requester, publish);
+        // Older versions report a direct reply as unroutable even if it was delivered.
         Some(match series {
-            Series::V3_10 | Series::V4_0 => Fate::Unroutable,
-            Series::V4_3 => Fate::Delivered,
+            Series::V3_10 | Series::V4_0 => Routing::Unroutable,
+            Series::V4_3 => Routing::Delivered,
         })
     }
 
-    /// Hands an answer on, if the asker is still there.
-    fn answer(&mut self, asker: Asker, publish: &Publish) {
-        let Asker { id, channel } = asker;
+    /// Delivers a direct reply if the requester is still consuming.
+    fn deliver_reply(&mut self, requester: Requester, publish: &Publish) {
+        let Requester { id, channel } = requester;
         let Some(found) = self.channel(id, channel) else {
             return;
         };
@@ -214,79 +225,79 @@ impl Broker {
             task: Rc::clone(&publish.task),
             serial: 0,
         };
-        self.say(id, channel, delivered);
+        self.send(id, channel, delivered);
     }
 
-    /// A queue has decided about a publish.
+    /// Records that a queue accepted or rejected a publish.
     pub(super) fn decided(
         &mut self,
         (id, channel): (ConnectionId, ChannelId),
-        (tag, verdict): (u64, Verdict),
+        (tag, confirm): (u64, ConfirmKind),
         stored: Option<(String, u64)>,
     ) {
-        if let Some((queue, place)) = stored {
-            self.make_safe(&queue, place);
+        if let Some((queue, position)) = stored {
+            self.persist(&queue, position);
         }
         let confirms = self.channel(id, channel);
         if let Some(confirms) = confirms.and_then(|channel| channel.confirms.as_mut()) {
-            confirms.settle(tag, verdict);
+            confirms.settle(tag, confirm);
             self.to_confirm.push((id, channel));
         }
     }
 
-    /// A message is on disk.
-    pub(super) fn make_safe(&mut self, queue: &str, place: u64) {
-        // Where it came back it has another place now.
-        let serial = place.saturating_sub(FRESH);
-        let is_meant = |message: &Message| message.serial == serial;
+    /// Marks a message as written to disk.
+    pub(super) fn persist(&mut self, queue: &str, position: u64) {
+        // Matches by serial number, because a requeue may have changed the position.
+        let serial = position.saturating_sub(NEW_MESSAGE_OFFSET);
+        let is_target = |message: &Message| message.serial == serial;
         if let Some(queue) = self.queues.get_mut(queue) {
             let mut ready = queue.ready.values_mut();
-            if let Some(message) = ready.rfind(|message| is_meant(message)) {
-                message.safe = true;
+            if let Some(message) = ready.rfind(|message| is_target(message)) {
+                message.is_persisted = true;
                 return;
             }
         }
         let channels = self.connections.values_mut();
         let channels = channels.flat_map(|connection| connection.channels.values_mut());
         let mut unsettled = channels.flat_map(|channel| channel.unsettled.values_mut());
-        let held = unsettled.find(|held| held.queue == queue && is_meant(&held.message));
+        let held = unsettled.find(|held| held.queue == queue && is_target(&held.message));
         if let Some(held) = held {
-            held.message.safe = true;
+            held.message.is_persisted = true;
         }
     }
 
-    /// Tells what was decided, joined as far as it goes.
-    pub(super) fn tell_confirms(&mut self) {
+    /// Sends all decided confirms, coalesced where possible.
+    pub(super) fn send_confirms(&mut self) {
         for (id, channel) in std::mem::take(&mut self.to_confirm) {
             let confirms = self.channel(id, channel);
             let confirms = confirms.and_then(|channel| channel.confirms.as_mut());
-            for reply in confirms.map(Confirms::tell).unwrap_or_default() {
-                self.say(id, channel, reply);
+            for reply in confirms.map(Confirms::take_replies).unwrap_or_default() {
+                self.send(id, channel, reply);
             }
         }
     }
 
-    /// Whether a queue takes a message now.
-    pub(super) fn takes(&self, name: &str) -> bool {
+    /// Whether the queue currently accepts messages.
+    pub(super) fn accepts(&self, name: &str) -> bool {
         let queue = self.queues.get(name);
         let policy = self.policies.get(name).copied();
         queue.is_some_and(|queue| queue.state == State::Running && !queue.is_full(policy))
     }
 
-    /// The kind of a queue that is there.
+    /// The queue's type, if the queue exists.
     pub fn kind_of(&self, name: &str) -> Option<Kind> {
         self.queues.get(name).map(|queue| queue.kind)
     }
 }
 
-/// The channel that wants an answer.
+/// The channel that awaits a direct reply.
 #[derive(Clone, Copy)]
-pub struct Asker {
+pub struct Requester {
     pub id: ConnectionId,
     pub channel: ChannelId,
 }
 
-impl Asker {
+impl Requester {
     fn parse(text: &str) -> Option<Self> {
         let (id, channel) = text.split_once('.')?;
         let id = ConnectionId(id.parse().ok()?);
@@ -294,8 +305,8 @@ impl Asker {
         Some(Self { id, channel })
     }
 
-    /// The address that answers go to.
+    /// The channel's direct reply-to address.
     pub fn address(self) -> String {
-        format!("{DIRECT_REPLY}{}.{}", self.id.0, self.channel)
+        format!("{DIRECT_REPLY_PREFIX}{}.{}", self.id.0, self.channel)
     }
 }

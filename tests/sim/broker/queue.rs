@@ -1,21 +1,21 @@
-//! A durable queue: what is ready, who consumes, and what comes back where.
+//! A durable queue: ready messages, consumers and requeueing.
 
 use super::Series;
 use super::declaration::{Arguments, Kind};
-use super::message::{Message, Stay};
+use super::message::{Expiry, Message};
 use super::method::{ChannelId, ConnectionId, ConsumerTag, Settle};
 use super::{Random, Time};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// Quorum queues that were made less than this before the broker is killed lose what they had.
-const YOUNG: Duration = Duration::from_secs(1);
+/// A quorum queue newer than this loses its messages when the broker is killed.
+const QUEUE_PERSIST_DELAY: Duration = Duration::from_secs(1);
 
 /// How late an acknowledgement may reach the disk.
-const LATE: Duration = Duration::from_secs(2);
+const ACK_PERSIST_DELAY: Duration = Duration::from_secs(2);
 
-/// Messages come back before those that are fresh.
-pub const FRESH: u64 = 1 << 40;
+/// The position offset of new messages, which sorts them after requeued ones.
+pub const NEW_MESSAGE_OFFSET: u64 = 1 << 40;
 
 /// A consumer, as its queue knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,21 +25,21 @@ pub struct Subscriber {
     pub consumer: ConsumerTag,
 }
 
-/// What a queue lost with the broker that was young when that was killed.
+/// A message that a newly declared queue lost when the broker was killed.
 #[derive(Clone, Debug)]
 pub struct Lost {
     pub message: Message,
-    /// When the queue was made, and by whom.
-    pub made: (Time, ConnectionId),
+    /// When the queue was created, and by which connection.
+    pub created: (Time, ConnectionId),
 }
 
-/// Whether a queue can take and hand out messages.
+/// Whether a queue can accept and deliver messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     Running,
     /// The node of a classic queue is down.
     NodeDown,
-    /// A quorum queue has no leader now, and gets one again.
+    /// A quorum queue is electing a new leader.
     Electing,
     /// A quorum queue has lost its leader permanently.
     Dead,
@@ -49,29 +49,29 @@ pub enum State {
 #[derive(Debug)]
 pub struct Queue {
     pub kind: Kind,
-    /// As it was declared.
+    /// The arguments of the original declaration.
     pub arguments: Arguments,
-    /// When, and by whom. None: before the world began.
-    pub made: Option<(Time, ConnectionId)>,
+    /// When the queue was created, and by which connection. `None` if it predates the simulation.
+    pub created: Option<(Time, ConnectionId)>,
     pub state: State,
-    /// When it has a leader again.
+    /// When the current leader election ends.
     pub elected: Option<Time>,
-    /// What is ready, by place.
+    /// Ready messages, by position.
     pub ready: BTreeMap<u64, Message>,
-    /// In the order of their turns.
+    /// Consumers in round-robin order.
     pub consumers: VecDeque<Subscriber>,
-    /// Consumers that had no room when it was their turn.
+    /// Consumers that were skipped because their prefetch window was full.
     pub without_room: Vec<Subscriber>,
-    /// What was acknowledged a moment ago: a broker that is killed may not have noted it.
+    /// Recently acknowledged messages, which may reappear if the broker is killed.
     settled: VecDeque<(Time, Message)>,
 }
 
 impl Queue {
-    pub fn new(kind: Kind, arguments: Arguments, made: Option<(Time, ConnectionId)>) -> Self {
+    pub fn new(kind: Kind, arguments: Arguments, created: Option<(Time, ConnectionId)>) -> Self {
         Self {
             kind,
             arguments,
-            made,
+            created,
             state: State::Running,
             elected: None,
             ready: BTreeMap::new(),
@@ -81,17 +81,17 @@ impl Queue {
         }
     }
 
-    /// How many are ready, as the broker tells it: none that has expired, though it may wait here for
-    /// a place in the next queue.
+    /// The ready count that the broker reports. Excludes expired messages that await
+    /// dead-lettering.
     pub fn len(&self) -> u64 {
-        let there = self
+        let existing = self
             .ready
             .values()
-            .filter(|message| message.stay == Stay::Here);
-        there.count() as u64
+            .filter(|message| message.expiry == Expiry::Live);
+        existing.count() as u64
     }
 
-    /// Whether another message is refused, under a policy that sets this length.
+    /// Whether the queue rejects publishes, given the length limit of its `policy`.
     pub fn is_full(&self, policy: Option<u64>) -> bool {
         let limits = [self.arguments.max_length(), policy];
         let Some(limit) = limits.into_iter().flatten().min() else {
@@ -99,24 +99,24 @@ impl Queue {
         };
         match self.kind {
             Kind::Classic => self.len() >= limit,
-            // A quorum queue tells its senders to stop when it is beyond its limit already.
+            // A quorum queue rejects publishes only after it has exceeded its limit.
             Kind::Quorum => self.len() > limit,
         }
     }
 
-    /// Takes a message, at the back. `number` is higher than those before. Returns its place.
+    /// Appends a message and returns its position. `number` must increase with every call.
     pub fn push(&mut self, mut message: Message, number: u64, now: Time) -> u64 {
         message.serial = number;
-        message.place = FRESH + number;
+        message.position = NEW_MESSAGE_OFFSET + number;
         message.expires = self.arguments.message_ttl().map(|ttl| now + ttl);
-        self.ready.insert(FRESH + number, message);
-        FRESH + number
+        self.ready.insert(NEW_MESSAGE_OFFSET + number, message);
+        NEW_MESSAGE_OFFSET + number
     }
 
-    /// What is handed out next, unless the head is about to expire.
+    /// Removes the first message, unless it has expired.
     pub fn pop(&mut self) -> Option<Message> {
         let head = self.ready.first_entry()?;
-        if head.get().stay != Stay::Here {
+        if head.get().expiry != Expiry::Live {
             return None;
         }
         Some(head.remove())
@@ -127,7 +127,7 @@ impl Queue {
         self.consumers.len() + self.without_room.len()
     }
 
-    /// All consumers, which are no more.
+    /// Removes and returns all consumers.
     pub fn take_consumers(&mut self) -> Vec<Subscriber> {
         let mut all: Vec<Subscriber> = self.consumers.drain(..).collect();
         all.append(&mut self.without_room);
@@ -139,25 +139,25 @@ impl Queue {
         self.without_room.retain(|subscriber| *subscriber != gone);
     }
 
-    /// A consumer has room again: its turn comes after all others.
+    /// Moves a consumer that has capacity again to the end of the rotation.
     pub fn has_room_again(&mut self, subscriber: Subscriber) {
         let mut waiting = self.without_room.iter();
-        if let Some(place) = waiting.position(|one| *one == subscriber) {
-            self.without_room.swap_remove(place);
+        if let Some(position) = waiting.position(|one| *one == subscriber) {
+            self.without_room.swap_remove(position);
             self.consumers.push_back(subscriber);
         }
     }
 
-    /// How often a message may come back.
+    /// How often a message may be requeued before it is dropped.
     pub fn delivery_limit(&self, series: Series) -> Option<u64> {
         let by_default = (series >= Series::V4_0).then_some(20);
         let limit = self.arguments.delivery_limit().or(by_default);
         limit.filter(|_| self.kind == Kind::Quorum)
     }
 
-    /// Puts back what was handed out and came back by `how`; `None`: its consumer went. Returns
-    /// what has come back too often: it is gone.
-    pub fn put_back(
+    /// Requeues a delivery; `how` is `None` if its consumer was lost. Returns the message instead
+    /// if it exceeded the delivery limit.
+    pub fn requeue(
         &mut self,
         mut message: Message,
         how: Option<Settle>,
@@ -166,28 +166,28 @@ impl Queue {
     ) -> Option<Message> {
         message.redelivered = true;
         if self.kind == Kind::Classic {
-            self.ready.insert(message.place, message);
+            self.ready.insert(message.position, message);
             return None;
         }
         message.acquired += 1;
         if series < Series::V4_3 || how != Some(Settle::Nack) {
-            message.returns += 1;
+            message.delivery_count += 1;
         }
         let limit = self.delivery_limit(series);
-        if limit.is_some_and(|limit| message.returns > limit) {
+        if limit.is_some_and(|limit| message.delivery_count > limit) {
             return Some(message);
         }
-        // Without a limit, what a client returns goes to the back.
+        // Without a delivery limit, a nacked or rejected message goes to the tail.
         let to_the_back = limit.is_none() && how.is_some();
-        message.place = number + if to_the_back { FRESH } else { 0 };
-        self.ready.insert(message.place, message);
+        message.position = number + if to_the_back { NEW_MESSAGE_OFFSET } else { 0 };
+        self.ready.insert(message.position, message);
         None
     }
 
-    /// Notes that a message was acknowledged.
+    /// Records that a message was acknowledged.
     pub fn settle(&mut self, message: Message, now: Time) {
         while let Some((at, _)) = self.settled.front() {
-            if *at + LATE >= now {
+            if *at + ACK_PERSIST_DELAY >= now {
                 break;
             }
             self.settled.pop_front();
@@ -195,10 +195,10 @@ impl Queue {
         self.settled.push_back((now, message));
     }
 
-    /// The broker is killed: what was not confirmed may be lost, from some moment on, and
-    /// acknowledgements of the last moment may be forgotten. Returns what was lost although it may
-    /// have been confirmed, because the queue was so young.
-    pub fn survive(&mut self, now: Time, series: Series, random: &mut Random) -> Vec<Lost> {
+    /// Applies a broker crash, which may lose a suffix of the unconfirmed messages and any recent
+    /// acknowledgements. Returns the messages, possibly confirmed, that were lost because the queue
+    /// was newly declared.
+    pub fn crash(&mut self, now: Time, series: Series, random: &mut Random) -> Vec<Lost> {
         self.consumers.clear();
         self.without_room.clear();
         if self.state == State::Electing {
@@ -206,32 +206,32 @@ impl Queue {
             self.elected = None;
         }
         let settled = std::mem::take(&mut self.settled);
-        let young = self
-            .made
-            .filter(|(made, _)| self.kind == Kind::Quorum && *made + YOUNG > now);
-        if let Some(made) = young {
+        let newly_declared = self.created.filter(|(created, _)| {
+            self.kind == Kind::Quorum && *created + QUEUE_PERSIST_DELAY > now
+        });
+        if let Some(created) = newly_declared {
             let lost = std::mem::take(&mut self.ready).into_values();
-            // Before 4.0 its directory of members is lost as well.
+            // Before 4.0 the queue also loses its member list.
             if series < Series::V4_0 {
                 self.state = State::Dead;
             }
-            return lost.map(|message| Lost { message, made }).collect();
+            return lost.map(|message| Lost { message, created }).collect();
         }
         for (at, mut message) in settled {
-            if at + LATE > now && message.safe && random.chance(50) {
+            if at + ACK_PERSIST_DELAY > now && message.is_persisted && random.chance(50) {
                 message.redelivered = true;
-                self.ready.insert(message.place, message);
+                self.ready.insert(message.position, message);
             }
         }
         let mut lost = false;
         self.ready.retain(|_, message| {
-            lost |= !message.safe && random.chance(30);
-            message.safe || !lost
+            lost |= !message.is_persisted && random.chance(30);
+            message.is_persisted || !lost
         });
         for message in self.ready.values_mut() {
-            message.safe = true;
-            message.is_back();
-            // A classic queue does not know any more which ones it had handed out.
+            message.is_persisted = true;
+            message.abort_transfer();
+            // A classic queue forgets which messages it delivered, so it flags all of them.
             message.redelivered |= self.kind == Kind::Classic;
         }
         Vec::new()

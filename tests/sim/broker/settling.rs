@@ -1,14 +1,14 @@
-//! How deliveries are settled, and what comes back.
+//! Acks, nacks, rejects and `basic.get`.
 
 use super::channel::Unsettled;
 use super::declaring::no_queue;
-use super::message::By;
+use super::message::DeliveryMethod;
 use super::method::{ChannelId, ConnectionId, ConsumerTag, Reply, Settle};
 use super::queue::Subscriber;
 use super::{Broker, Series};
 
 impl Broker {
-    /// A consumer may be handed one more.
+    /// Frees one place in the consumer's prefetch window.
     pub(super) fn release(
         &mut self,
         connection: ConnectionId,
@@ -32,16 +32,17 @@ impl Broker {
     }
 
     pub(super) fn get(&mut self, id: ConnectionId, channel: ChannelId, name: &str) {
-        let (series, since) = (self.settings.series, self.now);
+        let series = self.settings.series;
+        let since = self.now;
         let Some(queue) = self.queues.get_mut(name) else {
             let (code, text) = no_queue(name);
             return self.refuse(id, channel, code, text);
         };
         let kind = queue.kind;
         let Some(message) = queue.pop() else {
-            return self.say(id, channel, Reply::Got(None));
+            return self.send(id, channel, Reply::Got(None));
         };
-        let task = message.delivered(series, kind, By::Get);
+        let task = message.delivered(series, kind, DeliveryMethod::Get);
         let redelivered = message.redelivered;
         let held = Unsettled {
             queue: name.to_owned(),
@@ -52,7 +53,7 @@ impl Broker {
         if let Some(open) = self.channel(id, channel) {
             let tag = open.next_tag();
             open.unsettled.insert(tag, held);
-            self.say(id, channel, Reply::Got(Some((tag, redelivered, task))));
+            self.send(id, channel, Reply::Got(Some((tag, redelivered, task))));
         }
     }
 
@@ -68,8 +69,8 @@ impl Broker {
             return;
         };
         let Some(taken) = open.take(tag, multiple) else {
-            if open.lapsed.remove(&tag) {
-                // It was taken away from its consumer, and its settlement comes too late.
+            if open.revoked.remove(&tag) {
+                // The delivery was revoked, so its late settlement is ignored.
                 return;
             }
             let text = format!("PRECONDITION_FAILED - unknown delivery tag {tag}");
@@ -87,25 +88,28 @@ impl Broker {
                     queue.settle(held.message, now);
                 }
             } else {
-                let (queue, consumer) = (held.queue.clone(), held.consumer);
-                let is_dropped = self.put_back(held, Some(how));
+                let queue = held.queue.clone();
+                let consumer = held.consumer;
+                let is_dropped = self.requeue(held, Some(how));
                 if is_dropped && self.settings.series == Series::V3_10 {
-                    // It counts that twice: the consumer is handed one more than its prefetch.
+                    // 3.10 credits a dropped message twice, so the consumer exceeds its prefetch by
+                    // one.
                     self.release(id, channel, &queue, consumer);
                 }
             }
         }
         for queue in touched {
-            self.hand_out(&queue);
+            self.dispatch(&queue);
         }
     }
 
-    /// Puts a delivery back into its queue. Whether it was dropped, since it came back too often.
-    pub(super) fn put_back(&mut self, held: Unsettled, how: Option<Settle>) -> bool {
+    /// Requeues a delivery. Returns whether it was dropped at the delivery limit instead.
+    pub(super) fn requeue(&mut self, held: Unsettled, how: Option<Settle>) -> bool {
         self.puts += 1;
-        let (number, series) = (self.puts, self.settings.series);
+        let number = self.puts;
+        let series = self.settings.series;
         let queue = self.queues.get_mut(&held.queue);
-        let dropped = queue.and_then(|queue| queue.put_back(held.message, how, number, series));
+        let dropped = queue.and_then(|queue| queue.requeue(held.message, how, number, series));
         let is_dropped = dropped.is_some();
         self.dropped.extend(dropped.map(|message| message.task));
         is_dropped

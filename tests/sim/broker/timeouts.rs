@@ -1,4 +1,4 @@
-//! Deliveries that nobody settles.
+//! The delivery acknowledgement timeout.
 
 use super::method::{ChannelId, ConnectionId, Settle};
 use super::queue::Subscriber;
@@ -7,24 +7,25 @@ use super::{Broker, Kind, Series};
 use std::time::Duration;
 
 impl Broker {
-    /// Makes sure that deliveries that nobody settles are noticed.
+    /// Schedules a timeout check unless one is pending.
     pub(super) fn watch_consumers(&mut self) {
-        if !self.watches {
-            self.watches = true;
+        if !self.is_timeout_check_scheduled {
+            self.is_timeout_check_scheduled = true;
             let at = self.now + self.tick();
-            self.timers.note(at, Due::LooksAtConsumers);
+            self.timers.schedule(at, Due::CheckConsumerTimeout);
         }
     }
 
-    /// How often deliveries are looked at. RabbitMQ's default is a minute.
+    /// The interval between timeout checks. RabbitMQ's default is a minute.
     fn tick(&self) -> Duration {
         (self.settings.consumer_timeout / 3).min(Duration::from_secs(60))
     }
 
-    /// Gives up consumers that have held a delivery for too long.
-    pub(super) fn look_at_consumers(&mut self) {
-        self.watches = false;
-        let (limit, now) = (self.settings.consumer_timeout, self.now);
+    /// Applies the consumer timeout to overdue deliveries.
+    pub(super) fn check_consumer_timeout(&mut self) {
+        self.is_timeout_check_scheduled = false;
+        let limit = self.settings.consumer_timeout;
+        let now = self.now;
         let mut overdue = Vec::new();
         let mut any = false;
         for (id, connection) in &self.connections {
@@ -39,7 +40,7 @@ impl Broker {
         }
         for (id, channel, tag, queue) in overdue {
             match (self.settings.series, self.kind_of(&queue)) {
-                (Series::V4_3, Some(Kind::Quorum)) => self.take_away(id, channel, tag),
+                (Series::V4_3, Some(Kind::Quorum)) => self.revoke(id, channel, tag),
                 (Series::V4_3, _) => {}
                 (Series::V3_10 | Series::V4_0, _) => {
                     if self.channel(id, channel).is_some() {
@@ -59,15 +60,15 @@ impl Broker {
         }
     }
 
-    /// Takes a delivery away from its consumer, and cancels that.
-    fn take_away(&mut self, id: ConnectionId, channel: ChannelId, tag: u64) {
+    /// Revokes a delivery and cancels its consumer.
+    fn revoke(&mut self, id: ConnectionId, channel: ChannelId, tag: u64) {
         let Some(open) = self.channel(id, channel) else {
             return;
         };
         let Some(held) = open.unsettled.remove(&tag) else {
             return;
         };
-        open.lapsed.insert(tag);
+        open.revoked.insert(tag);
         self.release(id, channel, &held.queue, held.consumer);
         let queue = held.queue.clone();
         if let Some(consumer) = held.consumer {
@@ -78,8 +79,8 @@ impl Broker {
                 consumer,
             });
         }
-        // It does not count as a return.
-        self.put_back(held, Some(Settle::Nack));
-        self.hand_out(&queue);
+        // A revocation does not increase the delivery count.
+        self.requeue(held, Some(Settle::Nack));
+        self.dispatch(&queue);
     }
 }

@@ -1,51 +1,51 @@
-//! What happens in the broker of itself, by time.
+//! The broker's timers.
 
 use super::Time;
-use super::method::{ChannelId, ConnectionId, Verdict};
+use super::method::{ChannelId, ConfirmKind, ConnectionId};
 use std::collections::BTreeMap;
 
-/// What happens.
+/// The event that a timer triggers.
 #[derive(Clone, Debug)]
 pub enum Due {
-    /// A queue has decided about a publish.
+    /// A queue accepts or rejects a publish.
     Decided {
         connection: ConnectionId,
         channel: ChannelId,
         tag: u64,
-        verdict: Verdict,
-        /// Where it is stored.
+        confirm: ConfirmKind,
+        /// The queue and position of the stored message.
         stored: Option<(String, u64)>,
     },
-    /// The same, of a publish of the broker's own: a message that has expired in `from`.
+    /// The queue `to` confirms a message that was dead-lettered from `from`.
     Transferred {
         from: (String, u64),
         to: (String, u64),
     },
     /// The message at the head of a queue expires.
     Expires(String),
-    /// A channel sends what its queues have handed it.
-    Sends(ConnectionId, ChannelId),
-    /// A channel goes on after a request that it waited for.
-    GoesOn(ConnectionId, ChannelId),
-    /// A request fails so badly that the connection ends.
+    /// A channel sends its buffered deliveries.
+    FlushDeliveries(ConnectionId, ChannelId),
+    /// A channel resumes after a slow request.
+    ResumeChannel(ConnectionId, ChannelId),
+    /// A request fails with an internal error that closes the connection.
     Fails(ConnectionId),
-    /// Deliveries are looked at that nobody has settled.
-    LooksAtConsumers,
+    /// Unsettled deliveries are checked against the consumer timeout.
+    CheckConsumerTimeout,
     /// A quorum queue has a leader again.
     Elected(String),
 }
 
-/// What is due, in order of time and then as it was noted.
+/// Pending timers, ordered by time and then by insertion.
 #[derive(Debug, Default)]
 pub struct Timers {
     due: BTreeMap<(Time, u64), Due>,
-    noted: u64,
+    scheduled: u64,
 }
 
 impl Timers {
-    pub fn note(&mut self, at: Time, due: Due) {
-        self.noted += 1;
-        self.due.insert((at, self.noted), due);
+    pub fn schedule(&mut self, at: Time, due: Due) {
+        self.scheduled += 1;
+        self.due.insert((at, self.scheduled), due);
     }
 
     pub fn next_due(&self) -> Option<Time> {

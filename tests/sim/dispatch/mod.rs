@@ -1,14 +1,15 @@
-//! Fair dispatch and `--prefetch auto`, in a world without faults. Latency and run times are known, so the ideal is, too.
+//! Fair dispatch and `--prefetch auto` without faults. Latency and run times are fixed, so the
+//! ideal duration can be computed.
 
 mod tests;
 
-use crate::actors::{Kind, Mode, Order, Sender, SenderPlan, WorkerActor, WorkerPlan};
+use crate::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
 use crate::broker::{Broker, Series, Settings};
 use crate::fault::WORK;
 use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, Make, body};
+use crate::ledger::{Ledger, Origin, body};
 use crate::random::Random;
-use crate::world::{Mark, Trace, Turn, World};
+use crate::world::{DispatchEvent, Trace, Turn, World};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
@@ -19,15 +20,15 @@ use work_queue::worker::core::{OnFailure, PrefetchMode};
 
 const MS: Duration = Duration::from_millis(1);
 
-/// When the first worker begins. All tasks are in the queue by then.
-const BEGIN: Duration = Duration::from_secs(60);
+/// When the first worker starts. All tasks are queued by then.
+const START: Duration = Duration::from_secs(60);
 
 /// The workers of a run.
 struct Workers {
     count: usize,
     plan: WorkerPlan,
-    /// How long after the first one the others begin.
-    others_begin: Duration,
+    /// The delay between the start of the first worker and that of the others.
+    others_delay: Duration,
 }
 
 impl Workers {
@@ -49,101 +50,103 @@ impl Workers {
             max_redeliveries: 20,
             exit_when_empty: false,
             rate: None,
-            reads_lines: false,
-            scarcity: 0,
+            is_persistent: false,
+            spawn_failure_percent: 0,
             fleet: FleetPlan::default(),
         };
         Self {
             count,
             plan,
-            others_begin: Duration::ZERO,
+            others_delay: Duration::ZERO,
         }
     }
 }
 
-/// A task that has begun: when, and where.
+/// When and on which worker a task started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Begun {
+struct Start {
     task: usize,
     at: Duration,
     worker: usize,
 }
 
-/// How the tasks of a run were dealt out.
+/// How the tasks of a run were distributed.
 #[derive(Default)]
 struct Dispatch {
-    begun: Vec<Begun>,
+    starts: Vec<Start>,
     took: Duration,
     /// The longest time that a task waited in one worker while another one had a free slot.
     unfair: Duration,
-    handed_on: usize,
+    released: usize,
     /// How many consumers were started.
     consumers: usize,
 }
 
 impl Dispatch {
-    /// Has a task done for each of `runs`, with `latency` each way.
+    /// Runs one task for each duration in `runs`, with a one-way network delay of `latency`.
     fn run(workers: Workers, latency: Duration, runs: Vec<Duration>) -> Self {
         let Workers {
             count,
             plan,
-            others_begin,
+            others_delay,
         } = workers;
         let broker = Broker::new(Settings::new(Series::V4_3), Random::new(1));
         let epoch = (Instant::now(), UNIX_EPOCH);
         let world = &mut World::new(broker, Random::new(1), Trace::Off, epoch);
         world.fixed_latency = Some(latency);
-        let (tasks, ledger) = (runs.len(), &mut Ledger::new(0));
+        let tasks = runs.len();
+        let ledger = &mut Ledger::new(0);
         let mut sender = Sender::new(sending(runs, ledger), count, WORK, world);
-        world.fault_at(BEGIN, 0);
-        (1..count).for_each(|actor| world.fault_at(BEGIN + others_begin, actor));
+        world.fault_at(START, 0);
+        (1..count).for_each(|actor| world.fault_at(START + others_delay, actor));
         let mut workers = Vec::new();
-        while let Some(turn) = world.step().filter(|_| world.now < 60 * BEGIN) {
+        while let Some(turn) = world.step().filter(|_| world.now < 60 * START) {
             match turn {
                 Turn::Fault(actor) => {
                     workers.push(WorkerActor::new(plan.clone(), (actor, 0), WORK, world));
                 }
-                Turn::Happens(port, what) if port.actor == count => {
-                    sender.happen(world, ledger, what);
+                Turn::Actor(port, what) if port.actor == count => {
+                    sender.handle(world, ledger, what);
                 }
-                Turn::Happens(port, what) => {
-                    workers[port.actor].happen(world, ledger, port.line, what);
+                Turn::Actor(port, what) => {
+                    workers[port.actor].handle(world, ledger, port.role, what);
                 }
                 Turn::Nothing => {}
             }
         }
         let dispatch = Self::of(world, plan.slots);
-        assert_eq!(ledger.wrongs(), [""; 0]);
-        assert_eq!(dispatch.begun.len(), tasks, "each runs once");
+        assert_eq!(ledger.violations(), [""; 0]);
+        assert_eq!(dispatch.starts.len(), tasks, "each runs once");
         assert_eq!(world.broker.unsettled() + world.broker.stored(WORK), 0);
         dispatch
     }
 
     fn of(world: &World, slots: usize) -> Self {
-        let (mut dispatch, mut came) = (Self::default(), BTreeMap::new());
-        // By worker: how many tasks run, and since when a slot is free.
+        let mut dispatch = Self::default();
+        let mut delivered = BTreeMap::new();
+        // For each worker: the number of running tasks, and since when it has had a free slot.
         let mut load = BTreeMap::new();
-        for &(at, worker, mark) in &world.marks {
+        for &(at, worker, mark) in &world.dispatch_events {
             let (running, free_since) = load.entry(worker).or_insert((0, Some(at)));
             match mark {
-                Mark::Consumes => dispatch.consumers += 1,
-                Mark::Came(task) => drop(came.insert(task, at)),
-                Mark::HandedOn(_) => dispatch.handed_on += 1,
-                Mark::Began(task) => {
-                    dispatch.begun.push(Begun { task, at, worker });
+                DispatchEvent::Consumes => dispatch.consumers += 1,
+                DispatchEvent::Delivered(task) => drop(delivered.insert(task, at)),
+                DispatchEvent::Released(_) => dispatch.released += 1,
+                DispatchEvent::Started(task) => {
+                    dispatch.starts.push(Start { task, at, worker });
                     *running += 1;
                     free_since.take_if(|_| *running == slots);
                 }
-                Mark::Ended => {
-                    dispatch.took = at.saturating_sub(BEGIN);
+                DispatchEvent::Ended => {
+                    dispatch.took = at.saturating_sub(START);
                     *running -= 1;
                     free_since.get_or_insert(at);
                 }
             }
-            if let Mark::Began(task) | Mark::HandedOn(task) = mark {
+            if let DispatchEvent::Started(task) | DispatchEvent::Released(task) = mark {
                 let others = load.iter().filter(|(other, _)| **other != worker);
                 let free = others.filter_map(|(_, (_, since))| *since);
-                let waited = free.map(|since| at.saturating_sub(since.max(came[&task])));
+                let waited = free.map(|since| at.saturating_sub(since.max(delivered[&task])));
                 dispatch.unfair = waited.fold(dispatch.unfair, Duration::max);
             }
         }
@@ -153,10 +156,11 @@ impl Dispatch {
 
 fn sending(runs: Vec<Duration>, ledger: &mut Ledger) -> SenderPlan {
     let template = Template::new(&TaskOptions::default());
-    let orders = runs.into_iter().map(|run| {
-        let key = ledger.add(Kind::Takes(run), Make::Ours);
-        let (task, to) = (Rc::new(template.task(body(key, 0))), Destination::Work);
-        Order { key, task, to }
+    let planned_tasks = runs.into_iter().map(|run| {
+        let key = ledger.add(Kind::Takes(run), Origin::Ours);
+        let task = Rc::new(template.task(body(key, 0)));
+        let to = Destination::Work;
+        PlannedTask { key, task, to }
     });
     SenderPlan {
         mode: Mode::AsRoomAllows,
@@ -165,12 +169,12 @@ fn sending(runs: Vec<Duration>, ledger: &mut Ledger) -> SenderPlan {
         queue_type: Some(QueueType::Classic),
         waits: false,
         care: Care::Quick,
-        orders: orders.collect(),
+        planned_tasks: planned_tasks.collect(),
         pause: Duration::ZERO,
     }
 }
 
-/// Whoever is free has the next task at that very moment.
+/// The total duration if every free slot got the next task instantly.
 fn ideal(slots: usize, runs: &[Duration]) -> Duration {
     let mut free: BinaryHeap<Reverse<Duration>> =
         (0..slots).map(|_| Reverse(Duration::ZERO)).collect();

@@ -1,10 +1,10 @@
-//! What is fair, and how fast.
+//! Fairness and throughput of dispatch.
 
 use super::*;
 
-/// Heavy and light in turn: whoever is busy is spared.
+/// Round-robin dispatch would send all heavy tasks to the same workers.
 #[test]
-fn heavy_and_light_in_turn_take_as_long_as_they_must() {
+fn alternating_heavy_and_light_tasks_finish_in_near_ideal_time() {
     for count in [2, 4, 8] {
         let runs: Vec<Duration> = (0..400)
             .map(|n| if n % 2 == 0 { 200 * MS } else { 10 * MS })
@@ -16,9 +16,9 @@ fn heavy_and_light_in_turn_take_as_long_as_they_must() {
     }
 }
 
-/// Tasks of a millisecond, twenty milliseconds each way.
+/// Tasks take 1 ms and the one-way latency is 20 ms.
 #[test]
-fn short_tasks_over_a_long_way_are_done_as_by_the_best_fixed_number() {
+fn auto_prefetch_approaches_the_best_fixed_prefetch_at_high_latency() {
     let runs = vec![MS; 20_000];
     let took = |workers| Dispatch::run(workers, 20 * MS, runs.clone()).took;
     let fixed = [4, 8, 32, 100, 300, 1000].map(|prefetch| took(Workers::fixed(1, 4, prefetch)));
@@ -32,7 +32,7 @@ fn short_tasks_over_a_long_way_are_done_as_by_the_best_fixed_number() {
     assert!(fixed[0].as_secs_f64() / auto >= 15.0);
 }
 
-/// One in a hundred takes ten seconds instead of five milliseconds.
+/// One task in a hundred takes 10 s instead of 5 ms.
 #[test]
 fn nothing_waits_behind_a_long_task_while_another_worker_is_idle() {
     for (count, slots) in [(2, 1), (4, 1), (3, 2)] {
@@ -40,9 +40,10 @@ fn nothing_waits_behind_a_long_task_while_another_worker_is_idle() {
             let long = |n: usize| n % 100 == first;
             let runs = (0..2_000).map(|n| if long(n) { 10_000 * MS } else { 5 * MS });
             let run = Dispatch::run(Workers::auto(count, slots), MS, runs.collect());
-            let (unfair, handed_on) = (run.unfair, run.handed_on);
+            let unfair = run.unfair;
+            let released = run.released;
             println!(
-                "{count} workers, {slots} slots: waited {unfair:?} at most, {handed_on} handed on"
+                "{count} workers, {slots} slots: waited {unfair:?} at most, {released} released"
             );
             assert!(
                 run.unfair <= Duration::from_secs(1) + 10 * MS,
@@ -53,29 +54,30 @@ fn nothing_waits_behind_a_long_task_while_another_worker_is_idle() {
     }
 }
 
-/// Tasks of a minute: as with as many as there are slots, event for event.
+/// With one-minute tasks, automatic prefetch behaves exactly like a prefetch of one per slot.
 #[test]
-fn long_tasks_are_taken_one_at_a_time() {
+fn long_tasks_are_not_prefetched() {
     let runs = vec![Duration::from_secs(60); 40];
     let [auto, fixed] = [Workers::auto(3, 1), Workers::fixed(3, 1, 1)]
-        .map(|workers| Dispatch::run(workers, MS, runs.clone()).begun);
+        .map(|workers| Dispatch::run(workers, MS, runs.clone()).starts);
     assert_eq!(auto, fixed);
 }
 
-/// Short work that gets longer: two seconds, begun at different times. What was held is given away
-/// once, and then nothing more is taken than there is room for.
+/// Short tasks are followed by staggered tasks of two seconds or more. Workers release their
+/// prefetched tasks once and then stop prefetching.
 #[test]
-fn work_that_gets_long_is_not_handed_on_for_ever() {
+fn tasks_are_not_released_repeatedly_when_they_get_longer() {
     for slots in [4, 16] {
         let runs = (0..3_000).map(|n| match n {
             0..2_000 => 2 * MS,
             n => 2_000 * MS + u32::try_from(n % 37).unwrap() * 40 * MS,
         });
         let run = Dispatch::run(Workers::auto(2, slots), 5 * MS, runs.collect());
-        let (handed_on, consumers) = (run.handed_on, run.consumers);
-        println!("{slots} slots: {handed_on} handed on, {consumers} consumers");
-        // What two workers hold: as much as runs in 40 ms and a way.
-        assert!(handed_on <= 2 * 27 * slots + 20, "{handed_on}");
+        let released = run.released;
+        let consumers = run.consumers;
+        println!("{slots} slots: {released} released, {consumers} consumers");
+        // Each of the two workers prefetches enough for 40 ms plus one round trip.
+        assert!(released <= 2 * 27 * slots + 20, "{released}");
         assert!(
             run.unfair <= Duration::from_secs(1) + 20 * MS,
             "{:?}",
@@ -84,10 +86,9 @@ fn work_that_gets_long_is_not_handed_on_for_ever() {
     }
 }
 
-/// Short work that gets somewhat longer, so that nothing is held any more: a consumer that may have as
-/// many tasks as there are slots stays.
+/// Tasks get just long enough that the prefetch drops to the number of slots.
 #[test]
-fn a_worker_that_holds_nothing_any_more_keeps_its_consumer() {
+fn a_worker_that_stops_prefetching_keeps_its_consumer() {
     for slots in [2, 8] {
         let runs = (0..3_000).map(|n| match n {
             0..1_000 => MS,
@@ -100,30 +101,30 @@ fn a_worker_that_holds_nothing_any_more_keeps_its_consumer() {
     }
 }
 
-/// A worker that is alone does the tasks in the order in which they were sent, long ones among them.
+/// Long tasks do not make a lone worker release, and thus reorder, its prefetched tasks.
 #[test]
-fn a_worker_that_is_alone_keeps_the_order() {
+fn a_lone_worker_preserves_task_order() {
     let long = |n: usize| n % 100 == 50;
     let runs = (0..1_000).map(|n| if long(n) { 10_000 * MS } else { 5 * MS });
     let run = Dispatch::run(Workers::auto(1, 1), MS, runs.collect());
-    let order: Vec<usize> = run.begun.iter().map(|begun| begun.task).collect();
+    let order: Vec<usize> = run.starts.iter().map(|starts| starts.task).collect();
     assert!(order.is_sorted(), "{order:?}");
-    assert_eq!(run.handed_on, 0);
+    assert_eq!(run.released, 0);
     let consumers = run.consumers;
     println!("{consumers} consumers");
     assert!(consumers <= 10, "{consumers}");
 }
 
-/// A worker that comes while another one is at a long task has the tasks that wait there.
+/// The second worker joins while the first runs a long task and holds prefetched ones.
 #[test]
-fn who_comes_later_takes_what_waits_behind_a_long_task() {
+fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
     let runs = (0..300).map(|n| if n == 200 { 60_000 * MS } else { 5 * MS });
     let mut workers = Workers::auto(2, 1);
-    workers.others_begin = 10_000 * MS;
+    workers.others_delay = 10_000 * MS;
     let run = Dispatch::run(workers, MS, runs.collect());
-    let late = run.begun.iter().filter(|begun| begun.worker == 1);
-    assert!(late.clone().count() > 0 && run.handed_on > 0);
-    println!("{} handed on, waited {:?}", run.handed_on, run.unfair);
+    let late = run.starts.iter().filter(|starts| starts.worker == 1);
+    assert!(late.clone().count() > 0 && run.released > 0);
+    println!("{} released, waited {:?}", run.released, run.unfair);
     assert!(run.unfair <= Duration::from_secs(1), "{:?}", run.unfair);
     assert!(run.took < 62_000 * MS, "{:?}", run.took);
 }

@@ -1,6 +1,6 @@
-//! What became of every task, and whether that is what was promised.
+//! Records the history of every task and checks it against the delivery guarantees.
 
-mod closing;
+mod invariants;
 
 use crate::actors::Kind;
 use crate::broker::Time;
@@ -9,83 +9,83 @@ use std::collections::{BTreeMap, BTreeSet};
 use work_queue::task::Task;
 use work_queue::worker::core::{ExitStatus, Outcome, messages};
 
-/// What the sender was told of a task.
+/// A task's publish outcome, as its sender saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
     Confirmed,
-    /// The broker never takes it.
+    /// The broker will never accept the task.
     Refused,
-    /// The sender gave up: it may be there or not.
+    /// The sender gave up; the task may or may not have arrived.
     Unsent,
-    /// It was never handed over.
+    /// The task was never submitted to the publisher.
     Never,
 }
 
-/// Who made a task, and how.
+/// The kind of message that carries a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Make {
+pub enum Origin {
     Ours,
-    /// It has no id that tells it from an equal one.
+    /// Another client's message, with no ID to distinguish it from an identical one.
     Foreign,
-    /// Its headers nearly fill a frame.
+    /// A message whose headers nearly fill a frame.
     Large,
 }
 
-/// One task, or several that are equal.
+/// The history of one task, or of several identical tasks.
 #[derive(Debug)]
 struct Record {
     kind: Kind,
-    make: Make,
+    origin: Origin,
     confirmed: u32,
-    /// The last time.
+    /// The time of the latest confirm.
     confirmed_at: Time,
-    verdicts: u32,
+    publish_outcomes: u32,
     runs: u64,
     done: u32,
     /// The attempts that failed.
     failed: BTreeSet<u64>,
-    /// Its messages that were delivered, by attempt.
+    /// The attempt and serial number of each delivered message.
     delivered: BTreeSet<(u64, u64)>,
     skipped: u32,
     dropped: u32,
-    /// A user has cancelled it.
+    /// A user cancelled the task.
     is_cancelled: bool,
-    /// Results that say that a worker dropped it.
-    told_dropped: u32,
-    /// It may be lost: an administrator deleted the queue that it was in.
+    /// The number of results with the outcome `dropped`.
+    dropped_results: u32,
+    /// Losing the task is acceptable, for example because its queue was deleted.
     excused: bool,
 }
 
-/// A task that runs.
+/// A running attempt.
 #[derive(Debug)]
 struct Run {
     key: usize,
     attempt: u64,
-    /// What the broker calls its message.
+    /// The broker's serial number for the message.
     serial: Option<u64>,
 }
 
-/// What is known of all tasks.
+/// The history of all tasks.
 #[derive(Debug, Default)]
 pub struct Ledger {
     records: Vec<Record>,
-    /// What runs now, by worker and slot.
+    /// Running attempts, by worker and slot.
     running: BTreeMap<(ActorId, usize), Run>,
-    /// The verdicts that the workers' publishers gave.
-    verdicts: BTreeSet<(ActorId, u32, u64)>,
+    /// The worker, generation and message number of each publish outcome.
+    publish_outcomes: BTreeSet<(ActorId, u32, u64)>,
     retries: u64,
     /// Tasks of which the broker dropped a message after too many deliveries.
     dropped: BTreeSet<usize>,
-    wrongs: Vec<String>,
+    violations: Vec<String>,
 }
 
-/// The number of a task, which its body begins with.
+/// Parses a task's ledger key from the start of its body.
 pub fn key(task: &Task) -> Option<usize> {
     let end = task.body.iter().position(|byte| *byte == b':')?;
     std::str::from_utf8(&task.body[..end]).ok()?.parse().ok()
 }
 
-/// The body of a task, of at least this many bytes.
+/// Builds a body that starts with `key` and is padded to `size` bytes.
 pub fn body(key: usize, size: usize) -> Vec<u8> {
     let mut body = format!("{key}:").into_bytes();
     body.resize(body.len().max(size), b'.');
@@ -100,14 +100,14 @@ impl Ledger {
         }
     }
 
-    /// A new task; its number.
-    pub fn add(&mut self, kind: Kind, make: Make) -> usize {
+    /// Registers a task and returns its key.
+    pub fn add(&mut self, kind: Kind, origin: Origin) -> usize {
         self.records.push(Record {
             kind,
-            make,
+            origin,
             confirmed: 0,
             confirmed_at: Time::ZERO,
-            verdicts: 0,
+            publish_outcomes: 0,
             runs: 0,
             done: 0,
             failed: BTreeSet::new(),
@@ -115,7 +115,7 @@ impl Ledger {
             skipped: 0,
             dropped: 0,
             is_cancelled: false,
-            told_dropped: 0,
+            dropped_results: 0,
             excused: false,
         });
         self.records.len() - 1
@@ -125,44 +125,44 @@ impl Ledger {
         self.records[key].kind
     }
 
-    pub fn make(&self, key: usize) -> Make {
-        self.records[key].make
+    pub fn origin(&self, key: usize) -> Origin {
+        self.records[key].origin
     }
 
-    /// How often a task was begun.
+    /// How often a task was started.
     pub fn runs(&self, key: usize) -> u64 {
         self.records[key].runs
     }
 
-    /// Something is wrong.
-    pub fn wrong(&mut self, what: String) {
-        self.wrongs.push(what);
+    /// Records a violated invariant.
+    pub fn violation(&mut self, what: String) {
+        self.violations.push(what);
     }
 
     pub fn sent(&mut self, key: usize, sent: Sent, now: Time) {
         let record = &mut self.records[key];
-        record.verdicts += 1;
+        record.publish_outcomes += 1;
         if sent == Sent::Confirmed {
             record.confirmed += 1;
             record.confirmed_at = now;
         }
     }
 
-    /// A result arrived.
+    /// Records a result that a sender received.
     pub fn answered(&mut self, key: usize, result: &Task) {
         let is_dropped = result.properties.header("task-outcome").as_deref() == Some("dropped");
-        self.records[key].told_dropped += u32::from(is_dropped);
+        self.records[key].dropped_results += u32::from(is_dropped);
     }
 
-    pub fn verdict(&mut self, worker: ActorId, life: u32, number: u64) {
-        if !self.verdicts.insert((worker, life, number)) {
-            self.wrong(format!(
-                "message {number} of worker {worker} has two verdicts"
+    pub fn publish_outcome(&mut self, worker: ActorId, generation: u32, number: u64) {
+        if !self.publish_outcomes.insert((worker, generation, number)) {
+            self.violation(format!(
+                "message {number} of worker {worker} has two outcomes"
             ));
         }
     }
 
-    /// A message was delivered.
+    /// Records a delivery to a worker.
     pub fn delivered(&mut self, task: &Task, serial: Option<u64>) {
         if let (Some(key), Some(serial)) = (key(task), serial) {
             let message = (messages::attempt(task), serial);
@@ -170,36 +170,36 @@ impl Ledger {
         }
     }
 
-    /// A command begins.
-    pub fn began(&mut self, worker: ActorId, slot: usize, task: &Task, serial: Option<u64>) {
+    /// Records the start of a command and checks that the attempt is allowed.
+    pub fn started(&mut self, worker: ActorId, slot: usize, task: &Task, serial: Option<u64>) {
         let Some(key) = key(task) else {
-            return self.wrong("a task without a number".to_owned());
+            return self.violation("a task without a number".to_owned());
         };
         let attempt = messages::attempt(task);
         let mut running = self.running.iter();
         let twice = serial.is_some()
             && running.any(|((other, _), run)| *other == worker && run.serial == serial);
         let record = &mut self.records[key];
-        // A sender that lost its connection, or a worker that was killed, may have left another
-        // message of the same task: a worker cannot tell which of them came back.
+        // A disconnected sender or a killed worker may have left a duplicate. A worker cannot know
+        // which of the duplicates was redelivered.
         let messages = record
             .delivered
             .range((attempt, 0)..(attempt + 1, 0))
             .count();
-        if twice && messages == 1 && record.make != Make::Foreign {
-            self.wrongs.push(format!(
+        if twice && messages == 1 && record.origin != Origin::Foreign {
+            self.violations.push(format!(
                 "worker {worker} runs task {key} twice at the same time"
             ));
         }
         record.runs += 1;
         if attempt > 1 && !record.failed.contains(&(attempt - 1)) {
             let failed = record.failed.clone();
-            self.wrongs.push(format!(
-                "task {key} is tried for the {attempt}. time, and failed in {failed:?}"
+            self.violations.push(format!(
+                "task {key} starts attempt {attempt}, and failed in {failed:?}"
             ));
         }
         if attempt > self.retries + 1 {
-            self.wrong(format!("task {key} is tried for the {attempt}. time"));
+            self.violation(format!("task {key} starts attempt {attempt}"));
         }
         self.running.insert(
             (worker, slot),
@@ -211,7 +211,7 @@ impl Ledger {
         );
     }
 
-    /// A command ends; `None`: with its worker, or because that ended it.
+    /// Records the end of a command. `outcome` is `None` if the command died with its worker.
     pub fn ended(&mut self, worker: ActorId, slot: usize, outcome: Option<&Outcome>) {
         let Some(Run { key, attempt, .. }) = self.running.remove(&(worker, slot)) else {
             return;
@@ -224,7 +224,7 @@ impl Ledger {
         }
     }
 
-    /// A worker acknowledged a task without running it, since it had done so before.
+    /// Records that a worker acknowledged a redelivery of a task that it had already run.
     pub fn skipped(&mut self, task: &Task) {
         let Some(key) = key(task) else { return };
         let record = &mut self.records[key];
@@ -237,7 +237,7 @@ impl Ledger {
         }
     }
 
-    /// A user cancels a task.
+    /// Records that a user cancelled a task.
     pub fn cancel(&mut self, key: usize) {
         self.records[key].is_cancelled = true;
     }
@@ -246,49 +246,49 @@ impl Ledger {
         self.records[key].is_cancelled
     }
 
-    /// A worker does not do a task, as it was cancelled.
+    /// Records that a worker discarded a task as cancelled.
     pub fn cancelled(&mut self, task: &Task) {
         match key(task) {
             Some(key) if self.records[key].is_cancelled => self.records[key].dropped += 1,
-            key => self.wrong(format!("nobody has cancelled task {key:?}")),
+            key => self.violation(format!("nobody has cancelled task {key:?}")),
         }
     }
 
-    /// This one may be lost.
+    /// Allows `task` to be lost.
     pub fn excuse(&mut self, task: &Task) {
         if let Some(key) = key(task) {
             self.records[key].excused = true;
         }
     }
 
-    /// An administrator deleted a queue: what was not over may be lost.
+    /// Allows every task to be lost, because an administrator deleted a queue.
     pub fn excuse_all(&mut self) {
         for record in &mut self.records {
             record.excused = true;
         }
     }
 
-    /// Those of these kinds that were confirmed and are not done.
-    pub fn undone(&self, is_meant: impl Fn(Kind) -> bool) -> Vec<usize> {
+    /// The keys of the confirmed but unfinished tasks whose behaviour matches the predicate.
+    pub fn undone(&self, is_target: impl Fn(Kind) -> bool) -> Vec<usize> {
         let records = self.records.iter().enumerate();
         let undone = records.filter(|(_, record)| {
-            // A large one may not fit into a frame again.
-            is_meant(record.kind)
-                && record.make != Make::Large
+            // A task with large headers may not fit into a frame when it is republished.
+            is_target(record.kind)
+                && record.origin != Origin::Large
                 && record.done + record.dropped < record.confirmed
         });
         undone.map(|(key, _)| key).collect()
     }
 
-    /// Whether a task has been in the queue since then.
+    /// Whether the task's latest confirm was no later than `at`.
     pub fn was_confirmed_by(&self, key: usize, at: Time) -> bool {
         self.records[key].confirmed_at <= at
     }
 
-    /// Whether there are tasks that take minutes, and have nothing that tells them from equal ones.
-    pub fn has_slow_ones_alike(&self) -> bool {
+    /// Whether any slow task lacks an ID.
+    pub fn has_slow_tasks_without_id(&self) -> bool {
         let mut records = self.records.iter();
-        records.any(|one| one.kind == Kind::Slow && one.make == Make::Foreign)
+        records.any(|one| one.kind == Kind::Slow && one.origin == Origin::Foreign)
     }
 
     /// Whether any command runs.
@@ -296,7 +296,7 @@ impl Ledger {
         !self.running.is_empty()
     }
 
-    pub fn wrongs(&self) -> &[String] {
-        &self.wrongs
+    pub fn violations(&self) -> &[String] {
+        &self.violations
     }
 }

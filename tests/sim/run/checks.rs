@@ -1,15 +1,15 @@
-//! Whether all is done, and what is wrong.
+//! Checks for completion and progress.
 
-use super::{PROMPTLY, Run};
+use super::{PROGRESS_DEADLINE, Run};
 use crate::actors::{Kind, Sender};
 use crate::fault::{RESULTS, WORK};
-use crate::scenario::Course;
+use crate::scenario::ScheduleKind;
 use work_queue::worker::core::OnFailure;
 
 impl Run {
-    /// A queue that refuses dead letters must not hold up anything else.
+    /// Checks that a full dead-letter queue does not block other tasks.
     pub(super) fn check_independence(&mut self) {
-        if self.scenario.course != Course::DeadLettersRefused {
+        if self.scenario.schedule_kind != ScheduleKind::DeadLettersRefused {
             return;
         }
         let retries = match self.scenario.workers[0].on_failure {
@@ -17,17 +17,17 @@ impl Run {
             _ => 0,
         };
         let undone = self.ledger.undone(|kind| match kind {
-            Kind::Sound => true,
+            Kind::Succeeds => true,
             Kind::Flaky(times) => times <= retries,
             _ => false,
         });
-        let long_ago = self.world.now.saturating_sub(PROMPTLY);
+        let long_ago = self.world.now.saturating_sub(PROGRESS_DEADLINE);
         let late = undone.into_iter();
         let late = late.filter(|key| self.ledger.was_confirmed_by(*key, long_ago));
         let late: Vec<usize> = late.collect();
         if !late.is_empty() {
             let text = format!("dead letters that are refused hold up tasks {late:?}");
-            self.ledger.wrong(text);
+            self.ledger.violation(text);
         }
     }
 
@@ -55,7 +55,7 @@ impl Run {
             left.extend(queues.map(|name| format!("{name} holds {}", broker.stored(name))));
             let senders = self.senders.iter().filter(|sender| !sender.is_done());
             left.extend(senders.map(|sender| format!("a sender: {}", sender.unfinished())));
-            self.ledger.wrong(format!("stuck: {}", left.join("; ")));
+            self.ledger.violation(format!("stuck: {}", left.join("; ")));
         }
         let dead = self.world.broker.messages(&format!("{WORK}.dead"));
         let dropped = self.world.broker.take_dropped();
@@ -63,13 +63,13 @@ impl Run {
         self.ledger.close(&dead, &dropped, movable);
         let results = self.world.broker.messages(RESULTS);
         self.ledger.check_results(&self.scenario.kept(), &results);
-        if self.scenario.is_calm() && self.ledger.wrongs().is_empty() {
+        if self.scenario.is_fault_free() && self.ledger.violations().is_empty() {
             self.ledger.check_single_runs();
         }
     }
 }
 
-/// Whether messages stay in this queue for good.
+/// Whether `queue` has no consumer and keeps its messages until the run ends.
 fn is_kept(queue: &str) -> bool {
     queue == format!("{WORK}.dead") || queue == RESULTS
 }

@@ -2,7 +2,7 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::actors::{Life, WorkerActor};
+use crate::actors::{ProcessState, WorkerActor};
 use crate::sabotage::Sabotage;
 use std::time::Duration;
 use work_queue::worker::core::{Action, Input, PeerHealth, is_healthy};
@@ -38,14 +38,17 @@ impl Run {
     }
 
     /// The peers' health now. It is outdated when it arrives, so two workers can trust each other.
-    fn peer_health(&self, asker: usize) -> PeerHealth {
+    fn peer_health(&self, requester: usize) -> PeerHealth {
         let is_helpful = |worker: &WorkerActor| {
-            worker.life == Life::Runs && is_healthy(&worker.status(&self.world))
+            worker.state == ProcessState::Running && is_healthy(&worker.status(&self.world))
         };
         let mut workers = self.workers.iter().enumerate();
         PeerHealth {
-            any_healthy: workers.any(|(index, worker)| index != asker && is_helpful(worker)),
-            is_conclusive: self.workers.iter().all(|worker| worker.life == Life::Runs),
+            any_healthy: workers.any(|(index, worker)| index != requester && is_helpful(worker)),
+            is_conclusive: self
+                .workers
+                .iter()
+                .all(|worker| worker.state == ProcessState::Running),
             replies: self.workers.len().try_into().unwrap(),
         }
     }
@@ -62,12 +65,12 @@ impl Run {
     }
 
     fn plan_input(&mut self, at: Duration, worker: usize, input: Input) {
-        let life = self.workers[worker].life_number();
+        let generation = self.workers[worker].generation();
         self.plan(
             at,
             Plan::Input {
                 worker,
-                life,
+                generation,
                 input,
             },
         );

@@ -1,4 +1,4 @@
-//! One run: a world, its actors, the faults, and the verdict at the end.
+//! One simulation run: a world, its actors, the faults and the final checks.
 
 mod checks;
 mod coordination;
@@ -10,43 +10,43 @@ use crate::fault::{RESULTS, WORK};
 use crate::ledger::Ledger;
 use crate::random::Random;
 use crate::sabotage::Sabotage;
-use crate::scenario::{Course, Scenario};
-use crate::world::{Happening, Port, Trace, Turn, World};
+use crate::scenario::{Scenario, ScheduleKind};
+use crate::world::{ActorEvent, Port, Trace, Turn, World};
 use plan::Plan;
 use std::time::{Duration, Instant, SystemTime};
 use work_queue::queues::Cancellation;
 
-/// When all faults are mended.
-const MENDED: Duration = Duration::from_secs(120);
+/// When all faults are repaired.
+const REPAIR_AT: Duration = Duration::from_secs(120);
 
-/// When the dead-letter queue, that has refused all from the beginning, is mended.
-const MENDED_LATE: Duration = Duration::from_secs(250);
+/// When a dead-letter queue that was full from the start is repaired.
+const LATE_REPAIR_AT: Duration = Duration::from_secs(250);
 
-/// How soon a task is done that nothing holds up: after its delay, and three retries with pauses.
-const PROMPTLY: Duration = Duration::from_secs(150);
+/// The time within which an unblocked task finishes, including its delay and three retries.
+const PROGRESS_DEADLINE: Duration = Duration::from_secs(150);
 
-/// When all must be done. A queue without a leader takes 65 s to say so, a transfer that was
-/// refused is tried again after 180 s, and of tasks that take minutes there may be many messages,
-/// where connections broke before they were confirmed, and one worker for all.
-const DONE: Duration = Duration::from_secs(6 * 3600);
+/// When all tasks must be finished. A leaderless queue takes 65 s to nack, and refused
+/// dead-lettering is retried after 180 s. Lost confirms can also leave a single worker with many
+/// duplicates of tasks that take minutes.
+const RUN_DEADLINE: Duration = Duration::from_secs(6 * 3600);
 
-/// No run has this many events, unless something goes in circles.
-const EVENTS: u64 = 400_000;
+/// The number of actor events that indicates a livelock.
+const MAX_EVENTS: u64 = 400_000;
 
-/// The same with what happens within the model alone.
-const STEPS: u64 = 20_000_000;
+/// The number of steps, including those internal to the model, that indicates a livelock.
+const MAX_STEPS: u64 = 20_000_000;
 
-/// Whether what happens is written down.
+/// Whether a run records a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Record {
     No,
     Yes,
 }
 
-/// What came of a run.
+/// The result of a run.
 pub struct Report {
     pub seed: u64,
-    pub wrongs: Vec<String>,
+    pub violations: Vec<String>,
     pub trace: Vec<String>,
     pub events: u64,
 }
@@ -57,10 +57,10 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     let (mut scenario, ledger) = Scenario::new(&mut random);
     crate::fleet::extend(&mut scenario, seed);
     let mut run = Run::new(scenario, ledger, random, sabotage, record);
-    run.go();
+    run.run_to_end();
     Report {
         seed,
-        wrongs: run.ledger.wrongs().to_vec(),
+        violations: run.ledger.violations().to_vec(),
         trace: run.world.trace.take(),
         events: run.events,
     }
@@ -73,14 +73,14 @@ struct Run {
     senders: Vec<Sender>,
     workers: Vec<WorkerActor>,
     plans: Vec<Plan>,
-    /// What users have cancelled.
+    /// All cancellations so far, to be replayed to restarted workers.
     cancelled: Vec<Cancellation>,
     events: u64,
-    is_mended: bool,
+    is_repaired: bool,
 }
 
-/// Without a heartbeat for this time a connection is given up.
-const HEARTBEATS: Duration = Duration::from_secs(40);
+/// How long a client waits for a heartbeat before it drops the connection.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(40);
 
 impl Run {
     fn new(
@@ -113,12 +113,12 @@ impl Run {
                 crate::broker::declaration::Kind::Quorum => Some("quorum"),
             };
             let arguments = crate::actors::typed(typed);
-            world.broker.make_queue(WORK, kind, arguments);
+            world.broker.create_queue(WORK, kind, arguments);
         }
         let results = crate::broker::declaration::Kind::Classic;
         world
             .broker
-            .make_queue(RESULTS, results, crate::actors::typed(Some("classic")));
+            .create_queue(RESULTS, results, crate::actors::typed(Some("classic")));
         let senders: Vec<Sender> = scenario
             .senders
             .iter()
@@ -143,18 +143,18 @@ impl Run {
             cancelled: Vec::new(),
             scenario,
             events: 0,
-            is_mended: false,
+            is_repaired: false,
         };
         for (at, fault) in run.scenario.faults.clone() {
             run.plan(at, Plan::Fault(fault));
         }
-        let mended = match run.scenario.course {
-            Course::DeadLettersRefused => MENDED_LATE,
-            Course::Any if run.scenario.is_calm() => Duration::ZERO,
-            Course::Any => MENDED,
+        let repair_at = match run.scenario.schedule_kind {
+            ScheduleKind::DeadLettersRefused => LATE_REPAIR_AT,
+            ScheduleKind::Any if run.scenario.is_fault_free() => Duration::ZERO,
+            ScheduleKind::Any => REPAIR_AT,
         };
         run.plan_resizes();
-        run.plan(mended, Plan::MendAll);
+        run.plan(repair_at, Plan::RepairAll);
         run
     }
 
@@ -163,41 +163,42 @@ impl Run {
         self.world.fault_at(at, self.plans.len() - 1);
     }
 
-    fn go(&mut self) {
+    fn run_to_end(&mut self) {
         let mut steps = 0;
         while let Some(turn) = self.world.step() {
-            // What only the model does by itself is cheap, and grows with what lies in its queues.
+            // Internal steps do not count as events: they are cheap and grow with the queue length.
             self.events += u64::from(!matches!(turn, Turn::Nothing));
             steps += 1;
-            if self.world.now > DONE || self.events > EVENTS || steps > STEPS {
+            if self.world.now > RUN_DEADLINE || self.events > MAX_EVENTS || steps > MAX_STEPS {
                 break;
             }
             match turn {
                 Turn::Nothing => continue,
-                Turn::Fault(number) => self.happen(number),
-                Turn::Happens(port, happening) => self.turn(port, happening),
+                Turn::Fault(number) => self.handle(number),
+                Turn::Actor(port, event) => self.turn(port, event),
             }
             self.serve_requests();
-            if self.is_mended && self.is_quiet() {
+            if self.is_repaired && self.is_quiet() {
                 break;
             }
         }
         self.close();
     }
 
-    fn turn(&mut self, port: Port, happening: Happening) {
-        let (world, ledger) = (&mut self.world, &mut self.ledger);
+    fn turn(&mut self, port: Port, event: ActorEvent) {
+        let world = &mut self.world;
+        let ledger = &mut self.ledger;
         if let Some(sender) = self.senders.get_mut(port.actor) {
-            sender.happen(world, ledger, happening);
+            sender.handle(world, ledger, event);
             return;
         }
         let index = port.actor - self.senders.len();
         let worker = &mut self.workers[index];
-        if worker.life_number() != port.life {
+        if worker.generation() != port.generation {
             return;
         }
-        let was = worker.life.clone();
-        worker.happen(world, ledger, port.line, happening);
-        self.after_life(port.actor, &was);
+        let was = worker.state.clone();
+        worker.handle(world, ledger, port.role, event);
+        self.restart_if_exited(port.actor, &was);
     }
 }

@@ -1,77 +1,77 @@
-//! What is planned: faults and their ends, and the lives of workers.
+//! Scheduled faults, repairs and worker restarts.
 
-use super::{HEARTBEATS, Run};
-use crate::actors::{Host, Life, WorkerActor};
+use super::{HEARTBEAT_TIMEOUT, Run};
+use crate::actors::{Host, ProcessState, WorkerActor};
 use crate::broker::Power;
 use crate::broker::method::ConnectionId;
-use crate::fault::{Ask, Fault, Repair, WORK, mend_all};
+use crate::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
 use crate::sabotage::Sabotage;
 use crate::world::ActorId;
 use std::time::Duration;
 use work_queue::queues::{Cancellation, Cancelled};
 use work_queue::worker::core::Input;
 
-/// Something to happen at its time.
+/// A scheduled step of a run.
 pub enum Plan {
     Fault(Fault),
     Repair(Repair),
-    /// The client side of a connection to a broker that is frozen gives up.
+    /// A client drops its connection if the broker is still frozen.
     HeartbeatMissed(ConnectionId),
     /// An input for the worker with this index, unless it has been restarted since.
     Input {
         worker: usize,
-        life: u32,
+        generation: u32,
         input: Input,
     },
-    MendAll,
+    RepairAll,
 }
 
 impl Run {
-    /// A worker that has ended is followed by another one.
-    pub(super) fn after_life(&mut self, actor: ActorId, was: &Life) {
+    /// If the worker has just exited, checks its error and schedules a restart.
+    pub(super) fn restart_if_exited(&mut self, actor: ActorId, was: &ProcessState) {
         let worker = &self.workers[actor - self.senders.len()];
-        if worker.life == *was {
+        if worker.state == *was {
             return;
         }
-        match &worker.life {
-            // What it could not finish is told, and is not lost.
-            Life::Ended("failed", Some(fault))
+        match &worker.state {
+            // The worker reported its unsettled tasks, which the broker redelivers.
+            ProcessState::Ended("failed", Some(fault))
                 if fault.contains("could not be acknowledged")
                     || fault.contains("could not be moved") => {}
-            // An administrator deleted its queue while it was counting what is in it.
-            Life::Ended("failed", Some(fault))
+            // An administrator deleted the work queue during a count request.
+            ProcessState::Ended("failed", Some(fault))
                 if fault.contains("no queue") && self.scenario.deletes_the_work_queue() => {}
-            Life::Ended("failed", fault) => {
+            ProcessState::Ended("failed", fault) => {
                 let text = format!("worker {actor} ended: {fault:?}");
-                self.ledger.wrong(text);
+                self.ledger.violation(text);
             }
-            Life::Runs | Life::Crashed | Life::Ended(..) => {}
+            ProcessState::Running | ProcessState::Crashed | ProcessState::Ended(..) => {}
         }
-        let pause = match worker.life {
-            Life::Ended("empty", _) => Duration::from_secs(20),
+        let pause = match worker.state {
+            ProcessState::Ended("empty", _) => Duration::from_secs(20),
             _ => Duration::from_secs(2),
         };
         let repair = Repair::StartWorker(actor);
         self.plan(self.world.now + pause, Plan::Repair(repair));
     }
 
-    pub(super) fn happen(&mut self, number: usize) {
-        let plan = std::mem::replace(&mut self.plans[number], Plan::MendAll);
+    pub(super) fn handle(&mut self, number: usize) {
+        let plan = std::mem::replace(&mut self.plans[number], Plan::RepairAll);
         match plan {
             Plan::Fault(fault) => {
-                let (ask, repair) = fault.happen(&mut self.world, &mut self.ledger);
+                let (effect, repair) = fault.apply(&mut self.world, &mut self.ledger);
                 if self.world.broker.power() == Power::Frozen {
                     for id in self.world.connections(None) {
-                        let at = self.world.now + HEARTBEATS;
+                        let at = self.world.now + HEARTBEAT_TIMEOUT;
                         self.plan(at, Plan::HeartbeatMissed(id));
                     }
                 }
-                match ask {
-                    Ask::Nothing => {}
-                    Ask::Kill(worker) => self.kill(worker),
-                    Ask::Stop(worker) => self.stop(worker),
-                    Ask::Cancel(share) => self.cancel(share),
-                    Ask::Pause(worker) => self.set_host(worker, Host::Busy),
+                match effect {
+                    ActorEffect::Nothing => {}
+                    ActorEffect::Kill(worker) => self.kill(worker),
+                    ActorEffect::Stop(worker) => self.stop(worker),
+                    ActorEffect::Cancel(share) => self.cancel(share),
+                    ActorEffect::Pause(worker) => self.set_host(worker, Host::Busy),
                 }
                 if let Some((after, repair)) = repair {
                     self.plan(self.world.now + after, Plan::Repair(repair));
@@ -79,7 +79,7 @@ impl Run {
             }
             Plan::Repair(Repair::StartWorker(actor)) => self.start(actor),
             Plan::Repair(Repair::FreeHost(actor)) => self.set_host(actor, Host::Free),
-            Plan::Repair(repair) => repair.happen(&mut self.world),
+            Plan::Repair(repair) => repair.apply(&mut self.world),
             Plan::HeartbeatMissed(id) => {
                 if self.world.broker.power() == Power::Frozen {
                     let none = Duration::ZERO;
@@ -88,31 +88,31 @@ impl Run {
             }
             Plan::Input {
                 worker,
-                life,
+                generation,
                 input,
             } => {
                 let actor = &mut self.workers[worker];
-                if actor.life == Life::Runs && actor.life_number() == life {
+                if actor.state == ProcessState::Running && actor.generation() == generation {
                     actor.steer(&mut self.world, &mut self.ledger, input);
-                    self.after_life(self.senders.len() + worker, &Life::Runs);
+                    self.restart_if_exited(self.senders.len() + worker, &ProcessState::Running);
                 }
             }
-            Plan::MendAll => {
+            Plan::RepairAll => {
                 self.check_independence();
-                mend_all(&mut self.world);
-                self.is_mended = true;
+                repair_all(&mut self.world);
+                self.is_repaired = true;
             }
         }
     }
 
     fn kill(&mut self, actor: ActorId) {
         let worker = &mut self.workers[actor - self.senders.len()];
-        if worker.life == Life::Runs {
+        if worker.state == ProcessState::Running {
             self.world
                 .trace
                 .note(self.world.now, || format!("worker {actor} is killed"));
             worker.kill(&mut self.world, &mut self.ledger);
-            worker.life = Life::Crashed;
+            worker.state = ProcessState::Crashed;
         }
     }
 
@@ -128,31 +128,31 @@ impl Run {
 
     fn start(&mut self, actor: ActorId) {
         let worker = &mut self.workers[actor - self.senders.len()];
-        if worker.life != Life::Runs {
-            let life = worker.life_number() + 1;
+        if worker.state != ProcessState::Running {
+            let generation = worker.generation() + 1;
             let plan = worker.plan().clone();
-            *worker = WorkerActor::new(plan, (actor, life), WORK, &mut self.world);
+            *worker = WorkerActor::new(plan, (actor, generation), WORK, &mut self.world);
             for cancellation in &self.cancelled {
-                worker.hear_of_cancelled(&mut self.world, &mut self.ledger, cancellation);
+                worker.on_cancellation(&mut self.world, &mut self.ledger, cancellation);
             }
         }
     }
 
-    /// Users cancel some of the tasks whose ids can be told from all others.
+    /// Cancels about `share` percent of the tasks that have generated IDs.
     fn cancel(&mut self, share: u64) {
         let mut ids = Vec::new();
-        for order in self
+        for planned in self
             .scenario
             .senders
             .iter()
-            .flat_map(|sender| &sender.orders)
+            .flat_map(|sender| &sender.planned_tasks)
         {
-            if order.task.has_own_id() && self.world.random.chance(share) {
-                let is_meant = self.world.sabotage != Some(Sabotage::CancelsOthers);
-                if is_meant || self.world.random.chance(90) {
-                    self.ledger.cancel(order.key);
+            if planned.task.has_own_id() && self.world.random.chance(share) {
+                let is_target = self.world.sabotage != Some(Sabotage::CancelsOthers);
+                if is_target || self.world.random.chance(90) {
+                    self.ledger.cancel(planned.key);
                 }
-                ids.push(order.task.id().to_owned());
+                ids.push(planned.task.id().to_owned());
             }
         }
         let cancellation = Cancellation {
@@ -160,7 +160,7 @@ impl Run {
             tasks: Cancelled::Ids(ids),
         };
         for worker in &mut self.workers {
-            worker.hear_of_cancelled(&mut self.world, &mut self.ledger, &cancellation);
+            worker.on_cancellation(&mut self.world, &mut self.ledger, &cancellation);
         }
         self.cancelled.push(cancellation);
     }

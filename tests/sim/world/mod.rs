@@ -1,28 +1,28 @@
-//! The world around the broker: time, wires with delays and limits, and what happens when.
+//! The simulated environment: virtual time, the network and event scheduling.
 
-mod agenda;
+mod event_queue;
 mod port;
 mod trace;
 mod wire;
 
-pub use port::{ActorId, Happening, Line, Port, Wakes};
-pub use trace::{Mark, Trace};
+pub use port::{ActorEvent, ActorId, Port, Role, Wakes};
+pub use trace::{DispatchEvent, Trace};
 
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::broker::{Broker, Input, Power, Time};
 use crate::random::Random;
 use crate::sabotage::Sabotage;
-use agenda::{Agenda, Event};
+use event_queue::{Event, EventQueue};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 use wire::Wire;
 
-/// What the run loop does with an event that concerns it.
+/// What the run loop must handle after a step.
 #[derive(Clone, Debug)]
 pub enum Turn {
-    Happens(Port, Happening),
+    Actor(Port, ActorEvent),
     Fault(usize),
-    /// The world did it itself.
+    /// The world handled the event internally.
     Nothing,
 }
 
@@ -32,14 +32,14 @@ pub struct World {
     pub broker: Broker,
     pub random: Random,
     pub trace: Trace,
-    /// The mistake that is made on purpose, if one is.
+    /// The deliberate bug of this run, if any.
     pub sabotage: Option<Sabotage>,
-    /// The latency of all wires, without jitter; `None`: chance decides.
+    /// The latency of all connections, without jitter. `None` draws random latencies.
     pub fixed_latency: Option<Duration>,
-    pub marks: Vec<(Time, ActorId, Mark)>,
-    agenda: Agenda,
+    pub dispatch_events: Vec<(Time, ActorId, DispatchEvent)>,
+    event_queue: EventQueue,
     wires: BTreeMap<ConnectionId, Wire>,
-    /// Whose a connection is, or was.
+    /// The owner of every connection, including closed ones.
     owners: BTreeMap<ConnectionId, Port>,
     broker_wakes: Option<Time>,
     epoch: (Instant, SystemTime),
@@ -54,8 +54,8 @@ impl World {
             trace,
             sabotage: None,
             fixed_latency: None,
-            marks: Vec::new(),
-            agenda: Agenda::default(),
+            dispatch_events: Vec::new(),
+            event_queue: EventQueue::default(),
             wires: BTreeMap::new(),
             owners: BTreeMap::new(),
             broker_wakes: None,
@@ -63,32 +63,32 @@ impl World {
         }
     }
 
-    /// The present time on the clock that measures.
+    /// The current time on the monotonic clock.
     pub fn instant(&self) -> Instant {
         self.epoch.0 + self.now
     }
 
-    /// The present time on the clock that is shown.
+    /// The current time on the wall clock.
     pub fn wall(&self) -> SystemTime {
         self.epoch.1 + self.now
     }
 
-    /// When that will be, in the world's time.
+    /// Converts `instant` to virtual time.
     pub fn time_of(&self, instant: Instant) -> Time {
         instant.saturating_duration_since(self.epoch.0)
     }
 
-    /// Lets the next thing happen. None: nothing ever happens again.
+    /// Processes the next event. Returns `None` if no events remain.
     pub fn step(&mut self) -> Option<Turn> {
-        let (at, event) = self.agenda.next()?;
+        let (at, event) = self.event_queue.next()?;
         self.now = self.now.max(at);
         let turn = match event {
             Event::Arrives(id, number, input) => {
                 self.arrives(id, number, input);
                 Turn::Nothing
             }
-            Event::Said(id, channel, reply) => self.said(id, channel, reply),
-            Event::Happens(port, happening) => Turn::Happens(port, happening),
+            Event::Reply(id, channel, reply) => self.deliver_reply(id, channel, reply),
+            Event::Actor(port, event) => Turn::Actor(port, event),
             Event::Broker => {
                 self.broker_wakes = None;
                 Turn::Nothing
@@ -99,7 +99,7 @@ impl World {
         Some(turn)
     }
 
-    /// Takes up what the broker said, and when it wants to go on.
+    /// Advances the broker, then schedules its replies and its next timer.
     pub fn settle_broker(&mut self) {
         self.broker.advance(self.now);
         for sent in self.broker.take_sent() {
@@ -113,7 +113,7 @@ impl World {
                 wire.flow(self.now);
             }
             let at = wire.next_down(self.now, &mut self.random);
-            self.schedule(at, Event::Said(sent.connection, sent.channel, sent.reply));
+            self.schedule(at, Event::Reply(sent.connection, sent.channel, sent.reply));
         }
         if let Some(due) = self.broker.next_due() {
             if self.broker_wakes.is_none_or(|at| due < at) {
@@ -123,36 +123,36 @@ impl World {
         }
     }
 
-    pub fn mark(&mut self, port: Port, mark: Option<Mark>) {
-        self.marks
+    pub fn mark(&mut self, port: Port, mark: Option<DispatchEvent>) {
+        self.dispatch_events
             .extend(mark.map(|mark| (self.now, port.actor, mark)));
     }
 
     fn schedule(&mut self, at: Time, event: Event) {
-        self.agenda.add(at, event);
+        self.event_queue.add(at, event);
     }
 
-    /// Has something happen to an actor.
-    pub fn happen(&mut self, at: Time, port: Port, happening: Happening) {
-        self.schedule(at, Event::Happens(port, happening));
+    /// Schedules an event for an actor.
+    pub fn notify(&mut self, at: Time, port: Port, event: ActorEvent) {
+        self.schedule(at, Event::Actor(port, event));
     }
 
     pub fn fault_at(&mut self, at: Time, number: usize) {
         self.schedule(at, Event::Fault(number));
     }
 
-    /// Tries to connect: told by [`Happening::Connected`] or [`Happening::CannotConnect`].
+    /// Tries to connect. The actor gets [`ActorEvent::Connected`] or [`ActorEvent::CannotConnect`].
     pub fn connect(&mut self, port: Port, after: Duration, rate: Option<u64>) {
         /// `--connect-timeout`
         const TIMEOUT: Duration = Duration::from_secs(10);
         let at = self.now + after + self.latency();
-        // The attempt is made now, and its result is told later.
+        // The attempt is made now, but its result is reported later.
         let Some(id) = self.broker.open() else {
-            let told = match self.broker.power() {
+            let reported_at = match self.broker.power() {
                 Power::Frozen => at + TIMEOUT,
                 Power::On | Power::Off => at,
             };
-            return self.happen(told, port, Happening::CannotConnect);
+            return self.notify(reported_at, port, ActorEvent::CannotConnect);
         };
         let latency = self.latency();
         self.owners.insert(id, port);
@@ -161,13 +161,14 @@ impl World {
             wire.jitter = 1;
         }
         self.wires.insert(id, wire);
-        self.happen(at, port, Happening::Connected(id));
+        self.notify(at, port, ActorEvent::Connected(id));
     }
 
     fn latency(&mut self) -> Duration {
-        let (least, most) = (Duration::from_micros(50), Duration::from_millis(20));
+        let min = Duration::from_micros(50);
+        let max = Duration::from_millis(20);
         self.fixed_latency
-            .unwrap_or_else(|| self.random.between(least, most))
+            .unwrap_or_else(|| self.random.between(min, max))
     }
 
     /// Sends a request.
@@ -184,7 +185,7 @@ impl World {
         );
     }
 
-    /// How many bytes have left over a connection, and when more will have.
+    /// The bytes written to a connection, and when to check again if more are pending.
     pub fn written(&mut self, id: ConnectionId) -> Option<(u64, Option<Time>)> {
         let now = self.now;
         Some(self.wires.get_mut(&id)?.written(now))
@@ -196,17 +197,17 @@ impl World {
         }
     }
 
-    fn said(&mut self, id: ConnectionId, channel: ChannelId, reply: Reply) -> Turn {
-        let Some(wire) = self.wires.get(&id).filter(|wire| wire.is_heard) else {
+    fn deliver_reply(&mut self, id: ConnectionId, channel: ChannelId, reply: Reply) -> Turn {
+        let Some(wire) = self.wires.get(&id).filter(|wire| wire.is_open) else {
             return Turn::Nothing;
         };
         let port = wire.port;
         self.trace
             .note(self.now, || format!("{id:?}.{channel} -> {reply:?}"));
         let wire = id;
-        Turn::Happens(
+        Turn::Actor(
             port,
-            Happening::Heard {
+            ActorEvent::Received {
                 wire,
                 channel,
                 reply,
@@ -214,63 +215,66 @@ impl World {
         )
     }
 
-    /// The client leaves a connection, for whatever reason. What it had sent may arrive or not, but
-    /// for `All` of it.
-    pub fn hang_up(&mut self, id: ConnectionId, rest: Rest) {
+    /// Closes a connection from the client's side. Requests in flight may be lost unless `in_flight` is
+    /// [`InFlight::All`].
+    pub fn disconnect(&mut self, id: ConnectionId, in_flight: InFlight) {
         let Some(wire) = self.wires.get_mut(&id) else {
             return;
         };
-        wire.is_heard = false;
-        if rest == Rest::Some {
+        wire.is_open = false;
+        if in_flight == InFlight::Some {
             wire.lose_some(&mut self.random);
         }
         let (at, number) = wire.last_up(self.now);
         self.schedule(at, Event::Arrives(id, number, Input::End));
     }
 
-    /// The network drops a connection: the client and the broker notice after these times.
+    /// Breaks a connection. `client` and `broker` are the delays until each side notices.
     pub fn cut(&mut self, id: ConnectionId, client: Duration, broker: Duration) {
-        let Some(wire) = self.wires.get_mut(&id).filter(|wire| wire.is_heard) else {
+        let Some(wire) = self.wires.get_mut(&id).filter(|wire| wire.is_open) else {
             return;
         };
-        wire.is_heard = false;
+        wire.is_open = false;
         wire.lose_some(&mut self.random);
-        let (port, from) = (wire.port, wire.stands_from);
+        let port = wire.port;
+        let from = wire.established_at;
         let (_, number) = wire.last_up(self.now);
         let at = (self.now + client).max(from);
         wire.noticed = Some(at);
-        self.happen(at, port, Happening::Gone(id));
+        self.notify(at, port, ActorEvent::Disconnected(id));
         self.schedule(self.now + broker, Event::Arrives(id, number, Input::End));
     }
 
-    /// The broker's process is gone, and its connections with it.
+    /// Drops the connections of a killed broker.
     pub fn broker_killed(&mut self, gone: Vec<ConnectionId>) {
         for id in gone {
-            if let Some(wire) = self.wires.remove(&id).filter(|wire| wire.is_heard) {
-                let at = (self.now + self.latency()).max(wire.stands_from);
-                self.happen(at, wire.port, Happening::Gone(id));
+            if let Some(wire) = self.wires.remove(&id).filter(|wire| wire.is_open) {
+                let at = (self.now + self.latency()).max(wire.established_at);
+                self.notify(at, wire.port, ActorEvent::Disconnected(id));
             }
         }
     }
 
-    /// The process whose connection it is, or was, and in which of its lives.
+    /// The actor that opened a connection, and its generation.
     pub fn owner(&self, id: ConnectionId) -> Option<(ActorId, u32)> {
-        self.owners.get(&id).map(|port| (port.actor, port.life))
+        self.owners
+            .get(&id)
+            .map(|port| (port.actor, port.generation))
     }
 
-    /// What a connection is for, or was.
-    pub fn line(&self, id: ConnectionId) -> Option<Line> {
-        self.owners.get(&id).map(|port| port.line)
+    /// Whether a connection was opened for publishing or consuming.
+    pub fn role(&self, id: ConnectionId) -> Option<Role> {
+        self.owners.get(&id).map(|port| port.role)
     }
 
-    /// The connections that stand at this port's actor, or at all of them.
+    /// The open connections of `actor`, or of all actors.
     pub fn connections(&self, actor: Option<ActorId>) -> Vec<ConnectionId> {
-        let heard = self.wires.iter().filter(|(_, wire)| wire.is_heard);
-        let of = heard.filter(|(_, wire)| actor.is_none_or(|actor| wire.port.actor == actor));
-        of.map(|(id, _)| *id).collect()
+        let open = self.wires.iter().filter(|(_, wire)| wire.is_open);
+        let owned = open.filter(|(_, wire)| actor.is_none_or(|actor| wire.port.actor == actor));
+        owned.map(|(id, _)| *id).collect()
     }
 
-    /// Whether the broker reads what is sent: it does not while it is frozen.
+    /// Applies backpressure to all connections, because a frozen broker does not read.
     pub fn stall(&mut self) {
         for wire in self.wires.values_mut() {
             wire.stall(self.now);
@@ -284,9 +288,9 @@ impl World {
     }
 }
 
-/// What becomes of what was sent and has not arrived.
+/// How many of the requests in flight still arrive when a connection closes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rest {
+pub enum InFlight {
     All,
     Some,
 }

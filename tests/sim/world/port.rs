@@ -1,4 +1,4 @@
-//! Where actors meet the world.
+//! The interface between actors and the world.
 
 use super::World;
 use crate::broker::Time;
@@ -7,9 +7,9 @@ use crate::broker::method::{ChannelId, ConnectionId, Reply};
 /// A process: a sender or a worker.
 pub type ActorId = usize;
 
-/// Which of its connections: a worker has one to consume and one to publish.
+/// The purpose of a connection. A worker has one of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Line {
+pub enum Role {
     Publishing,
     Consuming,
 }
@@ -18,45 +18,45 @@ pub enum Line {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Port {
     pub actor: ActorId,
-    /// Counts the lives of this actor: what was meant for an earlier one is lost.
-    pub life: u32,
-    pub line: Line,
+    /// The actor's restart count. Events for an earlier generation are dropped.
+    pub generation: u32,
+    pub role: Role,
 }
 
-/// What happens to an actor.
+/// An event for an actor.
 #[derive(Clone, Debug)]
-pub enum Happening {
-    /// A connection stands.
+pub enum ActorEvent {
+    /// A connection was established.
     Connected(ConnectionId),
-    /// It could not be made now.
+    /// A connection attempt failed.
     CannotConnect,
-    /// The broker said something.
-    Heard {
+    /// A method arrived from the broker.
+    Received {
         wire: ConnectionId,
         channel: ChannelId,
         reply: Reply,
     },
-    /// A connection is gone, without a word.
-    Gone(ConnectionId),
-    /// It wanted to be woken, or bytes have left.
+    /// A connection was lost without `connection.close`.
+    Disconnected(ConnectionId),
+    /// A timer is due, or a write has progressed.
     Wake,
-    /// A command has ended.
+    /// A command exited.
     Ended { slot: usize, run: u64 },
     /// The process starts.
     Starts,
 }
 
-/// The wake-ups that an actor has asked for.
+/// An actor's earliest pending wake-up.
 #[derive(Debug, Default)]
 pub struct Wakes(Option<Time>);
 
 impl Wakes {
-    /// Asks for one, unless one comes before that.
+    /// Schedules a wake-up unless an earlier one is pending.
     pub fn wake_at(&mut self, world: &mut World, port: Port, at: Time) {
         let at = at.max(world.now);
         if self.0.is_none_or(|next| next <= world.now || at < next) {
             self.0 = Some(at);
-            world.happen(at, port, Happening::Wake);
+            world.notify(at, port, ActorEvent::Wake);
         }
     }
 }

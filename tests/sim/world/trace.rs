@@ -1,8 +1,8 @@
-//! What happened, for people.
+//! Records of a run, for debugging and for dispatch statistics.
 
 use crate::broker::Time;
 
-/// What happened, told for people, where somebody wants to read it.
+/// An optional, human-readable log of a run.
 #[derive(Debug, Default)]
 pub enum Trace {
     #[default]
@@ -25,12 +25,12 @@ impl Trace {
     }
 }
 
-/// A step of a worker that tells how tasks are dealt out; with the task's number.
+/// A worker event for dispatch statistics. Numbers are ledger keys.
 #[derive(Clone, Copy, Debug)]
-pub enum Mark {
+pub enum DispatchEvent {
     Consumes,
-    Came(usize),
-    Began(usize),
+    Delivered(usize),
+    Started(usize),
     Ended,
-    HandedOn(usize),
+    Released(usize),
 }

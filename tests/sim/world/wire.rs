@@ -1,4 +1,4 @@
-//! One connection on its way through the network: bytes leave at a rate, and arrive in order.
+//! A simulated TCP connection, with limited bandwidth and in-order delivery.
 
 use super::Port;
 use crate::broker::Time;
@@ -7,55 +7,55 @@ use crate::random::Random;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// So much the systems on both ends take although nobody reads it.
+/// The bytes that the socket buffers of both ends accept while the broker is not reading.
 const BUFFERS: u64 = 200_000;
 
-/// How often progress is looked at while bytes leave.
+/// How often the progress of a write is checked.
 const PROGRESS: Duration = Duration::from_millis(500);
 
-/// A connection.
+/// The network state of one connection.
 pub struct Wire {
     pub port: Port,
-    /// Whether what the broker says reaches the client.
-    pub is_heard: bool,
-    /// It was cut: when the client notices that.
+    /// Whether the broker's replies reach the client.
+    pub is_open: bool,
+    /// When the client notices that the connection was cut.
     pub noticed: Option<Time>,
-    /// When the client learns that it stands.
-    pub stands_from: Time,
-    /// Bytes a second that leave; none: all at once.
+    /// When the client learns that the connection is established.
+    pub established_at: Time,
+    /// The upload bandwidth in bytes per second; `None` is unlimited.
     rate: Option<u64>,
     latency: Duration,
-    /// Less than this is added to the latency, in microseconds.
+    /// The exclusive upper bound of the random extra latency, in microseconds.
     pub jitter: u64,
     last_up: Time,
     last_down: Time,
     /// How many requests were sent.
     sent: u64,
-    /// Those from here on never arrive.
+    /// The number of the first lost request. All later requests are lost too.
     lost_from: u64,
-    /// What has not arrived for certain: number and time of arrival.
-    under_way: VecDeque<(u64, Time)>,
-    leaving: Leaving,
+    /// The number and arrival time of each request that may still be in flight.
+    in_flight: VecDeque<(u64, Time)>,
+    writes: Writes,
 }
 
-/// Bytes that leave.
+/// The progress of a client's writes.
 #[derive(Default)]
-struct Leaving {
-    /// When each part begins and ends to leave, and how many bytes have left in all by then.
+struct Writes {
+    /// Each pending write's start time, end time and cumulative byte count.
     parts: VecDeque<(Time, Time, u64)>,
-    handed_over: u64,
+    submitted: u64,
     left: u64,
-    /// Nobody reads: no more than this leaves.
-    most: Option<u64>,
+    /// The limit on bytes written while the broker is not reading.
+    max: Option<u64>,
 }
 
 impl Wire {
     pub fn new(port: Port, rate: Option<u64>, latency: Duration, now: Time) -> Self {
         Self {
             port,
-            is_heard: true,
+            is_open: true,
             noticed: None,
-            stands_from: now,
+            established_at: now,
             rate,
             latency,
             jitter: 300,
@@ -63,16 +63,16 @@ impl Wire {
             last_down: now,
             sent: 0,
             lost_from: u64::MAX,
-            under_way: VecDeque::new(),
-            leaving: Leaving::default(),
+            in_flight: VecDeque::new(),
+            writes: Writes::default(),
         }
     }
 
-    /// When this request arrives, and its number.
+    /// Queues a request and returns its arrival time and number.
     pub fn next_up(&mut self, now: Time, request: &Request, random: &mut Random) -> (Time, u64) {
         let bytes = size(request);
         let begins = self
-            .leaving
+            .writes
             .parts
             .back()
             .map_or(now, |(_, ends, _)| now.max(*ends));
@@ -80,25 +80,25 @@ impl Wire {
             Duration::from_micros(bytes.saturating_mul(1_000_000) / rate.max(1))
         });
         let ends = begins + takes;
-        self.leaving.handed_over += bytes;
-        let part = (begins, ends, self.leaving.handed_over);
-        self.leaving.parts.push_back(part);
+        self.writes.submitted += bytes;
+        let part = (begins, ends, self.writes.submitted);
+        self.writes.parts.push_back(part);
         let jitter = Duration::from_micros(random.below(self.jitter));
         self.last_up = self.last_up.max(ends + self.latency + jitter);
         self.sent += 1;
-        while self.under_way.front().is_some_and(|(_, at)| *at <= now) {
-            self.under_way.pop_front();
+        while self.in_flight.front().is_some_and(|(_, at)| *at <= now) {
+            self.in_flight.pop_front();
         }
-        self.under_way.push_back((self.sent, self.last_up));
+        self.in_flight.push_back((self.sent, self.last_up));
         (self.last_up, self.sent)
     }
 
-    /// When what comes behind all that was sent arrives.
+    /// The arrival time of a close that follows all requests, and a number that is never lost.
     pub fn last_up(&mut self, now: Time) -> (Time, u64) {
         (self.last_up.max(now + self.latency), 0)
     }
 
-    /// When what the broker says now is heard.
+    /// The arrival time of a reply that the broker sends now.
     pub fn next_down(&mut self, now: Time, random: &mut Random) -> Time {
         let jitter = Duration::from_micros(random.below(self.jitter));
         self.last_down = self.last_down.max(now + self.latency + jitter);
@@ -110,54 +110,52 @@ impl Wire {
         number < self.lost_from
     }
 
-    /// Of what is under way some is lost, from some request on.
+    /// Drops a random suffix of the requests in flight.
     pub fn lose_some(&mut self, random: &mut Random) {
-        let kept = random.index(self.under_way.len() + 1);
-        if let Some((number, _)) = self.under_way.get(kept) {
+        let kept = random.index(self.in_flight.len() + 1);
+        if let Some((number, _)) = self.in_flight.get(kept) {
             self.lost_from = self.lost_from.min(*number);
         }
     }
 
-    /// How many bytes have left, and when to look again, if some have not.
+    /// The bytes written so far, and when to check again if more are pending.
     pub fn written(&mut self, now: Time) -> (u64, Option<Time>) {
-        let leaving = &mut self.leaving;
-        while let Some((_, ends, total)) = leaving.parts.front() {
+        let writes = &mut self.writes;
+        while let Some((_, ends, total)) = writes.parts.front() {
             if *ends > now {
                 break;
             }
-            leaving.left = *total;
-            leaving.parts.pop_front();
+            writes.left = *total;
+            writes.parts.pop_front();
         }
-        let mut left = leaving.left;
-        if let Some((begins, ends, total)) = leaving.parts.front() {
-            let (all, gone) = (
-                ends.saturating_sub(*begins).as_micros(),
-                now.saturating_sub(*begins),
-            );
-            let part = u128::from(total - leaving.left) * gone.as_micros();
+        let mut left = writes.left;
+        if let Some((begins, ends, total)) = writes.parts.front() {
+            let all = ends.saturating_sub(*begins).as_micros();
+            let gone = now.saturating_sub(*begins);
+            let part = u128::from(total - writes.left) * gone.as_micros();
             left += part
                 .checked_div(all)
                 .map_or(0, |part| u64::try_from(part).unwrap_or(0));
         }
-        let next = leaving
+        let next = writes
             .parts
             .front()
             .map(|(_, ends, _)| (*ends).min(now + PROGRESS));
-        match leaving.most {
-            Some(most) if most < left => (most, None),
+        match writes.max {
+            Some(max) if max < left => (max, None),
             Some(_) | None => (left, next),
         }
     }
 
-    /// Nobody reads at the other end.
+    /// Applies backpressure because the broker has stopped reading.
     pub fn stall(&mut self, now: Time) {
         let (left, _) = self.written(now);
-        self.leaving.most.get_or_insert(left + BUFFERS);
+        self.writes.max.get_or_insert(left + BUFFERS);
     }
 
-    /// Somebody does again.
+    /// Lifts the backpressure because the broker is reading again.
     pub fn flow(&mut self, _: Time) {
-        self.leaving.most = None;
+        self.writes.max = None;
     }
 }
 

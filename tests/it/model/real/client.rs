@@ -1,10 +1,10 @@
 //! A connection to a real broker, with one channel.
 
-use super::super::broker::ASKS;
-use super::super::broker::declaration::Wish;
-use super::super::broker::method::{ConsumerTag, Publish, Request, Settle, Settlement};
-use super::super::{ANSWER, Published};
-use super::words::{self, describe_error, options};
+use super::super::broker::DIRECT_REPLY_TO;
+use super::super::broker::declaration::DeclareKind;
+use super::super::broker::method::{AckMode, ConsumerTag, Publish, Request, Settle};
+use super::super::{Published, REPLY_BODY};
+use super::convert::{self, describe_error, options};
 use amiquip::{
     AmqpProperties, AmqpValue, Channel, Confirm, Connection, ConnectionBlockedNotification,
     Consumer, ConsumerMessage, ConsumerOptions, Delivery, FieldTable, QueueDeclareOptions,
@@ -14,7 +14,7 @@ use crossbeam_channel::Receiver;
 use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
 
-/// A connection with one channel, which lives as long as the process: consumers borrow it.
+/// A connection with one channel. The channel is leaked because consumers borrow it.
 pub struct Client {
     connection: Connection,
     channel: &'static Channel,
@@ -43,36 +43,38 @@ impl Client {
         }
     }
 
-    pub fn leave(self) {
+    pub fn disconnect(self) {
         self.connection.close().unwrap();
     }
 
-    /// Answers what was handed over by this tag, straight to the channel that asked.
-    pub fn answer(&mut self, tag: u64) -> Vec<String> {
+    /// Sends a direct reply to the delivery with this tag.
+    pub fn send_reply(&mut self, tag: u64) -> Vec<String> {
         let asked = &self.deliveries[&tag].properties;
         let to = asked.reply_to().clone().unwrap();
-        self.ask(&Request::Publish(Publish::plain(&to, ANSWER)))
+        self.send(&Request::Publish(Publish::plain(&to, REPLY_BODY)))
     }
 
-    /// Asks, and tells the answer.
-    pub fn ask(&mut self, request: &Request) -> Vec<String> {
-        match self.try_ask(request) {
-            Ok(told) => told.into_iter().collect(),
+    /// Sends a request and returns the formatted reply, if any.
+    pub fn send(&mut self, request: &Request) -> Vec<String> {
+        match self.try_send(request) {
+            Ok(observed) => observed.into_iter().collect(),
             Err(error) => vec![describe_error(&error)],
         }
     }
 
-    fn try_ask(&mut self, request: &Request) -> amiquip::Result<Option<String>> {
+    fn try_send(&mut self, request: &Request) -> amiquip::Result<Option<String>> {
         match request {
             Request::Open => {}
             Request::Close => panic!("a client leaves with its channel"),
             Request::Declare(declaration) => {
-                let queue = match &declaration.wish {
-                    Wish::Passive => self.channel.queue_declare_passive(&declaration.queue)?,
-                    Wish::Durable(arguments) => self
+                let queue = match &declaration.declare_kind {
+                    DeclareKind::Passive => {
+                        self.channel.queue_declare_passive(&declaration.queue)?
+                    }
+                    DeclareKind::Durable(arguments) => self
                         .channel
                         .queue_declare(&declaration.queue, options(arguments))?,
-                    Wish::Transient => {
+                    DeclareKind::Transient => {
                         let options = QueueDeclareOptions::default();
                         self.channel.queue_declare(&declaration.queue, options)?
                     }
@@ -96,10 +98,10 @@ impl Client {
             Request::Consume {
                 queue,
                 consumer,
-                settlement,
+                ack_mode,
             } => {
                 let options = ConsumerOptions {
-                    no_ack: *settlement == Settlement::ByTheBroker,
+                    no_ack: *ack_mode == AckMode::Auto,
                     ..ConsumerOptions::default()
                 };
                 let started = self.channel.basic_consume(queue, options)?;
@@ -134,9 +136,9 @@ impl Client {
             properties = properties.with_message_id(id.to_owned());
         }
         if let Some(id) = task.properties.correlation_id() {
-            // Each question has an id, by which its answer is known.
+            // In scripts, a correlation ID marks a request that expects a direct reply.
             properties = properties.with_correlation_id(id.to_owned());
-            properties = properties.with_reply_to(ASKS.to_owned());
+            properties = properties.with_reply_to(DIRECT_REPLY_TO.to_owned());
         }
         let publish = amiquip::Publish {
             body: &task.body,
@@ -150,7 +152,7 @@ impl Client {
     }
 
     fn settle(&mut self, tag: u64, multiple: bool, how: Settle) -> amiquip::Result<()> {
-        // Kept: a script may settle it twice, to see what the broker says.
+        // The delivery is kept so that a script can settle it twice.
         let delivery = self.deliveries[&tag].clone();
         match (how, multiple) {
             (Settle::Ack, false) => delivery.ack(self.channel),
@@ -161,24 +163,26 @@ impl Client {
         }
     }
 
-    /// What came in since the last look.
-    pub fn look(&mut self) -> Vec<String> {
+    /// Returns the observations since the last call.
+    pub fn poll(&mut self) -> Vec<String> {
         let mut seen = Vec::new();
         let mut ended = false;
-        seen.extend(self.blocked.try_iter().map(|told| match told {
+        seen.extend(self.blocked.try_iter().map(|observed| match observed {
             ConnectionBlockedNotification::Blocked(_) => "blocked".to_owned(),
             ConnectionBlockedNotification::Unblocked => "unblocked".to_owned(),
         }));
         let returns = self.returns.iter().flat_map(Receiver::try_iter);
-        seen.extend(returns.map(|returned| words::returned(&returned)));
+        seen.extend(returns.map(|returned| convert::returned(&returned)));
         while let Some(confirms) = &self.confirms {
             match confirms.try_recv() {
                 Ok(Confirm::Ack(confirm)) => {
-                    let (tag, multiple) = (confirm.delivery_tag, confirm.multiple);
+                    let tag = confirm.delivery_tag;
+                    let multiple = confirm.multiple;
                     seen.extend(self.published.settle(tag, multiple, "acked"));
                 }
                 Ok(Confirm::Nack(confirm)) => {
-                    let (tag, multiple) = (confirm.delivery_tag, confirm.multiple);
+                    let tag = confirm.delivery_tag;
+                    let multiple = confirm.multiple;
                     seen.extend(self.published.settle(tag, multiple, "nacked"));
                 }
                 Err(end) => {
@@ -207,20 +211,21 @@ impl Client {
             }
         }
         if ended || (self.confirms.is_none() && self.consumers.is_empty()) {
-            seen.extend(self.why_ended());
+            seen.extend(self.close_reason());
         }
         seen
     }
 
-    /// A request on a channel that was closed tells why.
-    fn why_ended(&self) -> Option<String> {
+    /// Obtains a closed channel's error by sending a request on it.
+    fn close_reason(&self) -> Option<String> {
         let asked = self.channel.queue_declare_passive("amq.rabbitmq.reply-to");
         asked.err().map(|error| describe_error(&error))
     }
 
     fn delivered(&mut self, delivery: Delivery) -> String {
-        let (tag, told) = (delivery.delivery_tag(), words::delivered(&delivery));
+        let tag = delivery.delivery_tag();
+        let observed = convert::delivered(&delivery);
         self.deliveries.insert(tag, delivery);
-        told
+        observed
     }
 }

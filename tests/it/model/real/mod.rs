@@ -1,10 +1,10 @@
-//! A real broker and its clients: asks, and waits for as much as the model saw.
+//! Runs script steps against a real broker and collects the observations.
 
 mod client;
-mod words;
+mod convert;
 
 use super::broker::method::ChannelId;
-use super::{Step, Trouble};
+use super::{Fault, Step};
 use crate::env::{Broker, DEADLINE, wait_for};
 use client::Client;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct Real<'b> {
 impl Drop for Real<'_> {
     fn drop(&mut self) {
         if thread::panicking() {
-            // To leave a broker that blocks takes for ever.
+            // Closing a blocked connection would hang.
             std::mem::forget(std::mem::take(&mut self.clients));
         }
     }
@@ -35,12 +35,12 @@ impl<'b> Real<'b> {
         }
     }
 
-    /// Runs a step, and tells what all clients observed, until it is as much as is expected.
+    /// Runs a step and waits for as many observations as the model produced.
     pub fn run(&mut self, step: &Step, expected: &[String]) -> Vec<String> {
         let deadline = Instant::now() + DEADLINE;
         loop {
             let seen = self.run_once(step, expected.len(), deadline);
-            // A queue counts a moment later.
+            // Queue counts lag, so a differing count is requested again.
             let counts = seen.iter().all(|text| text.ends_with(" ready"));
             if !counts || seen == expected || Instant::now() > deadline {
                 return seen;
@@ -51,23 +51,23 @@ impl<'b> Real<'b> {
     fn run_once(&mut self, step: &Step, expected: usize, deadline: Instant) -> Vec<String> {
         let mut seen = Vec::new();
         match step {
-            Step::Ask(number, request) => {
-                let told = self.client(*number).ask(request);
-                self.note(*number, told, &mut seen);
+            Step::Send(number, request) => {
+                let observed = self.client(*number).send(request);
+                self.note(*number, observed, &mut seen);
             }
-            Step::Answer(number, tag) => {
-                let told = self.client(*number).answer(*tag);
-                self.note(*number, told, &mut seen);
+            Step::Reply(number, tag) => {
+                let observed = self.client(*number).send_reply(*tag);
+                self.note(*number, observed, &mut seen);
             }
-            Step::Leave(number) => {
+            Step::Disconnect(number) => {
                 if let Some(client) = self.clients.remove(number) {
-                    client.leave();
+                    client.disconnect();
                 }
             }
-            Step::Trouble(trouble) => self.trouble(*trouble, &mut seen),
+            Step::Fault(fault) => self.fault(*fault, &mut seen),
         }
         loop {
-            self.look(&mut seen);
+            self.poll(&mut seen);
             if seen.len() >= expected || Instant::now() > deadline {
                 seen.sort();
                 return seen;
@@ -82,28 +82,28 @@ impl<'b> Real<'b> {
         client.or_insert_with(|| Client::new(url))
     }
 
-    fn trouble(&mut self, trouble: Trouble, seen: &mut Vec<String>) {
-        match trouble {
-            Trouble::Killed => {
+    fn fault(&mut self, fault: Fault, seen: &mut Vec<String>) {
+        match fault {
+            Fault::Killed => {
                 self.broker.script("kill");
-                // What they learn of it differs with the moment.
+                // What clients observe of a kill depends on timing.
                 self.clients.clear();
                 self.broker.script("start");
             }
-            Trouble::Restarted => {
+            Fault::Restarted => {
                 self.broker.ctl(&["-q", "stop_app"]);
                 while !self.clients.is_empty() {
-                    self.look(seen);
+                    self.poll(seen);
                 }
                 self.broker.ctl(&["-q", "start_app"]);
                 self.broker.ctl(&["-q", "await_startup"]);
             }
-            Trouble::Alarm => self.set_short_of_memory(true),
-            Trouble::AlarmOver => self.set_short_of_memory(false),
+            Fault::Alarm => self.set_short_of_memory(true),
+            Fault::AlarmOver => self.set_short_of_memory(false),
         }
     }
 
-    /// The same, and waits for what the broker tells of alarms.
+    /// Raises or clears the memory alarm, and waits until the broker reports the change.
     fn set_short_of_memory(&self, is_short: bool) {
         self.broker.set_short_of_memory(is_short);
         wait_for("the alarm to begin or end", || {
@@ -112,18 +112,18 @@ impl<'b> Real<'b> {
         });
     }
 
-    /// Notes what a client was told at once.
-    fn note(&mut self, number: ChannelId, told: Vec<String>, seen: &mut Vec<String>) {
-        if told.iter().any(|text| text.starts_with("closed")) {
+    /// Records the synchronous replies that a client received.
+    fn note(&mut self, number: ChannelId, observed: Vec<String>, seen: &mut Vec<String>) {
+        if observed.iter().any(|text| text.starts_with("closed")) {
             self.clients.remove(&number);
         }
-        seen.extend(told.into_iter().map(|text| format!("{number}: {text}")));
+        seen.extend(observed.into_iter().map(|text| format!("{number}: {text}")));
     }
 
-    fn look(&mut self, seen: &mut Vec<String>) {
+    fn poll(&mut self, seen: &mut Vec<String>) {
         let mut gone = Vec::new();
         for (number, client) in &mut self.clients {
-            for text in client.look() {
+            for text in client.poll() {
                 if text.starts_with("closed") {
                     gone.push(*number);
                 }

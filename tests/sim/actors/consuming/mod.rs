@@ -1,14 +1,14 @@
 //! A worker's connection to the work queue: from connecting to consuming.
 
-mod asking;
-mod hearing;
+mod replies;
+mod requests;
 mod settling;
 
 use super::connection_fault;
 use crate::broker::Time;
 use crate::broker::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
-use crate::world::{Happening, Port, Rest, World};
-use asking::Counting;
+use crate::world::{ActorEvent, InFlight, Port, World};
+use requests::Counting;
 use settling::Channels;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,16 +23,16 @@ pub struct Consuming {
     prefetch: u16,
     wire: Option<ConnectionId>,
     tries: u32,
-    /// Connections in a row that were lost soon.
+    /// The number of consecutive short-lived connections.
     losses: u32,
-    /// When the last one was made.
+    /// When the latest connection was established.
     since: Time,
     channels: Channels,
-    /// The consumer that is being started, or runs.
+    /// The consumer that is starting or running.
     consumer: Option<Consumer>,
-    /// What was asked and is not answered yet.
+    /// The pending count request.
     counting: Option<Counting>,
-    /// Deliveries, each with what the broker calls its message.
+    /// Delivered tasks, each with the broker's serial number for its message.
     taken: Vec<(Arc<Task>, u64)>,
 }
 
@@ -45,7 +45,7 @@ struct Consumer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    /// The type that was found, if it is not what was declared.
+    /// Holds the queue's actual type after a type mismatch. An empty type means a passive declare.
     Declaring(Option<String>),
     Starting,
     Running,
@@ -70,18 +70,18 @@ impl Consuming {
         }
     }
 
-    /// What the broker calls the message of this task.
+    /// The broker's serial number for the message that carried `task`.
     pub fn serial(&self, task: &Arc<Task>) -> Option<u64> {
         let mut taken = self.taken.iter();
         let found = taken.find(|(other, _)| Arc::ptr_eq(other, task));
         found.map(|(_, serial)| *serial)
     }
 
-    /// Connects, after a pause if the last connection did not last.
-    pub fn connect_again(&mut self, world: &mut World) {
-        const SERVED_WELL: Duration = Duration::from_secs(5);
+    /// Connects, with backoff if the last connection was short-lived.
+    pub fn reconnect(&mut self, world: &mut World) {
+        const STABLE_AFTER: Duration = Duration::from_secs(5);
         let lasted = world.now.saturating_sub(self.since);
-        self.losses = if lasted > SERVED_WELL {
+        self.losses = if lasted > STABLE_AFTER {
             0
         } else {
             self.losses + 1
@@ -98,14 +98,14 @@ impl Consuming {
         world.connect(self.port, pause + jitter, None);
     }
 
-    /// The process ends.
-    pub fn end(&mut self, world: &mut World, rest: Rest) {
+    /// Closes the connection.
+    pub fn end(&mut self, world: &mut World, in_flight: InFlight) {
         if let Some(wire) = self.wire.take() {
-            world.hang_up(wire, rest);
+            world.disconnect(wire, in_flight);
         }
     }
 
-    /// When a request has taken too long.
+    /// When the earliest pending request times out.
     pub fn deadline(&self) -> Option<Time> {
         let consumer = self.consumer.as_ref();
         let starting = consumer.filter(|consumer| consumer.step != Step::Running);
@@ -114,41 +114,41 @@ impl Consuming {
         [starting, counting].into_iter().flatten().min()
     }
 
-    /// Takes in what happened, and tells what the core must know.
-    pub fn happen(&mut self, world: &mut World, happening: Happening) -> Option<Input> {
-        match happening {
-            Happening::Connected(wire) => {
+    /// Handles an event and returns the resulting input for the core, if any.
+    pub fn handle(&mut self, world: &mut World, event: ActorEvent) -> Option<Input> {
+        match event {
+            ActorEvent::Connected(wire) => {
                 self.wire = Some(wire);
                 self.tries = 0;
                 self.since = world.now;
                 self.channels.forget();
                 Some(Input::Connected)
             }
-            Happening::CannotConnect => {
+            ActorEvent::CannotConnect => {
                 self.tries += 1;
                 let pause = Duration::from_millis(100) * 2_u32.pow(self.tries.min(6));
                 self.connect(world, pause);
                 None
             }
-            Happening::Heard {
+            ActorEvent::Received {
                 wire,
                 channel,
                 reply,
-            } if self.wire == Some(wire) => self.heard(world, wire, channel, reply),
-            Happening::Gone(wire) if self.wire == Some(wire) => Some(self.lost(None)),
-            Happening::Wake if self.deadline().is_some_and(|at| at <= world.now) => {
-                self.end(world, Rest::Some);
+            } if self.wire == Some(wire) => self.on_reply(world, wire, channel, reply),
+            ActorEvent::Disconnected(wire) if self.wire == Some(wire) => Some(self.lost(None)),
+            ActorEvent::Wake if self.deadline().is_some_and(|at| at <= world.now) => {
+                self.end(world, InFlight::Some);
                 Some(self.lost(None))
             }
             _ => None,
         }
     }
 
-    fn lost(&mut self, said: Option<&Reply>) -> Input {
+    fn lost(&mut self, reply: Option<&Reply>) -> Input {
         self.wire = None;
         self.consumer = None;
         self.counting = None;
         self.channels.forget();
-        Input::ConnectionLost(connection_fault(said))
+        Input::ConnectionLost(connection_fault(reply))
     }
 }

@@ -1,4 +1,4 @@
-//! Channels, and what was delivered over them and is not settled.
+//! Channels and their unsettled deliveries.
 
 use super::Consuming;
 use crate::broker::method::{ChannelId, Request, Settle};
@@ -9,12 +9,12 @@ use work_queue::amqp::AckToken;
 /// Open channels.
 #[derive(Default)]
 pub struct Channels {
-    /// Channels of this connection so far.
+    /// The number of channels opened on this connection.
     pub opened: ChannelId,
-    /// Channels of this worker so far, by which tokens name them.
+    /// The number of channels opened on all connections, which identifies a channel in ack tokens.
     pub epoch: u64,
     pub open: BTreeMap<ChannelId, u64>,
-    /// What was delivered and is not settled.
+    /// Deliveries that await an ack or nack.
     pub unsettled: BTreeSet<AckToken>,
 }
 
@@ -26,7 +26,7 @@ impl Channels {
         self.opened
     }
 
-    /// The connection is gone.
+    /// Discards the state of a closed connection.
     pub fn forget(&mut self) {
         self.opened = 0;
         self.open.clear();
@@ -35,7 +35,7 @@ impl Channels {
 }
 
 impl Consuming {
-    /// Whether what this token names can still be settled.
+    /// Whether the channel of `token` is still open.
     pub fn holds(&self, token: AckToken) -> bool {
         self.wire.is_some()
             && self
@@ -45,12 +45,12 @@ impl Consuming {
                 .any(|epoch| *epoch == token.channel)
     }
 
-    /// The channel that was opened last, as tokens name it.
+    /// The newest channel, numbered as in ack tokens.
     pub fn newest_channel(&self) -> u64 {
         self.channels.epoch
     }
 
-    /// Acknowledges, with as few frames as may be.
+    /// Acknowledges `tokens` in as few frames as possible.
     pub fn acknowledge(&mut self, world: &mut World, tokens: &[AckToken], joint: bool) {
         let mut tokens = tokens.to_vec();
         tokens.sort_unstable();
@@ -73,7 +73,7 @@ impl Consuming {
         }
     }
 
-    pub fn give_back(&mut self, world: &mut World, token: AckToken) {
+    pub fn requeue(&mut self, world: &mut World, token: AckToken) {
         self.channels.unsettled.remove(&token);
         self.settle(world, token, false, Settle::Nack);
     }

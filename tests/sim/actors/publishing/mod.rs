@@ -1,14 +1,14 @@
-//! A publishing core and its connection.
+//! A publisher core and its connection.
 
-mod acting;
-mod line;
+mod actions;
+mod connection;
 
-use super::side::{RPC_LIMIT, Side};
-use super::{Parcel, channel_fault, connection_fault};
-use crate::broker::method::{ChannelId, ConnectionId, Reply, Verdict};
+use super::side::{RPC_TIMEOUT, SideChannels};
+use super::{Payload, channel_fault, connection_fault};
+use crate::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply};
 use crate::sabotage::Sabotage;
-use crate::world::{Happening, Port, Rest, Wakes, World};
-use line::Line;
+use crate::world::{ActorEvent, InFlight, Port, Wakes, World};
+use connection::Connection;
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::{Confirm, PublishNews};
@@ -16,7 +16,7 @@ use work_queue::base::{Fault, Kind};
 use work_queue::publisher::core::{Config, Core, Destination, Input, Message, Scope, Sent};
 use work_queue::task::Task;
 
-/// What the core decided, for the sender.
+/// What the publisher reports to the actor that owns it.
 pub enum Output {
     Confirmed {
         number: u64,
@@ -31,29 +31,29 @@ pub enum Output {
         number: u64,
         sent: Sent,
     },
-    /// The result of a task of ours.
+    /// The result of a task that this publisher sent.
     Result(Rc<Task>),
     GaveUp(Fault),
 }
 
-/// Whether results of what is sent come back on this connection.
+/// Whether the connection consumes results through direct reply-to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Results {
     Wanted,
     Unwanted,
 }
 
-/// A publishing core at work.
+/// Drives a publisher core over a simulated connection.
 pub struct Publishing {
-    pub core: Core<Parcel>,
+    pub core: Core<Payload>,
     port: Port,
     rate: Option<u64>,
     results: Results,
-    line: Line,
-    side: Side,
+    connection: Connection,
+    side: SideChannels,
     outputs: Vec<Output>,
-    /// The queue that the first channel may look for as it opens.
-    looks_for: Option<String>,
+    /// The queue that the first channel may declare passively when it opens.
+    queue_to_check: Option<String>,
     wakes: Wakes,
 }
 
@@ -69,17 +69,17 @@ impl Publishing {
             port,
             rate,
             results,
-            line: Line::default(),
-            side: Side::default(),
+            connection: Connection::default(),
+            side: SideChannels::default(),
             outputs: Vec::new(),
-            looks_for: None,
+            queue_to_check: None,
             wakes: Wakes::default(),
         }
     }
 
-    /// Hands a message over.
+    /// Submits a message to the core.
     pub fn send(&mut self, world: &World, number: u64, to: Destination, task: Rc<Task>) {
-        let payload = Parcel(task);
+        let payload = Payload(task);
         let message = Message {
             number,
             to,
@@ -96,52 +96,52 @@ impl Publishing {
         self.core.handle(Input::Answered(number), world.instant());
     }
 
-    /// The process ends: its connection as well.
-    pub fn end(&mut self, world: &mut World, rest: Rest) {
-        if let Some(wire) = self.line.wire.take() {
-            world.hang_up(wire, rest);
+    /// Closes the connection when the process exits.
+    pub fn end(&mut self, world: &mut World, in_flight: InFlight) {
+        if let Some(wire) = self.connection.wire.take() {
+            world.disconnect(wire, in_flight);
         }
     }
 
-    /// Takes in what happened.
-    pub fn happen(&mut self, world: &mut World, happening: Happening) {
-        self.look_at_progress(world);
-        self.line.release(world);
-        match happening {
-            Happening::Connected(wire) => {
-                self.line = Line {
+    /// Handles an event from the world.
+    pub fn handle(&mut self, world: &mut World, event: ActorEvent) {
+        self.check_progress(world);
+        self.connection.release(world);
+        match event {
+            ActorEvent::Connected(wire) => {
+                self.connection = Connection {
                     wire: Some(wire),
-                    ..Line::default()
+                    ..Connection::default()
                 };
-                let looks_for = std::mem::take(&mut self.looks_for);
-                self.line.looks_for = looks_for.filter(|_| world.random.chance(50));
-                let looks = self.line.looks_for.is_some();
+                let queue_to_check = std::mem::take(&mut self.queue_to_check);
+                self.connection.queue_to_check = queue_to_check.filter(|_| world.random.chance(50));
+                let looks = self.connection.queue_to_check.is_some();
                 self.core
                     .handle(Input::Connected { looks }, world.instant());
             }
-            Happening::CannotConnect => {
-                self.line.tries += 1;
-                let pause = Duration::from_millis(100) * 2_u32.pow(self.line.tries.min(6));
+            ActorEvent::CannotConnect => {
+                self.connection.tries += 1;
+                let pause = Duration::from_millis(100) * 2_u32.pow(self.connection.tries.min(6));
                 world.connect(self.port, pause, self.rate);
             }
-            Happening::Heard {
+            ActorEvent::Received {
                 wire,
                 channel,
                 reply,
-            } if self.line.wire == Some(wire) => self.heard(world, wire, channel, reply),
-            Happening::Gone(wire) if self.line.wire == Some(wire) => {
+            } if self.connection.wire == Some(wire) => self.on_reply(world, wire, channel, reply),
+            ActorEvent::Disconnected(wire) if self.connection.wire == Some(wire) => {
                 self.lost(world, None);
             }
-            Happening::Wake => self.look_at_requests(world),
-            Happening::Heard { .. }
-            | Happening::Gone(_)
-            | Happening::Ended { .. }
-            | Happening::Starts => {}
+            ActorEvent::Wake => self.check_timeouts(world),
+            ActorEvent::Received { .. }
+            | ActorEvent::Disconnected(_)
+            | ActorEvent::Ended { .. }
+            | ActorEvent::Starts => {}
         }
     }
 
-    fn lost(&mut self, world: &mut World, said: Option<&Reply>) {
-        self.line = Line::default();
+    fn lost(&mut self, world: &mut World, reply: Option<&Reply>) {
+        self.connection = Connection::default();
         self.side.clear();
         if world.sabotage == Some(Sabotage::ForgetsInFlight) {
             let forgotten = self.core.take_unfinished();
@@ -149,18 +149,19 @@ impl Publishing {
                 format!("sabotage: forgets {} messages", forgotten.len())
             });
         }
-        let fault = connection_fault(said);
+        let fault = connection_fault(reply);
         self.core
             .handle(Input::ConnectionLost(fault), world.instant());
     }
 
-    /// Bytes that have left since.
-    fn look_at_progress(&mut self, world: &mut World) {
-        let Some((written, next)) = self.line.wire.and_then(|wire| world.written(wire)) else {
+    /// Reports newly written bytes to the core.
+    fn check_progress(&mut self, world: &mut World) {
+        let Some((written, next)) = self.connection.wire.and_then(|wire| world.written(wire))
+        else {
             return;
         };
-        if written > self.line.written {
-            self.line.written = written;
+        if written > self.connection.written {
+            self.connection.written = written;
             self.core.handle(Input::Written(written), world.instant());
         }
         if let Some(next) = next {
@@ -168,28 +169,34 @@ impl Publishing {
         }
     }
 
-    /// A request that has no answer for too long ends the connection.
-    fn look_at_requests(&mut self, world: &mut World) {
-        let opening = self.line.opening.map(|since| since + RPC_LIMIT);
+    /// Drops the connection if a request has timed out.
+    fn check_timeouts(&mut self, world: &mut World) {
+        let opening = self.connection.opening.map(|since| since + RPC_TIMEOUT);
         let deadline = [opening, self.side.deadline()].into_iter().flatten().min();
-        let leaving = self.line.wire.and_then(|wire| world.written(wire));
-        if leaving.is_some_and(|(_, next)| next.is_some()) {
-            // What still leaves cannot have been answered.
-            self.line.left_at = world.now;
+        let writes = self.connection.wire.and_then(|wire| world.written(wire));
+        if writes.is_some_and(|(_, next)| next.is_some()) {
+            // A request cannot time out while it is still being written.
+            self.connection.left_at = world.now;
         }
-        let deadline = deadline.map(|at| at.max(self.line.left_at + RPC_LIMIT));
+        let deadline = deadline.map(|at| at.max(self.connection.left_at + RPC_TIMEOUT));
         if deadline.is_some_and(|at| at <= world.now) {
-            if let Some(wire) = self.line.wire.take() {
-                world.hang_up(wire, Rest::Some);
+            if let Some(wire) = self.connection.wire.take() {
+                world.disconnect(wire, InFlight::Some);
             }
             self.lost(world, None);
         }
     }
 
-    fn heard(&mut self, world: &mut World, wire: ConnectionId, channel: ChannelId, reply: Reply) {
+    fn on_reply(
+        &mut self,
+        world: &mut World,
+        wire: ConnectionId,
+        channel: ChannelId,
+        reply: Reply,
+    ) {
         let now = world.instant();
-        if self.line.publishing == Some(channel) {
-            if let Some(input) = self.heard_here(world, reply) {
+        if self.connection.publishing == Some(channel) {
+            if let Some(input) = self.on_publish_reply(world, reply) {
                 self.core.handle(input, now);
             }
             return;
@@ -200,11 +207,11 @@ impl Publishing {
                 self.core
                     .handle(Input::News(PublishNews::Blocked(why)), now);
             }
-            Reply::Unblocked if world.sabotage == Some(Sabotage::MissesUnblocked) => {}
+            Reply::Unblocked if world.sabotage == Some(Sabotage::IgnoresUnblocked) => {}
             Reply::Unblocked => self.core.handle(Input::News(PublishNews::Unblocked), now),
             Reply::ConnectionClosed { .. } => self.lost(world, Some(&reply)),
             reply => {
-                let answered = self.side.heard(world, (wire, channel), &reply);
+                let answered = self.side.on_reply(world, (wire, channel), &reply);
                 if let Some((number, answer)) = answered {
                     self.core.handle(Input::Answer { number, answer }, now);
                 }
@@ -212,33 +219,33 @@ impl Publishing {
         }
     }
 
-    /// What is said on the channel that is published on.
-    fn heard_here(&mut self, world: &mut World, reply: Reply) -> Option<Input<Parcel>> {
+    /// Handles a reply on the publishing channel.
+    fn on_publish_reply(&mut self, world: &mut World, reply: Reply) -> Option<Input<Payload>> {
         Some(match reply {
             Reply::Opened => {
-                self.line.opening = None;
+                self.connection.opening = None;
                 Input::ChannelOpened
             }
             Reply::Confirmed {
-                verdict: Verdict::Nack,
+                confirm: ConfirmKind::Nack,
                 ..
             } if self.withholds(world) => return None,
             Reply::Confirmed {
                 tag,
                 multiple,
-                verdict,
+                confirm,
             } => Input::News(PublishNews::Settled {
                 tag,
                 multiple: multiple && world.sabotage != Some(Sabotage::IgnoresMultiple),
-                verdict: match verdict {
-                    Verdict::Ack => Confirm::Ack,
-                    Verdict::Nack if world.sabotage == Some(Sabotage::TakesNackForAck) => {
+                verdict: match confirm {
+                    ConfirmKind::Ack => Confirm::Ack,
+                    ConfirmKind::Nack if world.sabotage == Some(Sabotage::TreatsNackAsAck) => {
                         Confirm::Ack
                     }
-                    Verdict::Nack => Confirm::Nack,
+                    ConfirmKind::Nack => Confirm::Nack,
                 },
             }),
-            Reply::Returned { .. } if world.sabotage == Some(Sabotage::MissesReturns) => {
+            Reply::Returned { .. } if world.sabotage == Some(Sabotage::IgnoresReturns) => {
                 return None;
             }
             Reply::Returned { to, task, text, .. } => Input::News(PublishNews::Returned {
@@ -247,8 +254,8 @@ impl Publishing {
                 reason: text.to_owned(),
             }),
             Reply::ChannelClosed { code, text } => {
-                self.line.publishing = None;
-                self.line.opening = None;
+                self.connection.publishing = None;
+                self.connection.opening = None;
                 Input::ChannelClosed(channel_fault(code, text))
             }
             Reply::Delivered { task, .. } => {
@@ -260,7 +267,7 @@ impl Publishing {
     }
 }
 
-/// Nothing is known of it, and it may or may not be there.
+/// The fault for a message that may or may not have arrived.
 pub fn unknown() -> Fault {
     Fault::new(Kind::Lost, "it may have been sent")
 }

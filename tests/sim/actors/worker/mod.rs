@@ -1,6 +1,6 @@
-//! A model `worker`: the worker's core, its publishing core, its commands.
+//! A simulated `worker`: the worker core, a publisher core and simulated commands.
 
-mod acting;
+mod actions;
 mod settings;
 
 use super::consuming::Consuming;
@@ -9,7 +9,7 @@ use super::sender::type_name;
 use crate::fleet::FleetPlan;
 use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
-use crate::world::{ActorId, Happening, Line, Mark, Port, Rest, Wakes, World};
+use crate::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
 use settings::{config, settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +21,11 @@ use work_queue::worker::core::{
     PublishOutcome, TaskEvent, Worker,
 };
 
-/// What a worker is started with.
+/// A worker's settings.
 #[derive(Clone, Debug)]
 pub struct WorkerPlan {
     pub slots: usize,
-    /// 0: unlimited.
+    /// The prefetch count; 0 is unlimited.
     pub prefetch: u16,
     pub prefetch_mode: PrefetchMode,
     pub queue_type: Option<QueueType>,
@@ -36,14 +36,14 @@ pub struct WorkerPlan {
     pub exit_when_empty: bool,
     pub rate: Option<u64>,
     /// The command is persistent, so its tasks are very short.
-    pub reads_lines: bool,
-    /// In how many of a hundred cases a command cannot be started because something is lacking.
-    pub scarcity: u64,
+    pub is_persistent: bool,
+    /// The percentage of command starts that fail for lack of resources.
+    pub spawn_failure_percent: u64,
     pub fleet: FleetPlan,
 }
 
 impl WorkerPlan {
-    /// The same with `--prefetch auto`.
+    /// Returns this plan with `--prefetch auto`.
     pub fn with_auto_prefetch(self) -> Self {
         Self {
             prefetch: u16::try_from(self.slots).unwrap_or(1),
@@ -53,7 +53,7 @@ impl WorkerPlan {
     }
 }
 
-/// A model `worker`.
+/// A simulated `worker`.
 pub struct WorkerActor {
     core: Worker,
     publishing: Publishing,
@@ -61,10 +61,10 @@ pub struct WorkerActor {
     port: Port,
     plan: WorkerPlan,
     runs: BTreeMap<usize, Run>,
-    /// All commands were told to end.
+    /// All commands were sent a stop signal.
     is_signalled: bool,
     run: u64,
-    pub life: Life,
+    pub state: ProcessState,
     host: Host,
     wakes: Wakes,
     /// Peer checks and permit requests that the run has not served yet.
@@ -73,13 +73,13 @@ pub struct WorkerActor {
     has_permit: bool,
 }
 
-/// How a worker stands.
+/// The state of a worker process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Life {
-    Runs,
-    /// A task has killed it.
+pub enum ProcessState {
+    Running,
+    /// The worker was killed by a task or a fault.
     Crashed,
-    /// It has ended, and why.
+    /// The worker exited, with this stop reason and error.
     Ended(&'static str, Option<String>),
 }
 
@@ -93,39 +93,43 @@ pub enum Host {
 struct Run {
     number: u64,
     key: Option<usize>,
-    /// None: it kills its worker.
+    /// `None` if the command crashes its worker.
     outcome: Option<Outcome>,
 }
 
 impl WorkerActor {
     pub fn new(
         plan: WorkerPlan,
-        (actor, life): (ActorId, u32),
+        (actor, generation): (ActorId, u32),
         queue: &str,
         world: &mut World,
     ) -> Self {
-        let port = |line| Port { actor, life, line };
+        let port = |role| Port {
+            actor,
+            generation,
+            role,
+        };
         let settings = settings(&plan, queue);
         let moment = moment(world);
         let work_type = plan.queue_type.map(type_name);
         let publishing = Publishing::new(
             config(&plan, queue),
-            (port(Line::Publishing), plan.rate),
+            (port(Role::Publishing), plan.rate),
             Results::Unwanted,
             world,
         );
-        let consuming = Consuming::new(port(Line::Consuming), queue, work_type);
-        world.happen(world.now, port(Line::Consuming), Happening::Starts);
+        let consuming = Consuming::new(port(Role::Consuming), queue, work_type);
+        world.notify(world.now, port(Role::Consuming), ActorEvent::Starts);
         Self {
             core: Worker::new(settings, moment),
             publishing,
             consuming,
-            port: port(Line::Consuming),
+            port: port(Role::Consuming),
             plan,
             runs: BTreeMap::new(),
             is_signalled: false,
             run: 0,
-            life: Life::Runs,
+            state: ProcessState::Running,
             host: Host::Free,
             wakes: Wakes::default(),
             requests: Vec::new(),
@@ -133,8 +137,8 @@ impl WorkerActor {
         }
     }
 
-    pub fn life_number(&self) -> u32 {
-        self.port.life
+    pub fn generation(&self) -> u32 {
+        self.port.generation
     }
 
     pub fn plan(&self) -> &WorkerPlan {
@@ -152,87 +156,87 @@ impl WorkerActor {
     /// Passes an input from a peer or an operator to the core.
     pub fn steer(&mut self, world: &mut World, ledger: &mut Ledger, input: Input) {
         self.has_permit = matches!(input, Input::Permit { expires } if expires >= world.instant());
-        self.tell(world, input);
-        self.go_on(world, ledger);
+        self.feed(world, input);
+        self.drive(world, ledger);
         self.has_permit = false;
     }
 
     pub fn signal(&mut self, world: &mut World, ledger: &mut Ledger) {
-        self.tell(world, Input::Signal);
-        self.go_on(world, ledger);
+        self.feed(world, Input::Signal);
+        self.drive(world, ledger);
     }
 
-    /// The host is busy from now on, or not any more.
+    /// Marks the host as busy or free.
     pub fn set_host(&mut self, world: &mut World, ledger: &mut Ledger, host: Host) {
-        if self.life == Life::Runs {
+        if self.state == ProcessState::Running {
             self.host = host;
             let input = match host {
                 Host::Busy => Input::Hold(HoldCause::HostBusy, "busy".to_owned()),
                 Host::Free => Input::Release(HoldCause::HostBusy),
             };
-            self.tell(world, input);
-            self.go_on(world, ledger);
+            self.feed(world, input);
+            self.drive(world, ledger);
         }
     }
 
-    /// Users have cancelled tasks.
-    pub fn hear_of_cancelled(
+    /// Passes a user's cancellation to the core.
+    pub fn on_cancellation(
         &mut self,
         world: &mut World,
         ledger: &mut Ledger,
         cancellation: &Cancellation,
     ) {
-        if self.life == Life::Runs {
-            self.tell(world, Input::Cancelled(cancellation.clone()));
-            self.go_on(world, ledger);
+        if self.state == ProcessState::Running {
+            self.feed(world, Input::Cancelled(cancellation.clone()));
+            self.drive(world, ledger);
         }
     }
 
-    /// The process is killed.
+    /// Kills the worker and its commands.
     pub fn kill(&mut self, world: &mut World, ledger: &mut Ledger) {
-        self.consuming.end(world, Rest::Some);
-        self.publishing.end(world, Rest::Some);
+        self.consuming.end(world, InFlight::Some);
+        self.publishing.end(world, InFlight::Some);
         for (slot, _) in std::mem::take(&mut self.runs) {
             ledger.ended(self.port.actor, slot, None);
         }
     }
 
-    pub fn happen(
+    pub fn handle(
         &mut self,
         world: &mut World,
         ledger: &mut Ledger,
-        line: Line,
-        happening: Happening,
+        role: Role,
+        event: ActorEvent,
     ) {
-        if self.life != Life::Runs {
+        if self.state != ProcessState::Running {
             return;
         }
-        match (line, happening) {
-            (Line::Publishing, happening) => self.publishing.happen(world, happening),
-            (Line::Consuming, Happening::Ended { slot, run }) => {
+        match (role, event) {
+            (Role::Publishing, event) => self.publishing.handle(world, event),
+            (Role::Consuming, ActorEvent::Ended { slot, run }) => {
                 self.ended(world, ledger, slot, run);
             }
-            (Line::Consuming, happening) => {
-                let input = self.consuming.happen(world, happening);
+            (Role::Consuming, event) => {
+                let input = self.consuming.handle(world, event);
                 if let Some(Input::Delivery(job, _)) = &input {
                     let serial = self.consuming.serial(&job.task);
-                    world.mark(self.port, key(&job.task).map(Mark::Came));
+                    world.mark(self.port, key(&job.task).map(DispatchEvent::Delivered));
                     ledger.delivered(&job.task, serial);
                 }
-                self.tell(world, input.unwrap_or(Input::Time));
+                self.feed(world, input.unwrap_or(Input::Time));
             }
         }
-        self.go_on(world, ledger);
+        self.drive(world, ledger);
     }
 
-    /// Does what the cores want, until both wait.
-    fn go_on(&mut self, world: &mut World, ledger: &mut Ledger) {
-        while self.life == Life::Runs {
+    /// Executes the actions of both cores until neither has any.
+    fn drive(&mut self, world: &mut World, ledger: &mut Ledger) {
+        while self.state == ProcessState::Running {
             let mut acted = false;
             while let Some(action) = self.core.poll() {
                 acted = true;
                 self.act(world, ledger, action);
-                if self.life != Life::Runs {
+                if self.state != ProcessState::Running {
                     return;
                 }
             }
@@ -259,39 +263,39 @@ impl WorkerActor {
             return;
         };
         let Some(mut outcome) = run.outcome else {
-            // It takes its worker with it.
+            // The command crashes its worker.
             ledger.ended(self.port.actor, slot, None);
             self.kill(world, ledger);
-            self.life = Life::Crashed;
+            self.state = ProcessState::Crashed;
             return;
         };
         ledger.ended(self.port.actor, slot, Some(&outcome));
-        world.mark(self.port, Some(Mark::Ended));
+        world.mark(self.port, Some(DispatchEvent::Ended));
         world.trace.note(world.now, || {
             format!(
                 "{:?} slot {slot}: task {:?} ended: {:?}",
                 self.port, run.key, outcome.status
             )
         });
-        if world.sabotage == Some(Sabotage::TakesFailureForSuccess) {
+        if world.sabotage == Some(Sabotage::TreatsFailureAsSuccess) {
             outcome.status = ExitStatus::Exit(0);
         }
-        // As on the belt: where there is a next task, the slot mostly begins it before the core knows.
+        // As with the real ready queue, a slot usually starts its next task before the core knows.
         let next = self.core.next_tasks().next().cloned();
         if let Some(job) = next.filter(|_| !outcome.status.leaves_open() && number % 4 != 0) {
-            self.tell(world, Input::FinishedAndContinued(slot, outcome));
+            self.feed(world, Input::FinishedAndContinued(slot, outcome));
             self.start(world, ledger, slot, &job);
-            return self.tell(world, Input::Time);
+            return self.feed(world, Input::Time);
         }
-        self.tell(world, Input::Finished(slot, outcome));
+        self.feed(world, Input::Finished(slot, outcome));
     }
 
-    fn tell(&mut self, world: &World, input: Input) {
+    fn feed(&mut self, world: &World, input: Input) {
         self.core.handle(moment(world), input);
     }
 
     fn take(&mut self, world: &mut World, ledger: &mut Ledger, output: Output) {
-        let (number, verdict) = match output {
+        let (number, outcome) = match output {
             Output::Confirmed { number, queue } => (number, PublishOutcome::Confirmed(queue)),
             Output::Refused { number, fault, .. } => (number, PublishOutcome::Refused(fault)),
             Output::Withdrawn { number, sent } => match sent {
@@ -300,16 +304,16 @@ impl WorkerActor {
             },
             Output::Result(_) => return,
             Output::GaveUp(fault) => {
-                return ledger.wrong(format!("the publisher of a worker gave up: {fault}"));
+                return ledger.violation(format!("the publisher of a worker gave up: {fault}"));
             }
         };
         match world.sabotage {
-            Some(Sabotage::LosesVerdicts) if world.random.chance(10) => return,
+            Some(Sabotage::LosesPublishOutcomes) if world.random.chance(10) => return,
             Some(Sabotage::AcksBeforeConfirm) => return,
             _ => {}
         }
-        ledger.verdict(self.port.actor, self.port.life, number);
-        self.tell(world, Input::PublishOutcome(number, verdict));
+        ledger.publish_outcome(self.port.actor, self.port.generation, number);
+        self.feed(world, Input::PublishOutcome(number, outcome));
     }
 
     fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {
@@ -319,13 +323,13 @@ impl WorkerActor {
         match event {
             Event::Task(_, TaskEvent::Received) if self.plan.fleet.start_interval.is_some() => {
                 if !self.has_permit {
-                    ledger.wrong(format!("{:?} starts a task without a permit", self.port));
+                    ledger.violation(format!("{:?} starts a task without a permit", self.port));
                 }
                 self.has_permit = false;
             }
-            Event::Task(of, TaskEvent::Skipped) => ledger.skipped(&of.task),
-            Event::Task(of, TaskEvent::Dropped) => ledger.dropped(&of.task),
-            Event::Task(of, TaskEvent::Cancelled) => ledger.cancelled(&of.task),
+            Event::Task(job, TaskEvent::Skipped) => ledger.skipped(&job.task),
+            Event::Task(job, TaskEvent::Dropped) => ledger.dropped(&job.task),
+            Event::Task(job, TaskEvent::Cancelled) => ledger.cancelled(&job.task),
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! What both cores of a worker are set up with.
+//! Settings for a worker's two cores.
 
 use super::super::command::FATAL;
 use super::super::sender::work_queue;

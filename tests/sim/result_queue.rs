@@ -1,4 +1,4 @@
-//! Tasks whose results a queue keeps until the end of the run.
+//! Tasks whose results go to a result queue.
 
 use crate::actors::SenderPlan;
 use crate::fault::{Fault, Queue, RESULTS};
@@ -6,15 +6,15 @@ use crate::random::Random;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The tasks whose results a queue keeps.
+/// The ledger keys of the tasks that use the result queue.
 pub fn keys(senders: &[SenderPlan]) -> BTreeSet<usize> {
-    let orders = senders.iter().flat_map(|sender| &sender.orders);
-    let kept = orders.filter(|order| order.task.properties.reply_to() == Some(RESULTS));
-    kept.map(|order| order.key).collect()
+    let planned_tasks = senders.iter().flat_map(|sender| &sender.planned_tasks);
+    let kept = planned_tasks.filter(|planned| planned.task.properties.reply_to() == Some(RESULTS));
+    kept.map(|planned| planned.key).collect()
 }
 
-/// The queue of the results may be full for a while. By a copy of chance, so that it changes nothing
-/// else.
+/// Temporarily fills the result queue in some schedules. Clones the generator to leave other draws
+/// unchanged.
 pub fn with_fault(
     random: &Random,
     mut faults: Vec<(Duration, Fault)>,

@@ -1,10 +1,10 @@
-//! What the broker says, and what the core must know of it.
+//! Translates broker replies into inputs for the worker core.
 
 use super::super::channel_fault;
 use super::{Consuming, Step};
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::sabotage::Sabotage;
-use crate::world::{Rest, World};
+use crate::world::{InFlight, World};
 use std::sync::Arc;
 use work_queue::amqp::AckToken;
 use work_queue::base::refusal::Mismatch;
@@ -12,7 +12,7 @@ use work_queue::task::Task;
 use work_queue::worker::core::{Counts, Input, Job};
 
 impl Consuming {
-    pub(super) fn heard(
+    pub(super) fn on_reply(
         &mut self,
         world: &mut World,
         wire: ConnectionId,
@@ -39,8 +39,8 @@ impl Consuming {
                     return None;
                 }
                 let mut task = (*task).clone();
-                if world.sabotage == Some(Sabotage::TakesEqualForSame) {
-                    task = with_id_of_its_body(task);
+                if world.sabotage == Some(Sabotage::MergesIdenticalTasks) {
+                    task = with_id_from_body(task);
                 }
                 let job = Job::new(task, redelivered);
                 self.taken.retain(|(task, _)| Arc::strong_count(task) > 1);
@@ -60,13 +60,13 @@ impl Consuming {
                 consumer.step = Step::Running;
                 Some(Input::ConsumerStopped)
             }
-            Reply::Cancelled(_) if world.sabotage == Some(Sabotage::MissesCancellation) => None,
+            Reply::Cancelled(_) if world.sabotage == Some(Sabotage::IgnoresConsumerCancel) => None,
             Reply::Cancelled(tag) => {
                 let consumer = self.consumer.as_mut().filter(|found| found.tag == tag)?;
                 let was = std::mem::replace(&mut consumer.step, Step::Running);
                 self.counting = None;
                 Some(match was {
-                    // The answer to our own cancel will come all the same.
+                    // The broker still replies to the worker's own cancel request.
                     Step::Cancelling => {
                         consumer.step = was;
                         return None;
@@ -96,7 +96,7 @@ impl Consuming {
         if counting.channel == Some(channel) {
             counting.delayed += ready;
             world.send(wire, channel, Request::Close);
-            self.ask_next(world);
+            self.count_next(world);
             return None;
         }
         let counting = self.counting.take()?;
@@ -109,7 +109,7 @@ impl Consuming {
         }))
     }
 
-    /// The broker has closed a channel. One that is not the consumer's had only tasks to settle.
+    /// Handles a channel that the broker closed.
     fn closed(
         &mut self,
         world: &mut World,
@@ -120,7 +120,7 @@ impl Consuming {
     ) -> Option<Input> {
         let counting = self.counting.as_ref();
         if code == 404 && counting.is_some_and(|counting| counting.channel == Some(channel)) {
-            self.ask_next(world);
+            self.count_next(world);
             return None;
         }
         let consumer = self
@@ -130,7 +130,7 @@ impl Consuming {
         let step = consumer.map(|consumer| consumer.step.clone());
         let is_missing = code == 404 && text.contains("no queue");
         if step == Some(Step::Starting) && is_missing {
-            // It was deleted a moment after it was declared.
+            // The queue was deleted just after it was declared.
             self.declare(world, wire, None);
             return None;
         }
@@ -148,15 +148,15 @@ impl Consuming {
                 _ => {}
             }
         }
-        // Whatever ran on this connection begins anew on the next.
-        self.end(world, Rest::All);
+        // Any other channel error makes the worker reconnect.
+        self.end(world, InFlight::All);
         self.lost(None);
         Some(Input::ConnectionLost(channel_fault(code, text)))
     }
 }
 
-/// An id as if `new_task` had made the task: equal ones cannot be told apart.
-fn with_id_of_its_body(task: Task) -> Task {
+/// Derives a `new_task`-style ID from the body, so that identical tasks look like duplicates.
+fn with_id_from_body(task: Task) -> Task {
     if task.properties.id().is_some() {
         return task;
     }

@@ -1,6 +1,6 @@
-//! What is found at the end of a run.
+//! The invariants that are checked at the end of a run.
 
-use super::{Ledger, Make, key};
+use super::{Ledger, Origin, key};
 use crate::actors::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -8,13 +8,14 @@ use work_queue::task::Task;
 use work_queue::worker::core::messages;
 
 impl Ledger {
-    /// At the end of a run: the dead letters, and what quorum queues dropped. Bodies larger than
-    /// `movable` could not be moved for some time.
+    /// Checks that no confirmed task is lost, given the dead letters and the messages that quorum
+    /// queues dropped. Bodies larger than `movable` could not be republished during some fault.
     pub fn close(&mut self, dead_letters: &[Rc<Task>], dropped: &[Rc<Task>], movable: usize) {
         let (immovable, dropped): (Vec<&Rc<Task>>, _) =
             dropped.iter().partition(|task| task.body.len() > movable);
         for task in immovable {
-            // Each end of a worker counts as a return, and nothing else can be done with it.
+            // The task could only be requeued, and each worker exit counts towards the delivery
+            // limit.
             self.excuse(task);
         }
         let mut dead: BTreeMap<usize, u32> = BTreeMap::new();
@@ -27,10 +28,10 @@ impl Ledger {
         }
         for task in dropped {
             self.dropped.extend(key(task));
-            // One of several messages of a task may be.
+            // The broker may drop a duplicate of a task that was dead-lettered.
             if !key(task).is_some_and(|key| dead.contains_key(&key)) {
                 let line = task.line();
-                self.wrong(format!(
+                self.violation(format!(
                     "the broker dropped {line:.20} after too many deliveries"
                 ));
             }
@@ -38,26 +39,26 @@ impl Ledger {
         for key in 0..self.records.len() {
             let record = &self.records[key];
             let dead = dead.get(&key).copied().unwrap_or(0);
-            // A worker that is killed after its result was sent tells of no end itself.
-            let over = (record.done + record.dropped + dead).max(record.told_dropped);
+            // A worker killed just after sending a result never reports the drop itself.
+            let over = (record.done + record.dropped + dead).max(record.dropped_results);
             if over < record.confirmed && !record.excused {
-                self.wrongs.push(format!(
+                self.violations.push(format!(
                     "task {key} is lost: {record:?}, {dead} dead letters"
                 ));
             }
         }
     }
 
-    /// Each confirmed task whose result a queue keeps has one.
+    /// Checks that every confirmed task that uses the result queue has a result.
     pub fn check_results(&mut self, kept: &BTreeSet<usize>, results: &[Rc<Task>]) {
         let key = |result: &Rc<Task>| result.properties.correlation_id()?.parse().ok();
-        let told: BTreeSet<usize> = results.iter().filter_map(key).collect();
-        for key in kept.difference(&told) {
+        let reported: BTreeSet<usize> = results.iter().filter_map(key).collect();
+        for key in kept.difference(&reported) {
             let record = &self.records[*key];
-            // The dead letter was stored, and the worker killed before it sent the result.
+            // The worker may have been killed between the dead letter and the result.
             let is_dropped = self.dropped.contains(key);
             if record.confirmed > 0 && !record.excused && !is_dropped {
-                self.wrongs
+                self.violations
                     .push(format!("the result of task {key} is lost: {record:?}"));
             }
         }
@@ -66,9 +67,9 @@ impl Ledger {
     fn dead_letter(&mut self, key: usize, task: &Task) {
         let record = &self.records[key];
         let Some(reason) = task.properties.header(messages::ERROR) else {
-            // There may have been no room for it.
-            if record.make != Make::Large {
-                self.wrong(format!("task {key} is a dead letter without a reason"));
+            // A task with large headers may have no room for the reason.
+            if record.origin != Origin::Large {
+                self.violation(format!("task {key} is a dead letter without a reason"));
             }
             return;
         };
@@ -77,34 +78,34 @@ impl Ledger {
         let failed = record.failed.contains(&attempts);
         if is_failure && !failed {
             let failed = &record.failed;
-            self.wrong(format!(
+            self.violation(format!(
                 "task {key} is a dead letter after {attempts} attempts, and failed in {failed:?}"
             ));
         } else if is_failure && record.kind != Kind::Fatal && attempts < self.retries + 1 {
-            self.wrong(format!(
+            self.violation(format!(
                 "task {key} is a dead letter after {attempts} attempts"
             ));
         }
     }
 
-    /// Without any fault, each task is run as often as it must be.
+    /// Checks that each task of a fault-free run had exactly the expected number of attempts.
     pub fn check_single_runs(&mut self) {
         if self
             .records
             .iter()
             .any(|record| matches!(record.kind, Kind::Crashes(_)))
         {
-            // What ran next to them comes back.
+            // A crash also redelivers the worker's other tasks.
             return;
         }
         for key in 0..self.records.len() {
             let record = &self.records[key];
-            if record.make == Make::Large {
-                // There may be no room for its count.
+            if record.origin == Origin::Large {
+                // The header frame may have no room for the attempt count.
                 continue;
             }
             let expected = match record.kind {
-                Kind::Sound | Kind::Slow | Kind::Takes(_) | Kind::Fatal => 1,
+                Kind::Succeeds | Kind::Slow | Kind::Takes(_) | Kind::Fatal => 1,
                 Kind::Flaky(times) => (times + 1).min(self.retries + 1),
                 Kind::Fails => self.retries + 1,
                 Kind::Crashes(_) => continue,
@@ -112,7 +113,7 @@ impl Ledger {
             let expected = expected * u64::from(record.confirmed);
             if record.runs != expected {
                 let text = format!("task {key} ran {} times instead of {expected}", record.runs);
-                self.wrongs.push(text);
+                self.violations.push(text);
             }
         }
     }

@@ -1,11 +1,10 @@
-//! Hosts that are busy for a while, so that their workers take no tasks.
+//! Faults that make a host busy, which pauses its worker.
 
 use crate::fault::Fault;
 use crate::random::Random;
 use std::time::Duration;
 
-/// Some hosts may be busy for a while, also several times. By a copy of chance, so that it changes
-/// nothing else.
+/// Adds busy periods to some schedules. Clones the generator to leave other draws unchanged.
 pub fn with_faults(
     random: &Random,
     mut faults: Vec<(Duration, Fault)>,

@@ -1,20 +1,20 @@
-//! What a worker asks of the broker: to consume, to stop that, and what its queues hold.
+//! A worker's requests to the broker: consume, cancel and count.
 
-use super::super::side::{RPC_LIMIT, typed};
+use super::super::side::{RPC_TIMEOUT, typed};
 use super::{Consumer, Consuming, Step};
 use crate::broker::Time;
-use crate::broker::declaration::{Answer, Arguments, Declaration, Wish};
-use crate::broker::method::{ChannelId, ConnectionId, ConsumerTag, Request, Settlement};
+use crate::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use crate::broker::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Request};
 use crate::world::World;
 use std::collections::VecDeque;
 use work_queue::amqp::Prefetch;
 use work_queue::worker::core::ConsumeOn as Channel;
 
-/// A count of what the queues hold.
+/// A count request in progress.
 pub struct Counting {
-    /// The delay queues that are still to be asked for.
+    /// The delay queues that remain to be counted.
     pub delays: VecDeque<String>,
-    /// The channel on which a delay queue is asked for; none: it is the work queue's turn.
+    /// The channel of the pending delay queue count, or `None` while counting the work queue.
     pub channel: Option<ChannelId>,
     pub delayed: u64,
     pub deadline: Time,
@@ -24,11 +24,11 @@ impl Consuming {
     /// Starts a consumer.
     pub fn consume(&mut self, world: &mut World, on: Channel, prefetch: Prefetch) {
         self.prefetch = match prefetch {
-            Prefetch::AtMost(most) => most.get(),
+            Prefetch::AtMost(max) => max.get(),
             Prefetch::Unlimited => 0,
         };
         let Some(wire) = self.wire else { return };
-        let deadline = world.now + RPC_LIMIT;
+        let deadline = world.now + RPC_TIMEOUT;
         let tag = self
             .consumer
             .as_ref()
@@ -58,12 +58,12 @@ impl Consuming {
 
     pub(super) fn declare(&mut self, world: &mut World, wire: ConnectionId, found: Option<String>) {
         let channel = self.channels.next();
-        let wish = match found.as_deref() {
-            Some("") => Wish::Passive,
-            Some(found) => Wish::Durable(typed(Some(found))),
+        let declare_kind = match found.as_deref() {
+            Some("") => DeclareKind::Passive,
+            Some(found) => DeclareKind::Durable(typed(Some(found))),
             None => match self.work_type {
-                Some(kind) => Wish::Durable(typed(Some(kind))),
-                None => Wish::Durable(Arguments::default()),
+                Some(kind) => DeclareKind::Durable(typed(Some(kind))),
+                None => DeclareKind::Durable(Arguments::default()),
             },
         };
         if let Some(consumer) = &mut self.consumer {
@@ -72,8 +72,8 @@ impl Consuming {
         }
         let declaration = Declaration {
             queue: self.queue.clone(),
-            wish,
-            answer: Answer::Wanted,
+            declare_kind,
+            reply_mode: ReplyMode::Wanted,
         };
         world.send(wire, channel, Request::Open);
         world.send(wire, channel, Request::Declare(declaration));
@@ -90,7 +90,7 @@ impl Consuming {
         let consume = Request::Consume {
             queue: self.queue.clone(),
             consumer,
-            settlement: Settlement::ByTheClient,
+            ack_mode: AckMode::Manual,
         };
         world.send(wire, channel, consume);
     }
@@ -98,25 +98,25 @@ impl Consuming {
     pub fn cancel(&mut self, world: &mut World) {
         if let (Some(wire), Some(consumer)) = (self.wire, &mut self.consumer) {
             consumer.step = Step::Cancelling;
-            consumer.deadline = world.now + RPC_LIMIT;
+            consumer.deadline = world.now + RPC_TIMEOUT;
             world.send(wire, consumer.channel, Request::Cancel(consumer.tag));
         }
     }
 
-    /// Asks what the queues hold.
+    /// Starts counting the messages in `delays` and in the work queue.
     pub fn count(&mut self, world: &mut World, delays: Vec<String>) {
         self.counting = Some(Counting {
             delays: delays.into(),
             channel: None,
             delayed: 0,
-            deadline: world.now + RPC_LIMIT,
+            deadline: world.now + RPC_TIMEOUT,
         });
-        self.ask_next(world);
+        self.count_next(world);
     }
 
-    /// Asks for a delay queue on a channel of its own, which closes where there is none; at last for
-    /// the work queue.
-    pub(super) fn ask_next(&mut self, world: &mut World) {
+    /// Counts the next delay queue, and finally the work queue. Each delay queue gets its own
+    /// channel, because a missing queue closes the channel.
+    pub(super) fn count_next(&mut self, world: &mut World) {
         let (Some(wire), Some(consumer), Some(counting)) =
             (self.wire, &self.consumer, &mut self.counting)
         else {
@@ -133,8 +133,8 @@ impl Consuming {
         };
         let declaration = Declaration {
             queue,
-            wish: Wish::Passive,
-            answer: Answer::Wanted,
+            declare_kind: DeclareKind::Passive,
+            reply_mode: ReplyMode::Wanted,
         };
         world.send(wire, channel, Request::Declare(declaration));
     }

@@ -1,37 +1,37 @@
-//! The connection that is published on.
+//! The publisher's connection.
 
 use super::Results;
 use crate::broker::Time;
-use crate::broker::declaration::{Answer, Declaration, Wish};
-use crate::broker::method::{ChannelId, ConnectionId, ConsumerTag, Publish, Request, Settlement};
+use crate::broker::declaration::{Declaration, DeclareKind, ReplyMode};
+use crate::broker::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Publish, Request};
 use crate::world::World;
 use std::rc::Rc;
 use work_queue::task::Task;
 
-/// The connection.
+/// The state of one publishing connection.
 #[derive(Default)]
-pub struct Line {
+pub struct Connection {
     pub wire: Option<ConnectionId>,
-    /// Tries to connect so far in a row.
+    /// The number of consecutive failed connection attempts.
     pub tries: u32,
     /// Channels opened so far.
     pub channels: ChannelId,
-    /// The one that is published on.
+    /// The channel used for publishing.
     pub publishing: Option<ChannelId>,
-    /// Since when it has been asked for.
+    /// When the pending `channel.open` was sent.
     pub opening: Option<Time>,
-    /// The queue that the next channel looks for as it opens.
-    pub looks_for: Option<String>,
+    /// The queue that the next channel declares passively when it opens.
+    pub queue_to_check: Option<String>,
     pub written: u64,
-    /// When bytes were last seen to leave.
+    /// When a write was last seen in progress.
     pub left_at: Time,
-    /// What a sabotage holds back, and until when.
+    /// Messages that a sabotage delays until `withheld_until`.
     pub withheld: Vec<Publish>,
     pub withheld_until: Time,
 }
 
-impl Line {
-    /// What a sabotage has held back goes out.
+impl Connection {
+    /// Sends the messages that a sabotage delayed, once they are due.
     pub fn release(&mut self, world: &mut World) {
         let (Some(wire), Some(channel)) = (self.wire, self.publishing) else {
             return;
@@ -53,35 +53,35 @@ impl Line {
         self.publishing = Some(channel);
         self.opening = Some(world.now);
         world.send(wire, channel, Request::Open);
-        if let Some(queue) = self.looks_for.take() {
-            let look = Declaration {
+        if let Some(queue) = self.queue_to_check.take() {
+            let declaration = Declaration {
                 queue,
-                wish: Wish::Passive,
-                answer: Answer::Unwanted,
+                declare_kind: DeclareKind::Passive,
+                reply_mode: ReplyMode::Unwanted,
             };
-            world.send(wire, channel, Request::Declare(look));
+            world.send(wire, channel, Request::Declare(declaration));
         }
-        world.send(wire, channel, Request::Confirms(Answer::Unwanted));
+        world.send(wire, channel, Request::Confirms(ReplyMode::Unwanted));
         if results == Results::Wanted {
             const RESULTS: ConsumerTag = 0;
             let consume = Request::Consume {
                 queue: "amq.rabbitmq.reply-to".to_owned(),
                 consumer: RESULTS,
-                settlement: Settlement::ByTheBroker,
+                ack_mode: AckMode::Auto,
             };
             world.send(wire, channel, consume);
         }
     }
 
-    /// Declares a queue without waiting for the answer.
-    pub fn declare(&mut self, world: &mut World, queue: String, wish: Wish) {
+    /// Declares a queue with `nowait`.
+    pub fn declare(&mut self, world: &mut World, queue: String, declare_kind: DeclareKind) {
         let (Some(wire), Some(channel)) = (self.wire, self.publishing) else {
             return;
         };
         let declaration = Declaration {
             queue,
-            wish,
-            answer: Answer::Unwanted,
+            declare_kind,
+            reply_mode: ReplyMode::Unwanted,
         };
         world.send(wire, channel, Request::Declare(declaration));
     }

@@ -1,7 +1,7 @@
-//! Scripts that chance writes: what the claims leave out. With one consumer at a time, since the order
-//! between several is not claimed.
+//! Random scripts that cover what the fixed scripts miss. They use one consumer at a time, because
+//! the model does not predict the dispatch order among several.
 
-use super::broker::declaration::{Answer, Arguments};
+use super::broker::declaration::{Arguments, ReplyMode};
 use super::broker::method::{ChannelId, Request, Settle};
 use super::claims::{consume, durable, passive, publish, quorum, settle};
 use super::random::Random;
@@ -14,19 +14,19 @@ const PUBLISHER: ChannelId = 1;
 const CONSUMER: ChannelId = 2;
 const FETCHER: ChannelId = 5;
 
-/// A script that is written while it runs.
+/// A script that is generated as it runs.
 struct Script {
     random: Random,
     queue: String,
     comparison: Comparison<'static>,
-    /// What each client holds, by tag.
+    /// The unsettled delivery tags of each client.
     held: BTreeMap<ChannelId, Vec<u64>>,
     published: u32,
 }
 
 impl Script {
     fn run(&mut self, client: ChannelId, request: Request) {
-        self.step(&Step::Ask(client, request));
+        self.step(&Step::Send(client, request));
     }
 
     fn step(&mut self, step: &Step) {
@@ -44,7 +44,7 @@ impl Script {
         }
     }
 
-    fn go_on(&mut self) {
+    fn random_step(&mut self) {
         let consumer = CONSUMER;
         match self.random.below(10) {
             0..=3 => {
@@ -60,8 +60,8 @@ impl Script {
             }
             5 if self.held.contains_key(&consumer) && self.random.chance(40) => {
                 self.held.remove(&consumer);
-                self.step(&Step::Leave(consumer));
-                // What it held is back a moment later: this waits for it.
+                self.step(&Step::Disconnect(consumer));
+                // Waits until the broker has requeued the consumer's deliveries.
                 self.run(PUBLISHER, passive(&self.queue));
             }
             6 if self.random.chance(20) => {
@@ -94,7 +94,7 @@ impl Script {
 }
 
 fn scripts(arguments: &Arguments) {
-    // What is found here is to be found again: the failure shows the whole script.
+    // A failure prints the whole script, so it can be reproduced without the seed.
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let seed = u64::from(now.subsec_nanos());
     for seed in seed..seed + 8 {
@@ -107,9 +107,9 @@ fn scripts(arguments: &Arguments) {
         };
         let queue = script.queue.clone();
         script.run(PUBLISHER, durable(&queue, arguments));
-        script.run(PUBLISHER, Request::Confirms(Answer::Wanted));
+        script.run(PUBLISHER, Request::Confirms(ReplyMode::Wanted));
         for _ in 0..40 {
-            script.go_on();
+            script.random_step();
         }
         script.run(90, Request::Delete(queue));
     }

@@ -1,22 +1,22 @@
-//! What the publishing core wants done.
+//! Executes the publisher core's actions.
 
-use super::super::side::{RPC_LIMIT, wish};
-use super::line::Line;
+use super::super::side::{RPC_TIMEOUT, declare_kind};
+use super::connection::Connection;
 use super::{Output, Publishing};
 use crate::broker::Time;
 use crate::sabotage::Sabotage;
-use crate::world::{Port, Rest, World};
+use crate::world::{InFlight, Port, World};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::publisher::core::{self, Action, Notice};
 
 impl Publishing {
-    /// Does what the core wants, until it waits. Returns what it decided.
+    /// Executes actions until the core waits, and returns its outputs.
     pub fn drive(&mut self, world: &mut World) -> Vec<Output> {
         loop {
             let now = world.instant();
             let action = self.core.poll(now);
-            let line = &mut self.line;
+            let connection = &mut self.connection;
             match action {
                 Action::Wait(until) => {
                     if let Some(until) = until {
@@ -27,31 +27,32 @@ impl Publishing {
                     return std::mem::take(&mut self.outputs);
                 }
                 Action::Connect { pause, look_for } => {
-                    self.looks_for = look_for;
+                    self.queue_to_check = look_for;
                     let jitter = world.random.between(Duration::from_micros(1), pause / 2);
                     world.connect(self.port, pause + jitter, self.rate);
                 }
                 Action::Disconnect => {
-                    if let Some(wire) = line.wire.take() {
-                        world.hang_up(wire, Rest::Some);
+                    if let Some(wire) = connection.wire.take() {
+                        world.disconnect(wire, InFlight::Some);
                     }
-                    *line = Line::default();
+                    *connection = Connection::default();
                     self.side.clear();
                 }
-                Action::OpenChannel => line.open(world, self.results),
+                Action::OpenChannel => connection.open(world, self.results),
                 Action::Ask { number, ask } => {
-                    if let Some(wire) = line.wire {
-                        line.channels += 1;
-                        self.side.ask(world, (wire, line.channels), number, ask);
+                    if let Some(wire) = connection.wire {
+                        connection.channels += 1;
+                        self.side
+                            .ask(world, (wire, connection.channels), number, ask);
                     }
                 }
                 Action::Declare { queue, arguments } => {
-                    line.declare(world, queue, wish(&arguments));
+                    connection.declare(world, queue, declare_kind(&arguments));
                 }
                 Action::Learnt(_) => {}
                 Action::Publish { queue, payload, .. } => {
                     let task = Rc::clone(&payload.0);
-                    line.publish(world, queue, task);
+                    connection.publish(world, queue, task);
                 }
                 Action::PublishOutcome(core::PublishOutcome::Confirmed {
                     number, queue, ..
@@ -72,26 +73,26 @@ impl Publishing {
                 Action::PublishOutcome(core::PublishOutcome::Withdrawn { number, sent }) => {
                     self.outputs.push(Output::Withdrawn { number, sent });
                 }
-                Action::Tell(notice) => tell(world, self.port, &notice),
+                Action::Tell(notice) => trace_notice(world, self.port, &notice),
                 Action::GiveUp(fault) => self.outputs.push(Output::GaveUp(fault)),
             }
         }
     }
 
-    /// Whether a sabotage holds back all because of one refusal.
+    /// Stalls all publishing after a nack, under [`Sabotage::BlocksAllOnNack`].
     pub(super) fn withholds(&mut self, world: &mut World) -> bool {
-        if world.sabotage == Some(Sabotage::BlocksAllOnOne) {
-            self.line.withheld_until = world.now + Duration::from_secs(20);
-            self.wake_at(world, self.line.withheld_until);
+        if world.sabotage == Some(Sabotage::BlocksAllOnNack) {
+            self.connection.withheld_until = world.now + Duration::from_secs(20);
+            self.wake_at(world, self.connection.withheld_until);
         }
         false
     }
 
     fn wake_for_requests(&mut self, world: &mut World) {
-        let opening = self.line.opening.map(|since| since + RPC_LIMIT);
+        let opening = self.connection.opening.map(|since| since + RPC_TIMEOUT);
         let deadline = [opening, self.side.deadline()].into_iter().flatten().min();
         if let Some(at) = deadline {
-            self.wake_at(world, at.max(self.line.left_at + RPC_LIMIT));
+            self.wake_at(world, at.max(self.connection.left_at + RPC_TIMEOUT));
         }
     }
 
@@ -100,7 +101,7 @@ impl Publishing {
     }
 }
 
-fn tell(world: &mut World, port: Port, notice: &Notice) {
+fn trace_notice(world: &mut World, port: Port, notice: &Notice) {
     world
         .trace
         .note(world.now, || format!("{port:?} {notice:?}"));

@@ -1,10 +1,10 @@
-//! What the worker's core wants done.
+//! Executes the worker core's actions.
 
 use super::super::command::Kind;
-use super::{Host, Life, Run, WorkerActor};
-use crate::ledger::{Ledger, Make};
+use super::{Host, ProcessState, Run, WorkerActor};
+use crate::ledger::{Ledger, Origin};
 use crate::sabotage::Sabotage;
-use crate::world::{Happening, Mark, Rest, World};
+use crate::world::{ActorEvent, DispatchEvent, InFlight, World};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;
@@ -17,24 +17,24 @@ impl WorkerActor {
     pub(super) fn act(&mut self, world: &mut World, ledger: &mut Ledger, action: Action) {
         match action {
             Action::Connect => {
-                self.consuming.connect_again(world);
+                self.consuming.reconnect(world);
             }
             Action::Consume(on) => {
-                world.mark(self.port, Some(Mark::Consumes));
+                world.mark(self.port, Some(DispatchEvent::Consumes));
                 let prefetch = self.core.prefetch();
                 self.consuming.consume(world, on, prefetch);
             }
             Action::CancelConsumer => self.consuming.cancel(world),
             Action::Start(..) if self.host == Host::Busy => {
-                ledger.wrong(format!("{:?} begins a task on a busy host", self.port));
+                ledger.violation(format!("{:?} starts a task on a busy host", self.port));
             }
             Action::Start(slot, job) => self.start(world, ledger, slot, &job),
             Action::CheckPeers | Action::RequestPermit => self.requests.push(action),
-            Action::Signal(urgency) => {
+            Action::Signal(signal) => {
                 self.is_signalled = true;
                 world
                     .trace
-                    .note(world.now, || format!("{:?} signals {urgency:?}", self.port));
+                    .note(world.now, || format!("{:?} signals {signal:?}", self.port));
                 let slots: Vec<usize> = self.runs.keys().copied().collect();
                 for slot in slots {
                     self.end(world, slot);
@@ -45,14 +45,14 @@ impl WorkerActor {
             Action::Withdraw(number) => self.publishing.withdraw(world, number),
             Action::Acknowledge(tokens) => self.acknowledge(world, tokens),
             Action::Requeue(token) => {
-                self.consuming.give_back(world, token);
+                self.consuming.requeue(world, token);
             }
             Action::Count(queues) => self.consuming.count(world, queues),
             Action::Report(event) => self.report(world, ledger, event),
             Action::Exit(end) => {
-                // What it has not settled goes back with its connection.
-                self.consuming.end(world, Rest::All);
-                self.publishing.end(world, Rest::All);
+                // Closing the connection requeues all unsettled deliveries.
+                self.consuming.end(world, InFlight::All);
+                self.publishing.end(world, InFlight::All);
                 for slot in self.runs.keys() {
                     ledger.ended(self.port.actor, *slot, None);
                 }
@@ -61,19 +61,19 @@ impl WorkerActor {
                     format!("{:?} ends: {:?} {fault:?}", self.port, end.reason)
                 });
 
-                self.life = Life::Ended(end.reason.into(), fault);
+                self.state = ProcessState::Ended(end.reason.into(), fault);
             }
         }
     }
 
-    /// A signal ends the command in this slot, if one runs.
+    /// Terminates the command in `slot`, if any, with SIGTERM.
     fn end(&mut self, world: &mut World, slot: usize) {
         if let Some(run) = self.runs.get_mut(&slot) {
             self.run += 1;
             run.number = self.run;
             run.outcome = Some(Outcome::from(ExitStatus::Signal(15)));
             let run = run.number;
-            world.happen(world.now, self.port, Happening::Ended { slot, run });
+            world.notify(world.now, self.port, ActorEvent::Ended { slot, run });
         }
     }
 
@@ -81,7 +81,7 @@ impl WorkerActor {
         let held = tokens.iter().all(|token| self.consuming.holds(*token));
         if !held && world.sabotage != Some(Sabotage::ReusesTokens) {
             let input = Input::NotAcknowledged(tokens.len());
-            self.tell(world, input);
+            self.feed(world, input);
             return;
         }
         if world.sabotage == Some(Sabotage::ReusesTokens) {
@@ -95,29 +95,29 @@ impl WorkerActor {
 
     pub(super) fn start(&mut self, world: &mut World, ledger: &mut Ledger, slot: usize, job: &Job) {
         let task = &job.task;
-        if world.sabotage == Some(Sabotage::TakesLineForAnswer) && self.plan.reads_lines {
+        if world.sabotage == Some(Sabotage::AcksBeforeReply) && self.plan.is_persistent {
             let outcome = Outcome::from(ExitStatus::Exit(0));
-            self.tell(world, Input::Finished(slot, outcome));
+            self.feed(world, Input::Finished(slot, outcome));
             return;
         }
-        if world.random.chance(self.plan.scarcity) {
+        if world.random.chance(self.plan.spawn_failure_percent) {
             let why = CannotRun::ForNow("out of descriptors".to_owned());
-            self.tell(world, Input::NotStarted(slot, why));
+            self.feed(world, Input::NotStarted(slot, why));
             return;
         }
         let key = crate::ledger::key(task);
         if key.is_some_and(|key| ledger.is_cancelled(key)) {
-            ledger.wrong(format!("a worker begins task {key:?}, which is cancelled"));
+            ledger.violation(format!("a worker starts task {key:?}, which is cancelled"));
         }
         let attempt = messages::attempt(task);
-        let kind = key.map_or(Kind::Sound, |key| ledger.kind(key));
-        let before = key.map_or(0, |key| match ledger.make(key) {
-            // There may be several messages of equal tasks.
-            Make::Foreign if matches!(kind, Kind::Flaky(_)) => attempt - 1,
+        let kind = key.map_or(Kind::Succeeds, |key| ledger.kind(key));
+        let before = key.map_or(0, |key| match ledger.origin(key) {
+            // Identical tasks share a ledger record, so its run count does not apply.
+            Origin::Foreign if matches!(kind, Kind::Flaky(_)) => attempt - 1,
             _ => ledger.runs(key),
         });
         let (mut took, mut outcome) = kind.run(before, &mut world.random);
-        if self.plan.reads_lines {
+        if self.plan.is_persistent {
             took /= 100;
         }
         if self.plan.fleet.broken.contains(&world.now) {
@@ -125,19 +125,20 @@ impl WorkerActor {
             outcome = Some(ExitStatus::Exit(1).into());
         }
         if self.is_signalled {
-            (took, outcome) = (Duration::ZERO, Some(Outcome::from(ExitStatus::Signal(15))));
+            took = Duration::ZERO;
+            outcome = Some(Outcome::from(ExitStatus::Signal(15)));
         }
         world.trace.note(world.now, || {
             format!(
-                "{:?} slot {slot}: task {key:?} begins, attempt {attempt}, {kind:?}",
+                "{:?} slot {slot}: task {key:?} starts, attempt {attempt}, {kind:?}",
                 self.port
             )
         });
         if self.runs.contains_key(&slot) {
-            ledger.wrong(format!("slot {slot} has two tasks at once"));
+            ledger.violation(format!("slot {slot} has two tasks at once"));
         }
-        world.mark(self.port, key.map(Mark::Began));
-        ledger.began(self.port.actor, slot, task, self.consuming.serial(task));
+        world.mark(self.port, key.map(DispatchEvent::Started));
+        ledger.started(self.port.actor, slot, task, self.consuming.serial(task));
         self.run += 1;
         let number = self.run;
         let run = Run {
@@ -146,8 +147,8 @@ impl WorkerActor {
             outcome,
         };
         self.runs.insert(slot, run);
-        let ended = Happening::Ended { slot, run: number };
-        world.happen(world.now + took, self.port, ended);
+        let ended = ActorEvent::Ended { slot, run: number };
+        world.notify(world.now + took, self.port, ended);
     }
 
     fn publish(&mut self, world: &mut World, outgoing: Outgoing) {
@@ -158,13 +159,16 @@ impl WorkerActor {
             payload: mut task,
         } = outgoing;
         if to == Destination::Work {
-            world.mark(self.port, crate::ledger::key(&task).map(Mark::HandedOn));
+            world.mark(
+                self.port,
+                crate::ledger::key(&task).map(DispatchEvent::Released),
+            );
         }
         if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, Destination::Delay(_)) {
             let attempts = messages::attempt(&task).to_string();
             task.properties = task.properties.with_header(messages::ATTEMPTS, attempts);
         }
-        if sabotage == Some(Sabotage::CountsNoRetry) && matches!(to, Destination::Delay(_)) {
+        if sabotage == Some(Sabotage::LosesAttemptCount) && matches!(to, Destination::Delay(_)) {
             task.properties = task.properties.without_header(messages::ATTEMPTS);
         }
         if sabotage == Some(Sabotage::DropsReason) && matches!(to, Destination::Dead(_)) {
@@ -181,8 +185,8 @@ impl WorkerActor {
             self.publishing.send(world, number, to, Rc::new(task));
         }
         if is_lost || sabotage == Some(Sabotage::AcksBeforeConfirm) {
-            let verdict = PublishOutcome::Confirmed(queue);
-            self.tell(world, Input::PublishOutcome(number, verdict));
+            let outcome = PublishOutcome::Confirmed(queue);
+            self.feed(world, Input::PublishOutcome(number, outcome));
         }
     }
 }

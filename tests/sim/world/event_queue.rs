@@ -1,34 +1,34 @@
-//! What happens next.
+//! The simulation's event queue.
 
-use super::port::{Happening, Port};
+use super::port::{ActorEvent, Port};
 use crate::broker::method::{ChannelId, ConnectionId, Reply};
 use crate::broker::{Input, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// What happens next.
+/// A scheduled event.
 #[derive(Clone, Debug)]
 pub enum Event {
     Arrives(ConnectionId, u64, Input),
-    /// To the actor that is, or was, at this port.
-    Happens(Port, Happening),
-    Said(ConnectionId, ChannelId, Reply),
+    /// An event for the actor at this port, which may have exited since.
+    Actor(Port, ActorEvent),
+    Reply(ConnectionId, ChannelId, Reply),
     Broker,
-    /// The fault of this number begins, or ends.
+    /// The scheduled fault or repair with this index is due.
     Fault(usize),
 }
 
-/// What happens next, in order of time and then as it was scheduled.
+/// Pending events, ordered by time and then by insertion.
 #[derive(Default)]
-pub struct Agenda {
-    /// When, the how-manieth, and where in `events`.
+pub struct EventQueue {
+    /// Each event's time, sequence number and index into `events`.
     order: BinaryHeap<Reverse<(Time, u64, usize)>>,
     events: Vec<Option<Event>>,
     free: Vec<usize>,
     scheduled: u64,
 }
 
-impl Agenda {
+impl EventQueue {
     pub fn add(&mut self, at: Time, event: Event) {
         self.scheduled += 1;
         let place = self.free.pop().unwrap_or_else(|| {

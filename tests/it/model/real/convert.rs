@@ -1,4 +1,4 @@
-//! What a real broker said, in the words of the comparison.
+//! Conversions between amiquip's types and those of the comparison.
 
 use super::super::broker::declaration::{Arguments, Value};
 use super::super::{address, delivery};
