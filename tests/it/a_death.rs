@@ -1,22 +1,22 @@
-//! What must outlive the broker. All of it is there before one death.
+//! State that must survive a broker crash. All cases are prepared first and share one crash.
 
 use crate::env::{self, Admin, Broker, Scratch, sh, worker_with};
 use std::io::Write as _;
 use std::thread;
 
-/// Looks whether it is still there.
+/// Verifies one case after the broker has restarted.
 type Check = Box<dyn FnOnce(&Broker) + Send>;
 
 const TYPES: [&str; 2] = ["classic", "quorum"];
 
 #[test]
-fn what_was_told_as_safe_survives_the_brokers_death() {
+fn confirmed_data_survives_a_broker_crash() {
     let broker = Broker::private("", "");
     let checks = thread::scope(|scope| {
         let broker = &broker;
         let others = [results, retries, delayed_tasks, cancellations];
         let others = others.map(|prepare| scope.spawn(move || prepare(broker)));
-        // These take longest, so that the last queue is young when the broker dies.
+        // This case takes longest, so its last queue is newly declared when the broker is killed.
         let mut checks = vec![tasks_in_new_quorum_queues(broker)];
         checks.extend(others.map(|thread| thread.join().unwrap()));
         checks
@@ -113,7 +113,7 @@ fn tasks_in_new_quorum_queues(broker: &Broker) -> Check {
         let arguments = [&["--queue-type", "quorum"], input].concat();
         env::new_task(broker, queue, &arguments).expect(0);
     }
-    // One that is made once more, since it was deleted meanwhile.
+    // The third queue is deleted during the send, so the sender declares it again.
     let admin = Admin::new(broker, "x");
     let arguments = ["--queue-type", "quorum", "-f", "-"];
     let mut sending = env::piped(broker, &queues[2], &arguments);
@@ -123,13 +123,13 @@ fn tasks_in_new_quorum_queues(broker: &Broker) -> Check {
     admin.delete_queue(&queues[2]);
     stdin.write_all(b"x\n").unwrap();
     drop(stdin);
-    // The broker dies with this one young, if the sender lets it.
+    // The broker is killed as soon after the redeclaration as the sender allows.
     sending.ended().expect(0);
     Box::new(move |broker| {
         for queue in queues.drain(..) {
             let mut worker = env::worker(broker, &queue, &["--dot", "0s"]);
-            // A queue that is deleted while it is young may lose what it confirmed,
-            // so the sender is free to send the first task again.
+            // A newly declared queue may lose confirmed messages, so after its deletion the sender
+            // may publish the first task again.
             while worker.event("done")["body"] != "x" {}
             worker.stopped().expect(0);
         }

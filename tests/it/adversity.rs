@@ -1,9 +1,9 @@
-//! Where the system allows a worker too little.
+//! Workers under tight resource limits.
 
 use crate::env::{self, Admin, spawn};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
-/// Runs a worker over all tasks, in a shell that was set up by `limits`.
+/// Runs a worker until the queue is empty, after the shell command `limits`.
 fn limited(admin: &Admin, limits: &str, options: &[&str]) -> env::Ended {
     let worker = env!("CARGO_BIN_EXE_worker");
     let mut shell = std::process::Command::new("sh");
@@ -22,13 +22,13 @@ fn more_slots_than_the_system_allows_are_refused_with_advice() {
         .expect(78)
         .says("--concurrency 200 needs")
         .says("take at most --concurrency 122");
-    // Where only the soft limit is too small, it is raised.
+    // The worker raises a soft limit that is too low.
     let options = ["-j", "20", "--", "true"];
     limited(&admin, "ulimit -S -n 64", &options).expect(0);
 }
 
 #[test]
-fn a_command_that_cannot_be_started_for_now_has_not_failed() {
+fn a_transient_spawn_error_does_not_fail_the_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "descriptors");
     let mut worker = env::worker(broker, &admin.queue, &["-j", "2", "--", "true"]);

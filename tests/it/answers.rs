@@ -1,4 +1,4 @@
-//! The outcome told to the client that waits for it, by direct reply-to.
+//! Results sent to a waiting client through direct reply-to.
 
 use crate::env::{self, Admin, Answer, Broker, Kind};
 use amiquip::{AmqpProperties, AmqpValue};
@@ -16,12 +16,12 @@ fn ask(options: &str, script: &str) -> Answer {
 }
 
 #[test]
-fn the_answer_has_stdout_and_how_it_ended() {
+fn the_reply_carries_stdout_and_the_exit_status() {
     for (options, script, told) in [
         ("-j 1", "cat", "done 0: question"),
         ("-j 2", "cat", "done 0: question"),
         ("--on-failure drop", "kill -TERM $$", "dropped 15: "),
-        // Of several attempts the last one.
+        // Only the last attempt is reported.
         (
             "--retries 1 --backoff 50ms",
             "echo $TASK_ATTEMPT; exit 7",
@@ -45,7 +45,7 @@ fn the_answer_has_stdout_and_how_it_ended() {
 }
 
 #[test]
-fn output_that_is_cut_is_no_success() {
+fn truncated_output_is_a_failure() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cut");
     let script = env::sh("head -c 15728641 /dev/zero | tr '\\0' x");
@@ -57,9 +57,9 @@ fn output_that_is_cut_is_no_success() {
     assert_eq!(ended.expect(1).events("result")[0]["truncated"], true);
 }
 
-/// A result repeats its task in its headers, which may be too long there.
+/// A result repeats its task's body in a header, which may exceed the frame size.
 #[test]
-fn a_result_arrives_where_the_broker_wants_small_frames() {
+fn a_result_arrives_despite_a_small_frame_max() {
     let broker = Broker::private("frame_max = 8192", "");
     let admin = Admin::new(&broker, "frames");
     let _worker = env::worker(&broker, &admin.queue, &["--", "wc", "-c"]);
@@ -68,7 +68,7 @@ fn a_result_arrives_where_the_broker_wants_small_frames() {
     assert_eq!(asked.ended().expect(0).stdout, "1000\n");
     let asked = env::asking(&broker, &admin.queue, &["--body-file", long.as_str()]);
     asked.ended().expect(1).says("is cut: it was too large");
-    // A task whose own headers are too long costs no connection.
+    // A task with oversized headers is refused without losing the connection.
     let header = format!("x={}", "x".repeat(9000));
     let refused = env::new_task(&broker, &admin.queue, &["-H", &header, "x"]).expect(75);
     assert!(!refused.stderr.contains("warning"), "{refused}");
@@ -76,7 +76,7 @@ fn a_result_arrives_where_the_broker_wants_small_frames() {
 }
 
 #[test]
-fn a_task_cannot_make_the_worker_write_into_any_queue() {
+fn a_task_cannot_make_the_worker_publish_to_arbitrary_queues() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "writes", Kind::Plain);
     let victim = Admin::with_queue(broker, "victim", Kind::Plain);
@@ -88,6 +88,6 @@ fn a_task_cannot_make_the_worker_write_into_any_queue() {
     let words = [&options[..], &["--", "false"]].concat();
     let failed = env::worker(broker, &admin.queue, &words).ended().expect(0);
     assert_eq!(failed.events("dead_lettered").len(), 2);
-    // The copy of the client itself.
+    // The only message is the CC copy of the client's own publish.
     assert_eq!(victim.ready(), 1);
 }

@@ -1,4 +1,4 @@
-//! Queues that may not grow longer: `--max-backlog`.
+//! Limiting the queue length with `--max-backlog`.
 
 use crate::env::{self, Admin, Gate, Scratch};
 use std::io::Write as _;
@@ -8,7 +8,7 @@ fn numbers(count: u32) -> Scratch {
 }
 
 #[test]
-fn a_full_backlog_ends_the_send_at_once_unless_told_to_wait() {
+fn a_full_backlog_fails_immediately_without_a_backlog_timeout() {
     let broker = env::shared();
     let admin = Admin::new(broker, "limit");
     let (file, unsent) = (numbers(25), Scratch::path("unsent"));
@@ -44,7 +44,7 @@ fn a_full_backlog_ends_the_send_at_once_unless_told_to_wait() {
 }
 
 #[test]
-fn a_bulk_send_goes_on_in_bites_while_the_queue_drains() {
+fn a_bulk_send_continues_as_the_queue_drains() {
     let broker = env::shared();
     let admin = Admin::new(broker, "bites");
     let arguments = ["-f", "-", "--max-backlog", "5", "--backlog-timeout", "1m"];
@@ -60,7 +60,7 @@ fn a_bulk_send_goes_on_in_bites_while_the_queue_drains() {
     let mut worker = env::worker_with(broker, &admin.queue, &options, &gate.before("true"));
     worker.event("received");
     worker.event("received");
-    // Two are handed out, so that two more may come: no more than five are ever ready.
+    // Two deliveries make room for two more tasks, so five are ready again.
     admin.wait_for_ready(5);
     gate.open();
     sending

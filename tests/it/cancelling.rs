@@ -1,10 +1,10 @@
-//! Tasks that are taken back: `worker --cancel`, `--cancel-batch` and `--empty`.
+//! Cancelling and purging tasks: `worker --cancel`, `--cancel-batch` and `--empty`.
 
 use crate::env::{self, Admin, Broker, Ended, Gate, Scratch};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Sends a task, and returns its id.
+/// Sends a task and returns its ID.
 fn sent(broker: &Broker, queue: &str, arguments: &[&str]) -> String {
     let json = [&["--log-format", "json"], arguments].concat();
     let sent = env::new_task(broker, queue, &json).expect(0);
@@ -15,14 +15,14 @@ fn id(event: &Value) -> String {
     event["id"].as_str().unwrap().to_owned()
 }
 
-/// Runs `worker` with these options to its end.
+/// Runs `worker` with `options` until it exits.
 fn worker(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
     let mut command = env::command("worker");
     command.args(["-u", &broker.url, "-q", queue]).args(options);
     env::spawn(command).ended()
 }
 
-/// Does what is in the queue, and returns which tasks ran and which were cancelled, in their order.
+/// Drains the queue. Returns the bodies of the completed and of the cancelled tasks, in order.
 fn worked_off(broker: &Broker, queue: &str) -> [Vec<String>; 2] {
     let options = ["--exit-when-empty", "--log-format", "json", "--", "true"];
     let ended = worker(broker, queue, &options).expect(0);
@@ -30,7 +30,7 @@ fn worked_off(broker: &Broker, queue: &str) -> [Vec<String>; 2] {
 }
 
 #[test]
-fn tasks_that_wait_are_delayed_or_are_to_be_retried_do_not_run() {
+fn cancelled_tasks_do_not_run_whether_ready_delayed_or_awaiting_retry() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel");
     let queue = &admin.queue;
@@ -59,7 +59,7 @@ fn tasks_that_wait_are_delayed_or_are_to_be_retried_do_not_run() {
 }
 
 #[test]
-fn a_task_that_runs_is_ended_and_who_waits_for_it_hears_of_it() {
+fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel-running");
     let queue = &admin.queue;
@@ -77,7 +77,7 @@ fn a_task_that_runs_is_ended_and_who_waits_for_it_hears_of_it() {
         "it has time to end"
     );
     assert_eq!(worker_of_both.event("cancelled")["slot"], received["slot"]);
-    // The next cancellation is heard of at once, and concerns no other task.
+    // The cancellation does not affect the next task.
     env::new_task(broker, queue, &["y"]).expect(0);
     worker_of_both.event_of("done", "y");
     worker_of_both.stopped().expect(0);
@@ -85,7 +85,7 @@ fn a_task_that_runs_is_ended_and_who_waits_for_it_hears_of_it() {
 }
 
 #[test]
-fn a_list_is_cancelled_by_the_line_that_sending_it_has_told() {
+fn the_command_printed_by_a_bulk_send_cancels_its_batch() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel-list");
     let queue = &admin.queue;
@@ -99,7 +99,7 @@ fn a_list_is_cancelled_by_the_line_that_sending_it_has_told() {
     let (_, told) = told.split_once("worker ").unwrap();
     let told: Vec<&str> = told.split(' ').collect();
     assert_eq!(told[..3], ["-q", queue, "--cancel-batch"]);
-    // In a hurry the wrong option is soon taken.
+    // Passing a batch ID to `--cancel` is an easy mistake, so it gets a hint.
     let wrong = worker(broker, queue, &["--cancel", told[3]]).expect(0);
     wrong.says("looks like a batch; --cancel-batch");
     worker(broker, queue, &told[2..]).expect(0);
@@ -113,7 +113,7 @@ fn a_list_is_cancelled_by_the_line_that_sending_it_has_told() {
 }
 
 #[test]
-fn what_is_sent_or_replayed_after_a_cancellation_runs() {
+fn tasks_sent_or_replayed_after_a_cancellation_run() {
     let broker = env::shared();
     let admin = Admin::new(broker, "cancel-again");
     let queue = &admin.queue;
@@ -137,7 +137,7 @@ fn what_is_sent_or_replayed_after_a_cancellation_runs() {
 }
 
 #[test]
-fn what_waits_in_a_queue_is_discarded_if_that_is_meant() {
+fn emptying_a_queue_requires_confirmation() {
     let broker = env::shared();
     let admin = Admin::new(broker, "empty");
     let queue = &admin.queue;

@@ -1,4 +1,4 @@
-//! Completions, in the real shells.
+//! Shell completions, tested in real shells.
 
 use crate::env::{self, Ended, Scratch, command, spawn};
 use std::os::unix::fs::PermissionsExt as _;
@@ -22,7 +22,7 @@ fn run(shell: &[&str], script: &str, name: &str) -> Ended {
     spawn(command).ended().expect(0)
 }
 
-/// What bash offers for the last of `words`, after `before` was run.
+/// Runs `before`, then returns bash's completions for the last of `words`.
 fn bash(before: &str, words: &[&str]) -> Vec<String> {
     let words: Vec<String> = words.iter().map(|word| format!("'{word}'")).collect();
     let name = words[0].trim_matches('\'');
@@ -39,7 +39,7 @@ fn bash(before: &str, words: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn bash_completes_options_and_files_where_files_are_meant() {
+fn bash_completes_options_and_file_arguments() {
     for (line, whole) in [
         ("worker --exit-w", "--exit-when-empty"),
         ("worker --password-file READ", "README.md"),
@@ -61,7 +61,7 @@ fn bash_completes_options_and_files_where_files_are_meant() {
 }
 
 #[test]
-fn bash_completes_the_command_behind_two_dashes() {
+fn bash_completes_the_command_after_a_double_dash() {
     let directory = std::env::temp_dir().join(env::unique("path"));
     std::fs::create_dir(&directory).unwrap();
     let program = directory.join("encode-films");
@@ -69,7 +69,7 @@ fn bash_completes_the_command_behind_two_dashes() {
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let path = format!("PATH=$PATH:{}", directory.display());
     let programs = bash(&path, &["worker", "-j", "2", "--", "encode-f"]);
-    // Nothing from here: then bash itself offers files.
+    // An empty reply makes bash fall back to file names.
     let arguments = bash(&path, &["worker", "--", "encode-films", "--exit-w"]);
     std::fs::remove_dir_all(&directory).unwrap();
     assert_eq!(programs, ["encode-films"]);
@@ -86,11 +86,11 @@ fn bash_leaves_the_command_to_bash_completion() {
 }
 
 #[test]
-fn zsh_takes_the_completions_and_completes_the_command_behind_two_dashes() {
+fn zsh_loads_the_completions_and_completes_the_command_after_a_double_dash() {
     if !env::has_program("zsh") {
         return;
     }
-    // Outside of its line editor zsh completes nothing. What would do so tells of it.
+    // zsh completes only in its line editor, so the completion functions are replaced by `echo`.
     let script = "autoload -Uz compinit; compinit -D; source $1; echo $_comps[NAME]
          _arguments() { echo options }; _normal() { echo word $CURRENT of $words }
          for line in 'NAME -- encode-f' 'NAME -j 2 -- git che' 'NAME --exit-w' 'NAME --'; do

@@ -1,12 +1,12 @@
-//! Dead letters, retries and results that the broker takes slowly, or not at all.
+//! Dead letters, retries and results that the broker accepts slowly or refuses.
 
 use crate::env::{self, Admin, Proxy, Scratch};
 
 #[test]
-fn a_large_dead_letter_over_a_slow_link_is_sent_once_and_holds_up_nothing() {
+fn a_large_dead_letter_on_a_slow_link_is_sent_once_and_blocks_nothing() {
     let broker = env::shared();
     let admin = Admin::new(broker, "slow-link");
-    // It takes 12 seconds, and a confirm is overdue after ten.
+    // The upload takes 12 seconds, and the stall timeout for a confirm is 10.
     let body = Scratch::file("body", vec![b'x'; 4_000_000]);
     env::new_task(broker, &admin.queue, &["--body-file", body.as_str()]).expect(0);
     for task in ["a", "b", "c"] {
@@ -27,12 +27,12 @@ fn a_large_dead_letter_over_a_slow_link_is_sent_once_and_holds_up_nothing() {
     admin.expect_empty(&admin.queue);
 }
 
-/// The broker adds to the headers of a task that comes back, and the worker to those of a dead letter.
+/// The broker adds headers to a retry, and the worker adds headers to a dead letter.
 #[test]
-fn headers_that_nearly_fill_a_frame_hold_up_nothing() {
+fn headers_that_nearly_fill_a_frame_block_nothing() {
     let broker = env::shared();
     let admin = Admin::new(broker, "full-frame");
-    // There is room for another attempt, and none for the story of a dead letter.
+    // The frame has room for a retry's headers, but not for a dead letter's failure details.
     let header = format!("big={}", "x".repeat(130_900));
     env::new_task(broker, &admin.queue, &["-H", &header, "large"]).expect(0);
     env::new_task(broker, &admin.queue, &["sound"]).expect(0);
@@ -48,9 +48,10 @@ fn headers_that_nearly_fill_a_frame_hold_up_nothing() {
     admin.delete_queue(&format!("{}.delay.100", admin.queue));
 }
 
-/// RabbitMQ 3.10 closes the connection on such an address, later ones drop the result.
+/// RabbitMQ 3.10 closes the connection on a malformed reply address. Later versions drop the
+/// result.
 #[test]
-fn a_result_that_goes_nowhere_does_not_hold_up_others() {
+fn an_undeliverable_result_does_not_block_other_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "nowhere");
     admin.declare();

@@ -9,7 +9,7 @@ fn worker(admin: &Admin, arguments: &[&str]) -> Ended {
     env::spawn(worker).ended()
 }
 
-/// Makes dead letters of tasks with these ids and bodies.
+/// Creates a dead letter for each `(id, body)` pair.
 fn with_dead_letters(what: &str, tasks: &[(&str, &str)]) -> Admin {
     let admin = Admin::with_queue(env::shared(), what, Kind::Plain);
     for (id, body) in tasks {
@@ -102,7 +102,7 @@ fn listing_counts_towards_no_delivery_limit() {
 }
 
 #[test]
-fn dropping_needs_consent() {
+fn dropping_requires_confirmation() {
     let admin = with_dead_letters("dropped", &[("1", "a"), ("2", "b"), ("3", "c")]);
     let dead = format!("{}.dead", admin.queue);
     let asked = worker(&admin, &["--drop-dead"]).expect(1);
@@ -147,7 +147,7 @@ fn a_replay_waits_for_room_until_ctrl_c() {
 }
 
 #[test]
-fn a_wrong_name_is_no_empty_queue() {
+fn a_missing_queue_is_not_reported_as_empty() {
     let admin = Admin::new(env::shared(), "nosuch");
     for option in [
         &["--list-dead"][..],

@@ -1,9 +1,9 @@
-//! Delays, priorities, times to live, on both types of queue.
+//! Delays, priorities and expiration on classic and quorum queues.
 
 use crate::env::{self, Admin, Kind, Scratch};
 use std::time::{Duration, Instant};
 
-/// Queues of both types, as the test makes them beforehand.
+/// Declares one classic and one quorum queue.
 fn queues(what: &str) -> [Admin; 2] {
     [Kind::Plain, Kind::Quorum].map(|kind| Admin::with_queue(env::shared(), what, kind))
 }
@@ -33,9 +33,9 @@ fn a_shorter_delay_does_not_wait_behind_a_longer_one() {
     }
 }
 
-/// RabbitMQ 3.10 may forget the queue's own time to live for the first tasks in it.
+/// RabbitMQ 3.10 may ignore a queue's message TTL for its first messages.
 #[test]
-fn a_task_that_lies_aside_expires_by_its_own_property() {
+fn a_delayed_task_has_a_per_message_expiration() {
     let broker = env::shared();
     let admin = Admin::new(broker, "own-expiration");
     let delayed = format!("{}.delay.3600000", admin.queue);
@@ -51,7 +51,7 @@ fn a_task_that_lies_aside_expires_by_its_own_property() {
         assert_eq!(String::from_utf8(got).unwrap(), body);
         assert_eq!(*properties.expiration(), hour);
     }
-    // Where a queue was made by somebody else it may lead nowhere, and then tasks stay in it.
+    // A queue declared by someone else may lack a dead-letter target, so expiry would lose tasks.
     let arguments = ["--no-declare", "--delay", "1h", "elsewhere"];
     env::new_task(broker, &admin.queue, &arguments).expect(0);
     let (_, properties) = admin.get_from(&delayed).unwrap();
@@ -60,7 +60,7 @@ fn a_task_that_lies_aside_expires_by_its_own_property() {
 }
 
 #[test]
-fn delayed_tasks_keep_their_properties_and_can_be_many() {
+fn delayed_bulk_tasks_keep_their_properties() {
     let broker = env::shared();
     let admin = Admin::new(broker, "many-delayed");
     let file = Scratch::file("list", "1\n2\n3\n");
@@ -78,7 +78,7 @@ fn delayed_tasks_keep_their_properties_and_can_be_many() {
 }
 
 #[test]
-fn a_delayed_task_can_be_waited_for_whoever_has_the_queue_of_its_length() {
+fn a_delayed_task_returns_its_result_despite_a_conflicting_delay_queue() {
     let broker = env::shared();
     let admin = Admin::new(broker, "delayed-wait");
     admin.declare_named(&format!("{}.delay.700", admin.queue));
@@ -93,7 +93,7 @@ fn a_delayed_task_can_be_waited_for_whoever_has_the_queue_of_its_length() {
 }
 
 #[test]
-fn higher_priorities_are_handed_out_first() {
+fn higher_priorities_are_delivered_first() {
     let broker = env::shared();
     let admin = Admin::new(broker, "priority");
     for (priority, body) in [("1", "low"), ("5", "high"), ("3", "middle")] {

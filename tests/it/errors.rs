@@ -1,11 +1,11 @@
-//! What a user reads when something is wrong, and the exit code.
+//! Error messages and exit codes.
 
 use crate::env::{self, Admin, Kind, command, spawn};
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;
 
-/// Both commands with the same arguments, each to its end.
+/// Runs `new_task` and `worker` with the same arguments until they exit.
 fn both(arguments: &[&str]) -> [env::Ended; 2] {
     ["new_task", "worker"].map(|name| {
         let mut command = command(name);
@@ -15,7 +15,7 @@ fn both(arguments: &[&str]) -> [env::Ended; 2] {
 }
 
 #[test]
-fn a_broker_that_cannot_be_used() {
+fn connection_errors_name_their_cause() {
     let nowhere = "cannot connect to amqp://guest@localhost:1: connection refused";
     let wrong_password = env::shared().url_with("guest:wrong", "");
     let unknown_vhost = env::shared().url_with("guest:guest", "/no%2Fsuch");
@@ -32,7 +32,7 @@ fn a_broker_that_cannot_be_used() {
 }
 
 #[test]
-fn a_queue_of_the_other_type_is_adopted_unless_stated() {
+fn an_existing_queue_type_is_adopted_unless_another_is_requested() {
     let broker = env::shared();
     let quorum = Admin::with_queue(broker, "quorum", Kind::Quorum);
     let ended = env::new_task(broker, &quorum.queue, &["x"]).expect(0);
@@ -53,9 +53,9 @@ fn a_queue_of_the_other_type_is_adopted_unless_stated() {
         .says("is of type classic");
 }
 
-/// Without `--fatal-exit` no failed task goes there.
+/// With `--on-failure drop`, only `--fatal-exit` needs the dead-letter queue.
 #[test]
-fn a_missing_queue_for_dead_letters_is_told_at_the_start() {
+fn a_missing_dead_letter_queue_is_reported_at_startup() {
     let broker = env::shared();
     let admin = Admin::new(broker, "no-dead");
     admin.declare();
@@ -70,7 +70,7 @@ fn a_missing_queue_for_dead_letters_is_told_at_the_start() {
 }
 
 #[test]
-fn a_port_that_speaks_something_else() {
+fn a_non_amqp_server_is_reported() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let web = format!("amqp://{}", listener.local_addr().unwrap());
     thread::spawn(move || {
@@ -88,7 +88,7 @@ fn a_port_that_speaks_something_else() {
 }
 
 #[test]
-fn wrong_usage() {
+fn usage_errors_exit_with_2() {
     for arguments in [
         &["--no-such-option"][..],
         &["-q", ""],

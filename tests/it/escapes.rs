@@ -1,5 +1,5 @@
-//! What comes from outside cannot write on the terminal: not as a body, a header, a name or an
-//! argument; neither in lines, nor in JSON, nor next to a bar.
+//! Terminal escape sequences in bodies, headers, names and arguments are neutralised in text
+//! output, in JSON and next to progress bars.
 
 use crate::env::fake::{Step, fake_broker, short};
 use crate::env::{self, Admin, Ended, command, spawn};
@@ -7,10 +7,10 @@ use serde_json::Value;
 use std::io::Read as _;
 use std::process::Command;
 
-/// Clears the screen, sets the window's title, rings, turns red by a C1 control, and writes from
-/// right to left.
+/// Clears the screen, sets the window title, rings the bell, selects red with a C1 control, and
+/// switches to right-to-left text.
 const ESCAPES: &str = "\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}gpj.\r";
-/// How the beginning of this is shown.
+/// The escaped form of the start of [`ESCAPES`].
 const SHOWN: &str = r"\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}gpj";
 
 #[track_caller]
@@ -22,7 +22,7 @@ fn assert_harmless(ended: &Ended) {
 }
 
 #[test]
-fn in_bodies_headers_and_names() {
+fn bodies_headers_and_names_are_escaped() {
     let broker = env::shared();
     let admin = Admin::new(broker, "escapes");
     let header = format!("name={ESCAPES}");
@@ -41,7 +41,7 @@ fn in_bodies_headers_and_names() {
         if format == "text" {
             assert!(sent.stdout.contains(SHOWN), "{sent}");
         } else {
-            // JSON is harmless, and what is read from it is exact.
+            // JSON escaping preserves the exact value.
             let events = sent.events("sent");
             assert_eq!(events[0]["body"], ESCAPES);
             assert_eq!(events[0]["id"], ESCAPES);
@@ -54,7 +54,7 @@ fn in_bodies_headers_and_names() {
         worker.args(["-vv", "--max-tasks", "1", "--on-failure", "dead-letter"]);
         worker.args(["--", "sh", "-c", "printf '\\033[2J' >&2; exit 1"]);
         let ended = spawn(worker).ended().expect(0);
-        // What a command writes is its own affair; it is passed on as it is.
+        // A command's own output is passed through unchanged.
         let ours = ended.stderr.replacen("\x1b[2J", "", 1);
         assert!(!ours.contains('\x1b'), "{ended}");
         assert!(
@@ -81,7 +81,7 @@ fn in_bodies_headers_and_names() {
 }
 
 #[test]
-fn in_arguments_that_are_wrong() {
+fn invalid_arguments_are_escaped() {
     let broker = env::shared();
     let url = format!("amqp://{ESCAPES}@localhost:1/{ESCAPES}");
     for (arguments, code) in [
@@ -111,17 +111,17 @@ fn in_arguments_that_are_wrong() {
     assert_harmless(&spawn(program).ended().expect(78));
 }
 
-/// Runs a command on a terminal of its own: its exit code, and all that it wrote there.
+/// Runs a command in a pseudo-terminal and returns its exit code and output.
 fn on_a_terminal(command: &Command) -> (u32, String) {
     let (terminal, mut child) = env::in_terminal(command, 120, 24);
     let mut written = Vec::new();
-    // The end of a terminal is an error on Linux.
+    // On Linux, reading a closed pseudo-terminal returns an error instead of EOF.
     let _ = { terminal.try_clone_reader().unwrap() }.read_to_end(&mut written);
     let code = child.wait().unwrap().exit_code();
     (code, String::from_utf8_lossy(&written).into_owned())
 }
 
-/// The bar itself moves the cursor and clears lines; others must not have a say in it.
+/// Checks only for the injected sequences, because the progress bar emits escapes of its own.
 #[track_caller]
 fn assert_no_escapes(written: &str) {
     assert!(written.matches(&SHOWN[..20]).count() >= 2, "{written:?}");
@@ -132,7 +132,7 @@ fn assert_no_escapes(written: &str) {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn beside_a_bar() {
+fn text_beside_the_worker_progress_bar_is_escaped() {
     let broker = env::shared();
     let admin = Admin::new(broker, "escapes");
     admin.declare();
@@ -147,8 +147,8 @@ fn beside_a_bar() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn beside_the_bar_of_many_tasks() {
-    // The broker's own words stand there when it takes nothing.
+fn text_beside_the_sender_progress_bar_is_escaped() {
+    // The bar shows the broker's reason for blocking the connection.
     let url = fake_broker(Step::Confirm, |peer| {
         peer.reply(0, [10, 60], &short(ESCAPES.as_bytes()))?;
         peer.silence()

@@ -1,10 +1,10 @@
-//! Runs that stop when they have seen enough (`--halt`), and those that are not far ahead.
+//! Stopping early with `--halt`, and limiting outstanding tasks with `--ahead`.
 
 use crate::env::{self, Admin, Gate, Scratch, asking, sh, words, worker_with};
 use std::io::Write as _;
 
 #[test]
-fn soon_waits_for_what_is_sent_and_sends_no_more() {
+fn soon_stops_sending_and_waits_for_outstanding_results() {
     let broker = env::shared();
     let admin = Admin::new(broker, "halt-soon");
     let script = "read n; echo $n; test $n != 2";
@@ -18,7 +18,7 @@ fn soon_waits_for_what_is_sent_and_sends_no_more() {
         .expect(1)
         .says("1 task failed (--halt); sending no more tasks, waiting for ")
         .says(", unanswered 0;");
-    // With the second result, one has been answered before and three are sent at most.
+    // When task 2 fails, one result has arrived and at most three more tasks were sent.
     let done: Vec<&str> = ended.stdout.lines().collect();
     assert!((3..=4).contains(&done.len()), "{ended}");
     assert_eq!(admin.ready(), 0);
@@ -49,14 +49,14 @@ fn now_waits_for_no_result() {
         .says("sent 4, confirmed 4, failed 0, not sent 5")
         .says("outcomes: done 0, failed 1, unanswered 3");
     assert_eq!(rest.read(), b"5\n6\n7\n8\n9\n");
-    // What was sent is done all the same.
+    // Tasks that were already sent still run.
     gate.open();
     let mut done: Vec<_> = (2..=4)
         .map(|_| worker.event("done")["body"].to_string())
         .collect();
     done.sort_unstable();
     assert_eq!(done, ["\"2\"", "\"3\"", "\"4\""]);
-    // And its results wait.
+    // The outstanding results can be collected later.
     let (_, name) = ended.stderr.split_once(" --collect ").unwrap();
     let name = name.lines().next().unwrap();
     env::new_task(broker, &admin.queue, &["--collect", name])
@@ -65,7 +65,7 @@ fn now_waits_for_no_result() {
 }
 
 #[test]
-fn enough_is_enough_while_stdin_is_open() {
+fn halting_does_not_wait_for_stdin_to_close() {
     let broker = env::shared();
     let admin = Admin::new(broker, "halt-open");
     let _worker = worker_with(broker, &admin.queue, &[], &words(&["cat"]));
@@ -78,7 +78,7 @@ fn enough_is_enough_while_stdin_is_open() {
 }
 
 #[test]
-fn percentages_are_of_the_whole_list() {
+fn percentages_refer_to_the_whole_list() {
     let broker = env::shared();
     let admin = Admin::new(broker, "halt-percent");
     let options = ["--on-failure", "drop"];

@@ -1,9 +1,9 @@
-//! Workers that are kind to their hosts.
+//! Pausing on a busy host: `--max-load` and `--min-memory`.
 
 use crate::env::{self, Admin, sh, wait_for, watch, worker, worker_with};
 use rustix::process::Signal;
 
-/// Nothing has that much memory.
+/// A memory requirement that no host meets.
 const ALWAYS_BUSY: [&str; 2] = ["--min-memory", "900T"];
 
 #[test]
@@ -47,11 +47,11 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn after_some_calm_tasks_are_taken_again() {
+fn the_worker_resumes_when_the_load_drops() {
     let broker = env::shared();
     let admin = Admin::new(broker, "calm");
     let load = env::Scratch::file("load", "9.00 0.00 0.00 1/1 1\n");
-    // For this worker alone the file is the load of the host.
+    // A private mount namespace replaces /proc/loadavg for this worker only.
     let script = "mount --bind \"$0\" /proc/loadavg && exec \"$@\"";
     let space = ["--user", "--map-root-user", "--mount"];
     let space = [&space[..], &["sh", "-c", script, load.as_str()]].concat();

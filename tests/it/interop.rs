@@ -1,4 +1,4 @@
-//! The tutorial's own programs, in Python and PHP, together with ours, both ways.
+//! Interoperability with the tutorial's Python and PHP programs, in both directions.
 
 use crate::env::{self, Admin, Broker, Kind};
 use std::process::Command;
@@ -30,7 +30,7 @@ fn tutorial(language: &str, program: &str, broker: &Broker, queue: &str) -> Comm
     command
 }
 
-/// Their producer to our worker and our producer to theirs, on one queue.
+/// Sends a task from the tutorial's producer to our worker, and from `new_task` to its worker.
 fn exchange(language: &str, kind: Kind) {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, language, kind);
@@ -71,9 +71,9 @@ fn lesson_12_pika_with_a_quorum_queue() {
     exchange("pika", Kind::Quorum);
 }
 
-/// The programs of today declare a quorum queue, whoever was there first.
+/// The current tutorial declares a quorum queue, which must match a queue that we declared first.
 #[test]
-fn our_command_makes_the_queue_that_the_programs_of_today_declare() {
+fn our_quorum_queue_matches_the_declaration_of_the_current_tutorial() {
     let broker = env::shared();
     let admin = Admin::new(broker, "first");
     env::new_task(broker, &admin.queue, &["--queue-type", "quorum", "From us"]).expect(0);
@@ -82,7 +82,7 @@ fn our_command_makes_the_queue_that_the_programs_of_today_declare() {
     let mut theirs = env::spawn(theirs);
     theirs.line();
     assert_eq!(theirs.line(), " [x] Received From us");
-    // Without the option the queue is used as it is.
+    // Without `--queue-type`, the existing type is adopted.
     env::new_task(broker, &admin.queue, &["Once more"]).expect(0);
     assert_eq!(theirs.line(), " [x] Done");
     assert_eq!(theirs.line(), " [x] Received Once more");
@@ -93,7 +93,7 @@ fn lesson_12_php_amqplib() {
     exchange("php", Kind::Plain);
 }
 
-/// The clients of the tutorial on RPC, as they are; our worker is the server.
+/// Runs the RPC tutorial's client with our worker as the server.
 fn rpc(language: &str) {
     let broker = env::shared();
     let admin = Admin::new(broker, "rpc");
@@ -118,21 +118,22 @@ fn rpc(language: &str) {
 }
 
 #[test]
-fn the_tutorial_on_rpc_pika() {
+fn rpc_tutorial_pika() {
     rpc("pika");
 }
 
 #[test]
-fn the_tutorial_on_rpc_php_amqplib() {
+fn rpc_tutorial_php_amqplib() {
     rpc("php");
 }
 
-/// Shows the trace that a command is in.
+/// A script that prints its trace context.
 const SHOW: &str = "echo \"$TRACEPARENT $TRACESTATE $BAGGAGE\"";
 
-/// From their producer to a command, and on to the tasks that the command sends.
+/// The context passes from a pika producer to a command, and on to the tasks that the command
+/// sends.
 #[test]
-fn a_trace_goes_through() {
+fn trace_context_is_propagated() {
     let broker = env::shared();
     let admin = Admin::new(broker, "trace");
     let second = Admin::new(broker, "trace-on");
@@ -148,7 +149,7 @@ fn a_trace_goes_through() {
     ];
     theirs.envs(trace).arg("first");
     env::spawn(theirs).ended().expect(0);
-    // A trace of the worker's own is none of a task's.
+    // Tasks do not inherit the worker's own trace context.
     let pass_on = format!("{SHOW}; exec \"$0\" --url \"$1\" -q \"$2\" second >&2");
     let program = env!("CARGO_BIN_EXE_new_task");
     let words = ["sh", "-c", &pass_on, program, &broker.url, &second.queue];
@@ -165,7 +166,7 @@ fn a_trace_goes_through() {
     assert!(worker(&admin.queue, &words).contains(&expected));
     let show = ["sh", "-c", SHOW];
     assert!(worker(&second.queue, &show).contains(&expected));
-    // A line end would add headers to a request of the command's.
+    // A newline in the value could inject headers into the command's HTTP requests.
     let two_lines = ["-H", "traceparent=00-a\nX-Admin: yes", "third"];
     env::new_task(broker, &second.queue, &two_lines).expect(0);
     let unset = "test -z \"${TRACEPARENT+x}${TRACESTATE+x}${BAGGAGE+x}\" && echo none";

@@ -1,4 +1,4 @@
-//! Ctrl+C, SIGTERM and SIGHUP while `new_task` sends one task, and while either command reads what nobody writes.
+//! SIGINT, SIGTERM and SIGHUP while `new_task` sends a task or either command blocks on input.
 
 use crate::env::fake::{Step, fake_broker};
 use crate::env::{self, Running, command};
@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-/// `new_task` with a broker that falls silent at `step`, once it has done `turn`. It has come to that when
-/// something comes over the channel.
+/// Starts `new_task` against a fake broker that runs `turn` at `step` and then stops responding.
+/// The returned channel signals that point.
 fn silent_at(
     step: Step,
     turn: impl FnOnce(&mut env::fake::Peer) -> std::io::Result<()> + Send + 'static,
@@ -26,7 +26,7 @@ fn silent_at(
 }
 
 #[test]
-fn whenever_it_comes_the_exit_code_is_that_of_an_interruption() {
+fn a_signal_before_the_confirm_exits_with_130() {
     for signal in [Signal::INT, Signal::TERM, Signal::HUP] {
         for step in [Step::Accepted, Step::Confirm] {
             let (sending, is_silent) = silent_at(step, |_| Ok(()));
@@ -38,7 +38,7 @@ fn whenever_it_comes_the_exit_code_is_that_of_an_interruption() {
 }
 
 #[test]
-fn who_has_waited_is_told_that_the_task_may_be_in_the_queue() {
+fn interrupting_the_wait_for_a_confirm_warns_that_the_task_may_be_queued() {
     for (step, told) in [
         (Step::Accepted, "interrupted"),
         (Step::Confirm, "may or may not be in the queue"),
@@ -52,7 +52,7 @@ fn who_has_waited_is_told_that_the_task_may_be_in_the_queue() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn while_nobody_writes_the_first_signal_ends_either_command() {
+fn the_first_signal_stops_either_command_while_it_blocks_on_input() {
     let folder = tempfile::tempdir().unwrap();
     let pipe = folder.path().join("pipe");
     assert!(
@@ -86,9 +86,9 @@ fn while_nobody_writes_the_first_signal_ends_either_command() {
     }
 }
 
-/// The broker has confirmed the task, and does not answer the goodbye.
+/// The broker confirms the task but never replies to the close request.
 #[test]
-fn a_task_that_is_safe_was_not_interrupted() {
+fn a_signal_after_the_confirm_exits_with_0() {
     let (mut sending, _) = silent_at(Step::Confirm, |peer| {
         peer.reply(1, [60, 80], &[0, 0, 0, 0, 0, 0, 0, 1, 0])
     });

@@ -1,4 +1,4 @@
-//! Faults in the middle.
+//! Faults during a bulk send.
 
 use crate::env::{self, Admin, Broker, Proxy, Scratch, wait_for};
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 #[test]
-fn a_task_that_is_too_large_does_not_hold_up_the_others() {
+fn an_oversized_task_does_not_block_the_others() {
     let broker = Broker::private("max_message_size = 100000\n", "");
     let admin = Admin::new(&broker, "too-large");
     let large = "x".repeat(100_001);
@@ -36,7 +36,7 @@ fn a_task_that_is_too_large_does_not_hold_up_the_others() {
     let sent = admin.bodies();
     let found: BTreeSet<_> = sent.iter().cloned().collect();
     assert_eq!(found.len(), 20);
-    // The first refusal closes the channel, so that what came before is sent again; then no more.
+    // Only the first refusal closes the channel and causes earlier tasks to be republished.
     assert!(sent.len() <= 22, "{}", sent.len());
 }
 
@@ -55,12 +55,12 @@ fn events_that_cannot_be_written_are_an_error() {
 }
 
 #[test]
-fn a_bulk_send_survives_whatever_happens_to_the_broker() {
+fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
     let broker = Broker::private("", "");
     let queue = env::unique("survives");
     let mut sending = env::piped(&broker, &queue, &["-f", "-", "--retry-for", "1m"]);
-    // Lines are written all the while, so that every fault hits a send in the middle. They are long,
-    // so that few fit into the pipe: while the broker takes nothing the writer waits.
+    // Input is written continuously so that every fault interrupts a send. Long lines fill the pipe
+    // quickly, which blocks the writer while the broker is unavailable.
     let (stop, written) = (
         Arc::new(AtomicBool::new(false)),
         Arc::new(AtomicU32::new(0)),
@@ -114,7 +114,7 @@ fn a_bulk_send_survives_whatever_happens_to_the_broker() {
 }
 
 #[test]
-fn a_sender_that_has_nothing_to_send_lives_without_a_broker() {
+fn an_idle_sender_outlasts_a_broker_outage() {
     let broker = env::shared();
     let admin = Admin::new(broker, "idle");
     let proxy = Proxy::start(&broker.url);
@@ -125,7 +125,7 @@ fn a_sender_that_has_nothing_to_send_lives_without_a_broker() {
     let mut stdin = sender.stdin();
     writeln!(stdin, "1").unwrap();
     admin.wait_for_ready(1);
-    // The confirm comes when the task is on disk.
+    // Allows time for the confirm, which follows the disk write.
     thread::sleep(Duration::from_secs(1));
     proxy.stall();
     proxy.cut();

@@ -1,9 +1,9 @@
-//! The numbers of a run (`--metrics-file`).
+//! The metrics that `--metrics-file` writes.
 
 use crate::env::{self, Admin, Scratch, command, new_task, spawn};
 use std::os::unix::fs::PermissionsExt as _;
 
-/// The number behind this name, if there is one.
+/// The value of the metric `new_task_{name}`, if present.
 fn number(file: &Scratch, name: &str) -> Option<f64> {
     let text = String::from_utf8(file.read()).unwrap();
     let mut lines = text.lines();
@@ -12,12 +12,12 @@ fn number(file: &Scratch, name: &str) -> Option<f64> {
 }
 
 #[test]
-fn a_run_leaves_its_numbers_and_the_time_of_its_success() {
+fn a_run_writes_its_counts_and_the_time_of_the_last_success() {
     let broker = env::shared();
     let admin = Admin::new(broker, "textfile");
     let tasks = Scratch::file("tasks", env::numbered(7));
     let numbers = Scratch::path("numbers");
-    // Before the first success there is no time of it.
+    // The success timestamp is absent until a run succeeds.
     let arguments = ["-f", "/nowhere", "--metrics-file", numbers.as_str()];
     new_task(broker, &admin.queue, &arguments).expect(74);
     assert_eq!(number(&numbers, "tasks_sent"), Some(0.0));
@@ -35,7 +35,7 @@ fn a_run_leaves_its_numbers_and_the_time_of_its_success() {
     let mode = std::fs::metadata(numbers.as_str()).unwrap().permissions();
     assert_eq!(mode.mode() & 0o400, 0o400, "{mode:?}");
 
-    // A run that fails keeps the time of the success.
+    // A failed run preserves the previous success timestamp.
     let mut failing = command("new_task");
     failing.args(["-u", "amqp://127.0.0.1:1", "-q", &admin.queue]);
     failing.args(["--retry-for", "0s"]).args(arguments);
@@ -46,13 +46,13 @@ fn a_run_leaves_its_numbers_and_the_time_of_its_success() {
 }
 
 #[test]
-fn numbers_that_cannot_be_written_are_an_error() {
+fn an_unwritable_metrics_file_is_an_error() {
     let broker = env::shared();
     let admin = Admin::new(broker, "textfile");
     let tasks = Scratch::file("tasks", "x\n");
     let arguments = ["-f", tasks.as_str(), "--metrics-file", "/nowhere/x.prom"];
     let ended = new_task(broker, &admin.queue, &arguments);
     ended.expect(74).says("cannot write to /nowhere/x.prom");
-    // That is found out before anything is sent.
+    // The file is checked before any task is sent.
     assert_eq!(admin.ready(), 0);
 }

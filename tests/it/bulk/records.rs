@@ -1,4 +1,4 @@
-//! What is read from a file, and shown meanwhile.
+//! Reading tasks from files and pipes.
 
 use crate::env::{self, Admin, Scratch};
 

@@ -1,12 +1,12 @@
-//! Workers that die.
+//! Worker crashes.
 
 use super::list;
 use crate::env::{self, Admin, Broker, Gate, Kind, Proxy, spawn};
 
-/// A task that kills its worker, again and again, until it is found out.
+/// A poison task kills one worker after another until it reaches `--max-redeliveries`.
 #[test]
 fn a_task_that_kills_its_worker_becomes_a_dead_letter() {
-    // With two slots the broker hands out the counted copy before the original is acknowledged.
+    // With two slots, the broker delivers the counted copy before the original is acknowledged.
     for (kind, slots, bodies, waiting) in [
         (Kind::Plain, "1", &["poison", "good"][..], 2),
         (Kind::Quorum, "1", &["poison", "good"], 2),
@@ -26,8 +26,8 @@ fn a_task_that_kills_its_worker_becomes_a_dead_letter() {
             }
             deaths += 1;
             assert!(deaths <= 3, "it circles\n{ended}");
-            // Until the broker has noticed the death the queue is empty for the next worker. The
-            // other task, if any, is done by the second one.
+            // The next worker would find the queue empty until the broker notices the crash. The
+            // second worker completes the good task, if there is one.
             admin.wait_for_ready(if deaths == 1 { waiting } else { 1 });
         };
         assert_eq!(deaths, 3);
@@ -44,16 +44,16 @@ fn a_task_that_kills_its_worker_becomes_a_dead_letter() {
     }
 }
 
-/// Killed after the retry was confirmed and before the original was acknowledged: both are there.
+/// Both the confirmed retry and the unacknowledged original remain queued.
 #[test]
-fn a_worker_that_dies_between_confirm_and_ack_duplicates_and_does_not_lose() {
+fn a_crash_between_confirm_and_ack_duplicates_the_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "between");
     admin.declare();
     let proxy = Proxy::start(&broker.url);
     let mut worker = env::on("worker", &proxy.url, &admin.queue);
     worker.args(["--log-format", "json"]);
-    // With room for another task, the worker asks the broker for nothing more.
+    // With spare prefetch capacity, the worker sends no further requests on this connection.
     worker.args([
         "--backoff",
         "1h",
@@ -68,7 +68,7 @@ fn a_worker_that_dies_between_confirm_and_ack_duplicates_and_does_not_lose() {
     admin.publish(&["x"]);
     // The retry waits two seconds for its new queue.
     worker.event("received");
-    // The consumer's connection is the first: its acknowledgement will not arrive.
+    // Blocks the first connection, which is the consumer's, so that the ack never arrives.
     proxy.hold(0);
     worker.event("retried");
     assert_eq!(proxy.connections(), 2);
@@ -79,16 +79,16 @@ fn a_worker_that_dies_between_confirm_and_ack_duplicates_and_does_not_lose() {
     admin.delete_queue(&delayed);
 }
 
-/// Killed before the retry could be published: the original is there.
+/// The broker requeues the unacknowledged original.
 #[test]
-fn a_worker_that_dies_before_the_retry_is_confirmed_loses_nothing() {
+fn a_crash_before_the_retry_is_confirmed_loses_nothing() {
     let broker = Broker::private("", "");
     let queue = env::unique("before");
     let gate = Gate::new();
     let mut worker = env::worker_with(&broker, &queue, &[], &gate.before("false"));
     env::new_task(&broker, &queue, &["x"]).expect(0);
     worker.event("received");
-    // From now on nothing can be published.
+    // The memory alarm blocks the retry.
     broker.set_short_of_memory(true);
     gate.open();
     worker.event("failed");

@@ -1,4 +1,4 @@
-//! What a command runs is missing: on this host, for a moment, or for one task alone.
+//! Programs that are missing on one host, temporarily, or for a single task.
 
 use super::{list, run};
 use crate::env::{self, Admin, Scratch, numbered, sh, words, worker_with};
@@ -24,10 +24,10 @@ fn a_host_that_lacks_a_program_fails_no_task() {
 }
 
 #[test]
-fn a_task_that_asks_for_a_program_that_is_nowhere_fails() {
+fn a_task_that_names_a_nonexistent_program_fails() {
     let broker = env::shared();
     let admin = Admin::new(broker, "asks");
-    // Alone, and among others.
+    // The task fails both alone and among other tasks.
     for tasks in [&["no-such-program"][..], &["true", "exit 127", "exit 126"]] {
         for task in tasks {
             env::new_task(broker, &admin.queue, &[task]).expect(0);

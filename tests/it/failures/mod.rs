@@ -1,4 +1,4 @@
-//! What becomes of tasks whose command fails, or kills its worker.
+//! Tasks whose command fails or kills its worker.
 
 mod deaths;
 mod missing;
@@ -7,7 +7,7 @@ mod signals;
 
 use crate::env::{self, Broker, Ended, spawn};
 
-/// Runs a worker with events as JSON until nothing is left to do.
+/// Runs a worker with JSON output until the queue is empty.
 fn run(broker: &Broker, queue: &str, options: &[&str], words: &[&str]) -> Ended {
     let mut all = options.to_vec();
     all.push("--exit-when-empty");

@@ -7,7 +7,7 @@ use serde_json::Value;
 const QUICK: [&str; 4] = ["--backoff", "100ms", "--retries", "2"];
 
 #[test]
-fn a_task_is_tried_again_and_then_a_dead_letter_with_its_story() {
+fn a_task_is_retried_and_then_dead_lettered_with_failure_details() {
     let broker = env::shared();
     let admin = Admin::new(broker, "retries");
     let dead = format!("{}.dead", admin.queue);
@@ -25,7 +25,7 @@ fn a_task_is_tried_again_and_then_a_dead_letter_with_its_story() {
     assert_eq!(told("retried", "slot"), [1, 1]);
     assert_eq!(told("dead_lettered", "slot"), [1]);
     assert_eq!((admin.ready(), admin.ready_in(&dead)), (0, 1));
-    // An expiry of the queue itself would take the tasks in it along.
+    // `x-expires` would delete the delay queue together with its tasks.
     let listed = broker.ctl(&["-q", "list_queues", "name", "arguments"]);
     let delay = format!("{}.delay.100", admin.queue);
     let row = listed
@@ -42,10 +42,10 @@ fn a_task_is_tried_again_and_then_a_dead_letter_with_its_story() {
     assert_eq!(letter["task_stderr"], "attempt 3\n");
     assert_eq!(letter["task_queue"], admin.queue.as_str());
     assert!(letter["task_host"].is_string() && letter["task_failed_at"].is_string());
-    // Listing takes nothing away; the broker puts it back in a moment.
+    // Listing requeues the dead letter, which takes a moment.
     admin.wait_for_ready_in(&dead, 1);
 
-    // Replayed, it begins anew, with its own headers.
+    // A replayed task restarts at attempt 1 and keeps its user headers.
     let other = replay(broker, &admin.queue, &["--id", "other"]);
     other.expect(1).says("has the ID `other`");
     admin.wait_for_ready_in(&dead, 1);
@@ -63,7 +63,7 @@ fn replay(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
 }
 
 #[test]
-fn other_ends_of_failures() {
+fn failure_policies_determine_the_event_and_exit_code() {
     let broker = env::shared();
     for (options, exit_code, event, dead) in [
         ("--on-failure drop", 0, "done", 0),
@@ -105,7 +105,7 @@ fn requeue_goes_to_the_end_of_the_queue() {
 }
 
 #[test]
-fn dead_letters_go_where_the_user_says() {
+fn the_dead_letter_queue_is_configurable() {
     let broker = env::shared();
     let admin = Admin::new(broker, "elsewhere");
     let elsewhere = Admin::new(broker, "morgue");
@@ -119,9 +119,9 @@ fn dead_letters_go_where_the_user_says() {
     refused.says("names the work queue itself");
 }
 
-/// RabbitMQ cuts its words at 255 bytes.
+/// RabbitMQ truncates its error texts to 255 bytes.
 #[test]
-fn a_long_name_changes_nothing() {
+fn long_queue_names_work_despite_truncated_broker_errors() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, &"n".repeat(170), Kind::Quorum);
     env::new_task(broker, &admin.queue, &["x"]).expect(0);
@@ -130,7 +130,7 @@ fn a_long_name_changes_nothing() {
     let ended = run(broker, &admin.queue, &QUICK, &["false"]).expect(0);
     assert_eq!(ended.events("retried").len(), 4, "{ended}");
     assert_eq!(ended.events("dead_lettered").len(), 2, "{ended}");
-    // The broker's words about these are cut in the middle of the queue's type.
+    // At these lengths, the broker's error text is truncated within the queue type.
     for length in [133, 135, 137] {
         let queue = format!("{:n<length$}", env::unique("long"));
         for options in [&["--queue-type", "quorum", "x"][..], &["x"]] {

@@ -1,15 +1,15 @@
-//! Commands that are ended: by a time-out, or by signals to their worker.
+//! Commands terminated by a timeout or by signals to their worker.
 
 use super::run;
 use crate::env::{self, Admin};
 use rustix::process::{Pid, Signal, kill_process};
 
 #[test]
-fn a_time_out_ends_the_whole_process_group() {
+fn a_timeout_terminates_the_whole_process_group() {
     let broker = env::shared();
     let admin = Admin::new(broker, "timeout");
     env::new_task(broker, &admin.queue, &["x"]).expect(0);
-    // The shell and its grandchild ignore TERM, so that only KILL ends them.
+    // The shell and its child ignore SIGTERM, so only SIGKILL stops them.
     let script = "trap '' TERM; sleep 4242 & echo $! > \"$0\"; wait; sleep 4242";
     let file = std::env::temp_dir().join(env::unique("pid"));
     let options = [
@@ -34,7 +34,7 @@ fn a_time_out_ends_the_whole_process_group() {
     wait_for_end(grandchild.trim());
 }
 
-/// Waits until there is no process of this id, but for one that nobody has waited for.
+/// Waits until the process is gone or is a zombie.
 fn wait_for_end(pid: &str) {
     env::wait_for("the process to end", || {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -42,7 +42,7 @@ fn wait_for_end(pid: &str) {
     });
 }
 
-/// systemd's default is to signal all processes of a service. The commands may hear of it first.
+/// By default systemd signals every process of a service, so a command may get the signal first.
 #[test]
 fn a_command_that_is_stopped_with_its_worker_has_not_failed() {
     let broker = env::shared();
@@ -79,7 +79,7 @@ fn a_command_that_is_stopped_with_its_worker_has_not_failed() {
 }
 
 #[test]
-fn the_second_signal_ends_commands_and_the_third_kills_what_ignores_it() {
+fn the_second_signal_terminates_commands_and_the_third_kills_them() {
     let broker = env::shared();
     let admin = Admin::new(broker, "stubborn");
     env::new_task(broker, &admin.queue, &["x"]).expect(0);

@@ -1,10 +1,10 @@
-//! The log and the tags of results that are collected later.
+//! Job logs and tags with `--collect`.
 
 use super::{lines, numbers};
 use crate::env::{self, Admin, Scratch, asking, sh, worker_with};
 
 #[test]
-fn collected_results_are_logged_for_a_run_that_resumes() {
+fn collected_results_are_logged_for_resuming() {
     let broker = env::shared();
     let admin = Admin::new(broker, "collect-log");
     let large = "y".repeat(70_000);
