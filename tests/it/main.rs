@@ -1,47 +1,48 @@
-//! Tests of both commands on real RabbitMQ brokers. `scripts/test` brings everything up.
+//! Integration tests of both commands against real RabbitMQ brokers. `scripts/test` starts the
+//! brokers.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-/// What every test needs.
+/// Shared fixtures and helpers.
 mod env;
 
-/// What the tutorial teaches, lesson by lesson.
+/// The tutorial's lessons.
 mod lessons;
 
-/// What a user reads when something is wrong, and the exit code.
+/// Error messages and exit codes.
 mod errors;
 
-/// Peers that send garbage, too much, too slowly, or what would crash a client.
+/// Peers that send malformed, oversized or slow replies.
 mod hostile;
 
-/// Terminal escapes in whatever comes from outside.
+/// Terminal escape sequences in untrusted text.
 mod escapes;
 
 /// Passwords, which must not show anywhere.
 mod secrets;
 
-/// Users who may do only what a command needs.
+/// The minimal broker permissions of each command.
 mod permissions;
 
-/// Slots that begin the next task by themselves.
+/// Slots that start their next task without waiting for the event loop.
 mod next_tasks;
 
-/// Commands that stay, and read tasks as lines.
+/// Persistent commands.
 mod lines;
 
-/// Short tasks that are taken ahead.
+/// Automatic prefetch of short tasks.
 mod prefetching;
 
 /// Lost connections, restarted and frozen brokers.
 mod recovery;
 
-/// What outlives the broker. The longest test is the first by its name: then it starts first.
+/// State that survives a broker crash. The name sorts first so that this slowest test starts first.
 mod a_death;
 
-/// TLS: trust, client certificates, versions, and all that must hold over it as well.
+/// TLS: trust, client certificates, protocol versions and traffic.
 mod tls;
 
-/// Ctrl+C, SIGTERM, `--grace`, and a stdout that nobody reads.
+/// Ctrl+C, SIGTERM and `--grace`.
 mod stopping;
 
 /// Pausing, resizing and stopping workers, and cancelling tasks, from another terminal.
@@ -50,107 +51,107 @@ mod steering;
 /// Ctrl+C and SIGTERM while one task is sent.
 mod interrupting;
 
-/// A stdout or stderr that nobody reads any more.
+/// Closed or unwritable stdout and stderr.
 mod unread;
 
-/// `--max-load`, `--min-memory`: workers that are kind to their hosts.
+/// Pausing on a busy host: `--max-load` and `--min-memory`.
 mod host;
 
-/// The first process of a container.
+/// Running as PID 1 in a container.
 #[cfg(target_os = "linux")]
 mod first_process;
 
-/// Command lines that do not mean what they say.
+/// Common command-line mistakes and their hints.
 mod mistakes;
 
-/// Files as people save them.
+/// Input files with byte order marks, other line endings or other encodings.
 mod saved_files;
 
-/// What a worker does without working.
+/// Listing, replaying and dropping dead letters.
 mod dead_letters;
 
 /// The subcommands that observe and clean up a queue.
 mod administration;
 
-/// Tasks that are taken back.
+/// Cancelling and purging tasks.
 mod cancelling;
 
 /// `worker --status` with the management API.
 mod management;
 
-/// Numbers and probes over HTTP (`worker --metrics`).
+/// Metrics and health probes over HTTP (`worker --metrics`).
 mod metrics;
 
-/// What a service manager is told (`NOTIFY_SOCKET`).
+/// Service manager notifications (`NOTIFY_SOCKET`).
 mod notify;
 
-/// What a person sees: rows, bars, notes.
+/// Terminal output: slot rows, progress bars and notes.
 mod terminal;
 
-/// What is sent and how it is shown: bodies, properties, JSON events.
+/// Task bodies, properties and JSON events.
 mod tasks;
 
-/// Files of tasks: records, windows, faults in the middle.
+/// Bulk sends: input formats, limits and faults.
 mod bulk;
 
-/// What earlier versions have stored.
+/// Data stored by earlier releases.
 mod stored;
 
 /// Output and environment that scripts written for earlier releases rely on.
 mod compatibility;
 
-/// What could not be sent, kept to be sent later.
+/// Saving unconfirmed tasks with `--unsent`.
 mod unsent;
 
 /// Results that are collected later.
 mod results;
 
-/// The outcome of tasks as `new_task --wait` tells it.
+/// Waiting for results with `new_task --wait`.
 mod waiting;
 
-/// The log of `--joblog`, and what `--resume` makes of it.
+/// Job logs: `--joblog` and `--resume`.
 mod joblog;
 
-/// Lines of output behind their task (`--tag`).
+/// Prefixing output lines with their task (`--tag`).
 mod tagging;
 
-/// Runs that stop when they have seen enough (`--halt`), and those that are not far ahead.
+/// Stopping early with `--halt`, and limiting outstanding tasks with `--ahead`.
 mod halting;
 
-/// Delays, priorities, times to live, on both types of queue.
+/// Delays, priorities and expiration on classic and quorum queues.
 mod delays;
 
-/// Where RabbitMQ's series differ.
+/// Differences between RabbitMQ versions.
 mod series;
 
-/// Queues that may not grow longer.
+/// Limiting the queue length with `--max-backlog`.
 mod backlog;
 
-/// What type a queue really has, and what follows from it.
+/// Behaviour that depends on the queue type.
 mod queue_types;
 
-/// How often a send goes back and forth.
+/// The number of network round trips per send.
 mod round_trips;
 
 /// How commands are run.
 mod running;
 
-/// What becomes of tasks whose command fails, or kills its worker.
+/// Tasks whose command fails or kills its worker.
 mod failures;
 
-/// Where the system allows a worker too little.
+/// Workers under tight resource limits.
 mod adversity;
 
-/// Dead letters, retries and results that the broker takes slowly, or not at all.
+/// Dead letters, retries and results that the broker accepts slowly or refuses.
 mod copies;
 
-/// The outcome told to the client that waits for it.
+/// Results sent through direct reply-to.
 mod answers;
 
 /// The model broker of the simulation, compared with a real one (`scripts/simulate --compare`).
 mod model;
 
-/// The tutorial's own programs, in Python and PHP, together with ours.
+/// Interoperability with the tutorial's Python and PHP programs.
 mod interop;
 
 /// Completions for shells.
@@ -162,7 +163,7 @@ mod urls;
 /// The classification of the broker's connection, channel and queue limits.
 mod limit_replies;
 
-/// Help texts and manual pages, and whether they name all there is.
+/// Completeness of the help texts and manual pages.
 mod help;
 
 /// README and the help texts.

@@ -1,15 +1,15 @@
-//! Command lines that do not mean what they say, and the tips on them.
+//! Common command-line mistakes and their hints.
 
 use crate::env::{self, Admin, Ended, Kind, Scratch, command};
 
 fn worker(arguments: &[&str]) -> Ended {
     let mut worker = command("worker");
-    // What is not noticed must not reach a broker of somebody else's.
+    // The invalid URL keeps an undetected mistake away from any real broker.
     worker.env("AMQP_URL", "none").args(arguments);
     env::spawn(worker).ended()
 }
 
-/// Runs a worker on `admin`'s queue until that is empty.
+/// Runs a worker until `admin`'s queue is empty.
 fn emptying(admin: &Admin, arguments: &[&str]) -> Ended {
     let url = &env::shared().url;
     let common = ["-u", url, "-q", &admin.queue, "--exit-when-empty"];
@@ -17,7 +17,7 @@ fn emptying(admin: &Admin, arguments: &[&str]) -> Ended {
 }
 
 #[test]
-fn each_gets_the_tip_that_helps() {
+fn worker_usage_errors_include_a_hint() {
     let too_long = "q".repeat(256);
     for (arguments, told) in [
         (
@@ -31,7 +31,7 @@ fn each_gets_the_tip_that_helps() {
         (&["-j", "-1%"], "it should look like 4, 100%, +1 or -1"),
         (&["--max-load", "many"], "above 0, or a percentage"),
         (&["--min-memory", "1X"], "like 500M, 2G or 10%"),
-        // RabbitMQ drops line ends from names: such a queue would be made and never found.
+        // RabbitMQ strips line endings from names, so the declared queue would never be found.
         (&["--reply-to", "photos\r"], "a line end"),
         (&["-q", &too_long], "AMQP allows 255"),
         (&["--", "sh", "-c", "convert {}"], "--body-as-code"),
@@ -40,7 +40,7 @@ fn each_gets_the_tip_that_helps() {
         (&["--", "sh", "-c", "convert \"$1\"", "{}"], "sh {}"),
         (&["--colsep", r"\s+", "--", "echo", "{1}"], "plain text"),
         (&["--yes"], "--drop-dead"),
-        // Without what they belong to, a worker would take tasks, or discard all.
+        // Ignoring these misplaced options would consume tasks or discard all of them.
         (&["--management", "http://localhost"], "--status"),
         (&["--id", "x"], "--list-dead"),
         (&["--empty", "--yes", "--id", "x"], "--list-dead"),
@@ -48,13 +48,13 @@ fn each_gets_the_tip_that_helps() {
         let ended = worker(arguments).expect(2).says(told);
         assert!(!ended.stderr.contains("Usage"), "{ended}");
     }
-    // clap would have it made a command.
+    // clap's default tip would suggest passing the unknown option as the command.
     let ended = worker(&["--bogus"]).expect(2).says("'--bogus'");
     assert!(!ended.stderr.contains("tip"), "{ended}");
 }
 
 #[test]
-fn what_new_task_cannot_do_is_refused() {
+fn invalid_new_task_options_are_refused() {
     for (line, told) in [
         ("-f list word", "'[MESSAGE]...'"),
         ("-f - --body-file -", "'--body-file <FILE>'"),
@@ -66,7 +66,7 @@ fn what_new_task_cannot_do_is_refused() {
         ("--delay 1s --ttl 1s x", "'--ttl <DUR>'"),
         ("-k x", "<--wait|--collect <NAME>>"),
         ("--results a --wait x", "'--wait'"),
-        // Between the two blanks.
+        // The two spaces produce an empty argument.
         ("--results  x", "it is empty"),
         ("--collect a x", "'[MESSAGE]...'"),
         ("--collect a --wait", "'--wait'"),
@@ -90,7 +90,7 @@ fn what_new_task_cannot_do_is_refused() {
 }
 
 #[test]
-fn a_body_is_run_as_code_only_by_name() {
+fn body_as_code_allows_running_the_body_as_a_script() {
     let admin = Admin::with_queue(env::shared(), "code", Kind::Plain);
     admin.publish(&["echo one; echo two"]);
     let ended = emptying(&admin, &["--body-as-code", "--", "sh", "-c", "{}"]).expect(0);
@@ -98,7 +98,7 @@ fn a_body_is_run_as_code_only_by_name() {
 }
 
 #[test]
-fn a_command_that_does_not_look_at_its_task_is_pointed_out_once() {
+fn a_command_that_ignores_its_task_gets_one_note() {
     let admin = Admin::with_queue(env::shared(), "ignored", Kind::Plain);
     let note = "note: the command did not read the task from its stdin; to have the task in its \
                 arguments, write {}";
@@ -115,14 +115,14 @@ fn a_command_that_does_not_look_at_its_task_is_pointed_out_once() {
 }
 
 #[test]
-fn without_a_command_it_says_that_it_pretends() {
+fn a_worker_without_a_command_reports_that_it_simulates() {
     let admin = Admin::with_queue(env::shared(), "pretends", Kind::Plain);
     let told = format!(
         "pretending to work 1ms per dot; tasks leave queue `{}`",
         admin.queue
     );
     emptying(&admin, &["--dot", "1ms"]).expect(0).says(&told);
-    // As `-- $COMMAND` is where the variable is not set.
+    // A trailing `--` results from `-- $COMMAND` with an unset variable.
     emptying(&admin, &["--dot", "1ms", "--"])
         .expect(0)
         .says(&told);
@@ -131,7 +131,7 @@ fn without_a_command_it_says_that_it_pretends() {
 }
 
 #[test]
-fn who_sends_something_else_than_meant_is_told() {
+fn suspicious_task_arguments_get_a_warning() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "meant", Kind::Plain);
     let files = ["one", "two"].map(|name| Scratch::file(name, "x"));
@@ -167,7 +167,7 @@ fn who_sends_something_else_than_meant_is_told() {
 }
 
 #[test]
-fn a_task_reaches_no_other_broker_than_its_worker() {
+fn a_nested_new_task_uses_only_the_broker_of_its_worker() {
     let mut command = command("new_task");
     command.env("WORKER_SLOT", "1").arg("next");
     env::spawn(command).ended().expect(78).says("--pass-url");

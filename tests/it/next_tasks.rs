@@ -1,10 +1,10 @@
-//! Slots that take their next task by themselves: what is seen of it, and what must not be.
+//! Output order and acknowledgements when slots start their next task by themselves.
 
 use crate::env::{self, Admin, Gate, spawn};
 
 const BOTH: &str = "echo out $0; echo err $0 >&2";
 
-/// Runs a worker over 60 tasks, with its stderr where its stdout goes.
+/// Runs 60 tasks and returns the lines of the worker's combined stdout and stderr.
 fn said(options: &[&str], script: &str) -> Vec<String> {
     let admin = Admin::new(env::shared(), "next");
     admin.declare();
@@ -21,7 +21,7 @@ fn said(options: &[&str], script: &str) -> Vec<String> {
 }
 
 #[test]
-fn output_and_lines_come_in_order() {
+fn command_output_and_status_lines_stay_in_order() {
     for (options, has_lines) in [
         (&[][..], true),
         (&["--quiet"], false),
@@ -43,7 +43,7 @@ fn output_and_lines_come_in_order() {
 }
 
 #[test]
-fn output_of_several_slots_stands_before_the_line_of_its_end() {
+fn concurrent_output_directly_precedes_its_done_line() {
     let said = said(&["-j", "4"], BOTH);
     let ends: Vec<usize> = (0..said.len())
         .filter(|at| said[*at].starts_with(" [x] Done"))
@@ -57,7 +57,7 @@ fn output_of_several_slots_stands_before_the_line_of_its_end() {
 }
 
 #[test]
-fn a_task_is_told_and_acknowledged_while_the_next_one_runs() {
+fn a_task_is_reported_and_acknowledged_while_the_next_one_runs() {
     let broker = env::shared();
     let admin = Admin::new(broker, "while");
     admin.declare();
@@ -82,7 +82,7 @@ fn a_task_is_told_and_acknowledged_while_the_next_one_runs() {
 }
 
 #[test]
-fn an_open_line_is_ended_though_the_next_command_prints_nothing() {
+fn a_partial_line_is_terminated_even_if_the_next_command_prints_nothing() {
     for slots in ["1", "4"] {
         let said = said(&["-j", slots], "[ $(($0 % 2)) = 0 ] || printf open");
         let whole = said.iter().filter(|line| *line == "open");

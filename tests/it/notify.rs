@@ -1,4 +1,4 @@
-//! What a service manager is told (`NOTIFY_SOCKET`).
+//! Service manager notifications (`NOTIFY_SOCKET`).
 
 use crate::env::{self, Admin, Gate, Proxy, Running, Scratch, command, new_task, spawn};
 use rustix::process::Signal;
@@ -6,10 +6,10 @@ use std::os::unix::net::UnixDatagram;
 use std::process::Command;
 use std::time::Instant;
 
-/// A service manager of the test's own.
+/// A fake service manager.
 struct Manager {
     socket: UnixDatagram,
-    /// The lines that have come.
+    /// The lines received so far.
     seen: Vec<String>,
 }
 
@@ -21,7 +21,7 @@ impl Manager {
         Self { socket, seen }
     }
 
-    /// Waits for a line that begins so. Fails if one of `not_before` comes first.
+    /// Waits for a line with the given prefix. Fails if a prefix in `not_before` arrives first.
     fn hears(&mut self, begin: &str, not_before: &[&str]) {
         let deadline = Instant::now() + env::DEADLINE;
         loop {
@@ -39,7 +39,7 @@ impl Manager {
         }
     }
 
-    /// How many lines begin so.
+    /// The number of received lines with the given prefix.
     fn count(&self, begin: &str) -> usize {
         let lines = self.seen.iter();
         lines.filter(|line| line.starts_with(begin)).count()
@@ -54,7 +54,7 @@ fn worker(url: &str, queue: &str, socket: &str, options: &[&str]) -> Command {
 }
 
 #[test]
-fn a_worker_tells_of_its_start_its_work_and_its_end() {
+fn a_worker_notifies_startup_status_and_shutdown() {
     let broker = env::shared();
     let proxy = Proxy::start(&broker.url);
     let admin = Admin::new(broker, "notify");
@@ -98,7 +98,7 @@ fn a_worker_tells_of_its_start_its_work_and_its_end() {
 }
 
 #[test]
-fn a_manager_that_is_not_there_is_warned_of_once() {
+fn an_unreachable_manager_causes_one_warning() {
     let broker = env::shared();
     for socket in ["/nowhere/notify", "not-a-socket"] {
         let admin = Admin::new(broker, "nobody");

@@ -1,16 +1,16 @@
-//! What a worker with a command takes ahead of short tasks, by default.
+//! The default, automatic prefetch of short tasks.
 
 use crate::env::{self, Admin, Broker, Gate, Kind, LongWay, Running};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// Tasks that take a millisecond or two are short beside such a way, on a busy machine as well.
+/// A one-way latency that makes tasks of 1 to 2 ms count as short, even on a busy machine.
 const EACH_WAY: Duration = Duration::from_millis(20);
 const TASKS: usize = 300;
-/// Where a long task stands.
+/// The index of the long task.
 const LONG: usize = 150;
 
-/// A queue with `count` tasks: numbers.
+/// Declares a queue with `count` numbered tasks.
 fn filled(broker: &Broker, kind: Kind, count: usize) -> Admin {
     let admin = Admin::with_queue(broker, "ahead", kind);
     let bodies: Vec<String> = (0..count).map(|number| number.to_string()).collect();
@@ -18,7 +18,7 @@ fn filled(broker: &Broker, kind: Kind, count: usize) -> Admin {
     admin
 }
 
-/// A worker far from the broker, whose command waits for a gate where a task is the `long` one.
+/// Starts a worker on a high-latency connection. Task number `long` waits for `gate`.
 fn worker(broker: &Broker, admin: &Admin, options: &[&str], long: usize, gate: &Gate) -> Running {
     let way = LongWay::to(broker, EACH_WAY);
     let mut command = env::on("worker", &way.url, &admin.queue);
@@ -31,7 +31,7 @@ fn worker(broker: &Broker, admin: &Admin, options: &[&str], long: usize, gate: &
     env::spawn(command)
 }
 
-/// A worker that runs the long task and has taken others ahead, and since when.
+/// A worker that runs the long task and has prefetched others, and the time when that task started.
 fn blocked(broker: &Broker) -> (Admin, Running, Gate, Instant) {
     for _ in 0..5 {
         let (admin, gate) = (filled(broker, Kind::Plain, TASKS), Gate::new());
@@ -43,12 +43,13 @@ fn blocked(broker: &Broker) -> (Admin, Running, Gate, Instant) {
                 return (admin, worker, gate, began);
             }
         }
-        // It was about to take fewer ahead, and takes none until the long task ends.
+        // The worker was lowering its prefetch and consumes nothing during the long task. Try
+        // again.
     }
     panic!("none was taken ahead");
 }
 
-/// How many tasks are not with the worker that runs the long one, if it has taken none ahead.
+/// The ready count when the worker holds `worker_has` tasks, including the long one.
 fn behind(worker_has: usize) -> u32 {
     u32::try_from(TASKS - LONG - worker_has).unwrap()
 }
@@ -65,9 +66,9 @@ fn bodies(worker: &mut Running, name: &str, count: usize) -> Vec<usize> {
 }
 
 #[test]
-fn short_tasks_are_taken_ahead_and_a_worker_alone_keeps_their_order() {
+fn a_lone_worker_prefetches_short_tasks_and_keeps_their_order() {
     let (admin, mut worker, gate, began) = blocked(env::shared());
-    // Longer than a task may take before what waits behind it goes to others.
+    // Waits past the threshold at which prefetched tasks would be released to other workers.
     thread::sleep(Duration::from_secs(2).saturating_sub(began.elapsed()));
     assert!(admin.ready() < behind(3), "nothing was given back");
     gate.open();
@@ -76,7 +77,7 @@ fn short_tasks_are_taken_ahead_and_a_worker_alone_keeps_their_order() {
 }
 
 #[test]
-fn what_waits_behind_a_long_task_goes_to_a_worker_that_comes_later() {
+fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
     let broker = env::shared();
     let (admin, mut busy, gate, _) = blocked(broker);
     let mut late = worker(broker, &admin, &[], LONG, &gate);
@@ -87,7 +88,7 @@ fn what_waits_behind_a_long_task_goes_to_a_worker_that_comes_later() {
     busy.event_of("done", &LONG.to_string());
 }
 
-/// There another consumer has its turn when the one before it is gone, so that tasks are done in order.
+/// Replacing the consumer would activate the other worker and break the task order.
 #[test]
 fn a_single_active_consumer_is_not_replaced() {
     const FEW: usize = 40;

@@ -1,19 +1,19 @@
-//! What type a queue really has, and what follows from it.
+//! Behaviour that depends on the queue type.
 
 use crate::env::{self, Admin, Broker, Kind, Version, left_out, unique};
 use std::time::{Duration, Instant};
 
-/// In short intervals, so that a time-out strikes within a second of its time.
+/// A consumer timeout of 3 s, checked often enough to fire at most a second late.
 const SHORT_TIMEOUT: &str = "[{rabbit,[{consumer_timeout,3000},{channel_tick_interval,500},\
                              {quorum_tick_interval,500}]}].";
 
-/// Since when a vhost can have a default queue type.
+/// The first version in which a vhost can have a default queue type.
 const DEFAULT_TYPES: Version = Version(3, 11, 0);
-/// Since when a quorum queue cancels the consumer of a task that is not acknowledged in time, and
-/// the consumer can say what time that is.
+/// The first version in which consumers set their own acknowledgement timeout, and a quorum queue
+/// cancels a consumer that exceeds it.
 const CONSUMER_TIMEOUTS: Version = Version(4, 3, 0);
 
-/// Whether the broker's version is at least this one; if not the test says why it does not apply.
+/// Whether the broker is at least version `since`. Reports the skipped test otherwise.
 fn applies_since(broker: &Broker, since: Version, what: &str) -> bool {
     let found = broker.version();
     if found < since {
@@ -22,8 +22,7 @@ fn applies_since(broker: &Broker, since: Version, what: &str) -> bool {
     found >= since
 }
 
-/// Makes a vhost in which queues are quorum queues unless their declaration says otherwise, and
-/// returns its URL.
+/// Creates a vhost whose default queue type is quorum, and returns its URL.
 fn quorum_vhost(broker: &Broker, name: &str) -> String {
     let everything = [".*"; 3];
     broker.ctl(&["-q", "add_vhost", name, "--default-queue-type", "quorum"]);
@@ -32,7 +31,7 @@ fn quorum_vhost(broker: &Broker, name: &str) -> String {
     broker.url_with("guest:guest", &format!("/{name}"))
 }
 
-/// What `list_queues` says of the type of a queue in `vhost`.
+/// The type of `queue` in `vhost`, according to `list_queues`.
 fn type_of(broker: &Broker, vhost: &str, queue: &str) -> String {
     let listed = broker.ctl(&["-q", "list_queues", "-p", vhost, "name", "type"]);
     let mut rows = listed.lines().map(|line| line.split_whitespace());
@@ -42,7 +41,7 @@ fn type_of(broker: &Broker, vhost: &str, queue: &str) -> String {
         .to_owned()
 }
 
-/// Has the broker cancel the consumers of `queue`, as when a time-out strikes or the queue moves.
+/// Makes the broker cancel the consumers of `queue`, as after a timeout or a queue migration.
 fn cancel_consumers(broker: &Broker, queue: &str) {
     let script = format!(
         "[rabbit_channel:send_command(proplists:get_value(channel_pid, C), \
@@ -67,7 +66,7 @@ fn worker(url: &str, queue: &str, arguments: &[&str]) -> env::Running {
 }
 
 #[test]
-fn dead_letters_outlive_fifty_listings_where_quorum_is_the_default_type() {
+fn dead_letters_survive_fifty_listings_when_quorum_is_the_default_type() {
     let broker = env::shared();
     if !applies_since(broker, DEFAULT_TYPES, "default queue types") {
         return;
@@ -78,12 +77,12 @@ fn dead_letters_outlive_fifty_listings_where_quorum_is_the_default_type() {
     let run = ["--retries", "0", "--exit-when-empty", "--", "false"];
     worker(&url, "q", &run).ended().expect(0);
     assert_eq!(type_of(broker, &vhost, "q.dead"), "quorum");
-    // Those of a classic queue are classic, though the worker is not told.
+    // A classic queue gets a classic dead-letter queue even without `--queue-type` on the worker.
     new_task(&url, "c", &["--queue-type", "classic", "sad"]).expect(0);
     worker(&url, "c", &run).ended().expect(0);
     assert_eq!(type_of(broker, &vhost, "c.dead"), "classic");
     for round in 1..=50 {
-        // For a moment after each listing others miss what it has shown.
+        // A listed dead letter is briefly invisible until the broker has requeued it.
         env::wait_for(&format!("the letter in listing {round}"), || {
             let listed = worker(&url, "q", &["--list-dead"]).ended().expect(0);
             (listed.events("dead_letter").len() == 1).then_some(())
@@ -93,13 +92,13 @@ fn dead_letters_outlive_fifty_listings_where_quorum_is_the_default_type() {
 }
 
 #[test]
-fn new_quorum_queues_survive_the_brokers_death_though_nobody_asked_for_the_type() {
+fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
     let broker = Broker::private("", "");
     if !applies_since(&broker, DEFAULT_TYPES, "default queue types") {
         return;
     }
     let url = quorum_vhost(&broker, "young");
-    // A vhost, too, takes a moment to reach the disk.
+    // This send gives the new vhost time to reach the disk.
     new_task(&url, "settled", &["first"]).expect(0);
     let dies = || {
         broker.script("kill");
@@ -116,7 +115,7 @@ fn new_quorum_queues_survive_the_brokers_death_though_nobody_asked_for_the_type(
     failing.event_of("dead_lettered", "first");
     dies();
     failing.stopped();
-    // A queue that has no leader yet shows nothing for a moment.
+    // The queue appears empty until it has elected a leader.
     env::wait_for("the dead letter", || {
         let listed = worker(&url, "settled", &["--list-dead"]).ended().expect(0);
         let letters = listed.events("dead_letter");
@@ -138,7 +137,7 @@ fn a_long_task_runs_once_whatever_the_brokers_consumer_timeout() {
     let command = ["--", "sleep", "7"];
     let workers = [0, 1].map(|_| env::worker(&broker, &admin.queue, &command));
     admin.wait_for_ready(0);
-    // With a --timeout of its own, which is what the broker is told.
+    // A worker with `--timeout` derives its consumer timeout from that option.
     let other = Admin::with_queue(&broker, "long", Kind::Quorum);
     env::new_task(&broker, &other.queue, &["long"]).expect(0);
     let limited = env::worker(
@@ -162,7 +161,7 @@ fn a_long_task_runs_once_whatever_the_brokers_consumer_timeout() {
 }
 
 #[test]
-fn what_runs_is_acknowledged_after_the_consumer_was_cancelled() {
+fn running_tasks_are_acknowledged_after_the_consumer_is_cancelled() {
     let broker = env::shared();
     for kind in [Kind::Plain, Kind::Quorum] {
         let admin = Admin::with_queue(broker, "cancelled", kind);
@@ -199,11 +198,11 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
         env::new_task(broker, &admin.queue, &["--delay", "3s", &body]).expect(0);
         began.elapsed()
     });
-    // The queue is sure to be on disk after two seconds.
+    // The first send waits two seconds for the new delay queue to reach the disk.
     assert!(times[0] >= Duration::from_secs(2), "{times:?}");
     assert!(times[1].max(times[2]) < Duration::from_secs(2), "{times:?}");
     admin.wait_for_ready(3);
-    // All have left it, and it is there.
+    // An existing but empty delay queue costs at most one extra round trip.
     let count = |arguments: &[&str]| {
         let way = env::LongWay::to(broker, Duration::from_millis(20));
         let mut command = env::on("new_task", &way.url, &admin.queue);
@@ -220,7 +219,7 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
 }
 
 #[test]
-fn a_priority_that_has_no_effect_is_told() {
+fn an_ineffective_priority_is_reported() {
     let broker = env::shared();
     let send = |admin: &Admin, arguments: &[&str]| {
         env::new_task(broker, &admin.queue, arguments)

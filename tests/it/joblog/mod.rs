@@ -1,4 +1,4 @@
-//! The log of `--joblog`, and what `--resume` makes of it.
+//! Job logs: `--joblog` and `--resume`.
 
 mod collecting;
 mod resuming;
@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
 
-/// The lines of a log behind its header, by columns.
+/// The rows of a job log after its header, split into columns.
 fn lines(log: &Scratch) -> Vec<Vec<String>> {
     let text = String::from_utf8(log.read()).unwrap();
     assert!(text.ends_with('\n'), "{text}");
@@ -21,7 +21,7 @@ fn lines(log: &Scratch) -> Vec<Vec<String>> {
     lines
 }
 
-/// The numbers of its tasks, as they ended.
+/// The task numbers in a job log, in logged order.
 fn numbers(log: &Scratch) -> Vec<u64> {
     let lines = lines(log).into_iter();
     lines.map(|line| line[0].parse().unwrap()).collect()
@@ -35,7 +35,7 @@ fn now() -> f64 {
 }
 
 #[test]
-fn each_line_tells_how_its_task_ended() {
+fn each_row_records_the_outcome_of_its_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog");
     let script =
@@ -70,7 +70,7 @@ fn each_line_tells_how_its_task_ended() {
                 .is_some_and(|(_, part)| part.len() == 3)
         );
         assert!(line[3].len() == 10 && line[3].starts_with(' '), "{line:?}");
-        // One slot: each task begins when the one before has ended.
+        // With one slot, each task starts after the previous one has finished.
         let started: f64 = line[2].parse().unwrap();
         let took: f64 = line[3].trim().parse().unwrap();
         assert!(started >= last && started + took <= ended, "{line:?}");
@@ -84,11 +84,11 @@ fn each_line_tells_how_its_task_ended() {
 }
 
 #[test]
-fn no_file_is_emptied_by_a_mistake() {
+fn conflicting_file_options_truncate_no_file() {
     let queue = env::unique("joblog-mistake");
     let list = Scratch::file("list", "1\n");
     let unsent = Scratch::file("unsent", "precious\n");
-    // There is no such file yet.
+    // A conflict must also be detected for a file that does not exist yet.
     let new = Scratch::path("new");
     let [to_list, to_new] = [(&list, "to-list"), (&new, "to-new")].map(|(file, name)| {
         let link = Scratch::path(name);
@@ -118,7 +118,7 @@ fn no_file_is_emptied_by_a_mistake() {
         assert_eq!(list.read(), b"1\n");
         assert_eq!(unsent.read(), b"precious\n");
     }
-    // Nor where something else is wrong.
+    // An unrelated configuration error does not truncate the file either.
     let arguments = ["-f", list_path, "--unsent", unsent_path, "--password-file"];
     let arguments = [&arguments[..], &["/no/such/file"]].concat();
     env::new_task(env::shared(), &queue, &arguments).expect(78);

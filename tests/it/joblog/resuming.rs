@@ -7,7 +7,7 @@ use std::io::Write as _;
 use std::process::Command;
 
 #[test]
-fn after_a_kill_only_what_has_no_line_is_sent_again() {
+fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog-kill");
     let gate = Gate::new();
@@ -28,7 +28,7 @@ fn after_a_kill_only_what_has_no_line_is_sent_again() {
         (is_begun && log.read().ends_with(b"\t3\n")).then_some(())
     });
     first.kill();
-    // As if it had been killed in the middle of a line, which then does not count.
+    // Simulates a kill during a write. The partial row must be ignored.
     let mut end = std::fs::OpenOptions::new()
         .append(true)
         .open(log.as_str())
@@ -42,10 +42,10 @@ fn after_a_kill_only_what_has_no_line_is_sent_again() {
         .says("sent 3, confirmed 3, failed 0, skipped 3; outcomes: done 3, failed 0");
     assert_eq!(ended.stdout, "4\n5\n6\n");
     assert_eq!(numbers(&log), [1, 2, 3, 4, 5, 6]);
-    // Nothing is left but what failed.
+    // `--resume` skips every logged task, including the failed one.
     let ended = asking(broker, &admin.queue, &arguments).ended().expect(0);
     ended.says("sent 0, confirmed 0, failed 0, skipped 6");
-    // The list comes by a pipe now, and is longer.
+    // `--resume-failed` accepts a longer list from a pipe.
     let arguments = ["--wait", "-f", "-", "--joblog", log.as_str(), "-k"];
     let arguments = [&arguments[..], &["--resume-failed"]].concat();
     let mut last = env::piped(broker, &admin.queue, &arguments);
@@ -56,7 +56,7 @@ fn after_a_kill_only_what_has_no_line_is_sent_again() {
     assert_eq!(numbers(&log), [1, 2, 3, 4, 5, 6, 2, 7, 8]);
 }
 
-/// What Ctrl+C says is enough to go on, and no task runs twice.
+/// The commands printed after Ctrl+C complete the job without running any task twice.
 #[test]
 fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
     let broker = env::shared();
@@ -97,7 +97,7 @@ fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
 }
 
 #[test]
-fn by_the_log_of_another_list_nothing_is_sent() {
+fn resuming_with_the_log_of_another_list_sends_nothing() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog-other");
     admin.declare();
@@ -116,7 +116,7 @@ fn by_the_log_of_another_list_nothing_is_sent() {
         for path in [file.as_str(), "-"] {
             let arguments = ["--wait", "-f", path, "--joblog", log.as_str(), "--resume"];
             let mut running = env::piped(broker, &admin.queue, &arguments);
-            // It may have ended before it reads.
+            // The sender may exit before it reads stdin.
             let _ = running.stdin().write_all(list.as_bytes());
             running.ended().expect(78).says(why);
             assert_eq!(log.read(), content.as_bytes());
@@ -126,7 +126,7 @@ fn by_the_log_of_another_list_nothing_is_sent() {
 }
 
 #[test]
-fn a_disk_that_is_full_ends_the_run_and_the_log_stays_good() {
+fn a_full_disk_stops_the_run_and_leaves_a_resumable_log() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog-full");
     let _worker = worker_with(broker, &admin.queue, &[], &words(&["cat"]));

@@ -1,4 +1,4 @@
-//! What becomes of the tasks of a killed worker.
+//! Acknowledgement modes and the tasks of a killed worker.
 
 use super::send;
 use crate::env::{self, Admin};
@@ -38,7 +38,7 @@ fn lesson_6_ack_auto_loses_the_tasks_of_a_killed_worker() {
 }
 
 #[test]
-fn lesson_6_ack_never_piles_tasks_up_and_all_come_back() {
+fn lesson_6_ack_never_accumulates_tasks_and_all_are_redelivered() {
     let broker = env::shared();
     let admin = Admin::new(broker, "ack-never");
     send(broker, &admin.queue, &["1", "2", "3"]);

@@ -1,4 +1,4 @@
-//! Who gets which task.
+//! Round-robin and fair dispatch.
 
 use super::{finish, send};
 use crate::env::{self, Admin, Gate, Running};
@@ -15,7 +15,7 @@ fn lesson_1_a_task_of_three_dots_takes_three_seconds() {
         &["A harder task....", "A very hard task..."],
     );
     let mut worker = env::worker(broker, &admin.queue, &["-j", "2"]);
-    // Both begin together, and what has one dot less is done first.
+    // Both tasks start together, so the one with fewer dots finishes first.
     let done = worker.event("done");
     assert_eq!(done["body"], "A very hard task...");
     assert!(done["duration_ms"].as_u64().unwrap() >= 3000, "{done}");
@@ -25,7 +25,7 @@ fn lesson_1_a_task_of_three_dots_takes_three_seconds() {
 }
 
 #[test]
-fn the_lines_are_the_tutorials_own() {
+fn output_matches_the_tutorial() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines");
     let sent = env::new_task(broker, &admin.queue, &["First", "task."]).expect(0);
@@ -81,7 +81,7 @@ fn lesson_2_round_robin_alternates_exactly() {
     assert_eq!(ended[1].bodies("received"), even);
 }
 
-/// Two workers whose tasks end when the test says so.
+/// Two workers whose tasks finish only when the test releases them.
 struct Dispatch {
     admin: Admin,
     workers: [Running; 2],
@@ -89,7 +89,7 @@ struct Dispatch {
 }
 
 impl Dispatch {
-    /// Both workers wait, then come eight tasks.
+    /// Starts both workers, then publishes eight tasks.
     fn new(prefetch: &str) -> Self {
         let broker = env::shared();
         let admin = Admin::new(broker, "dispatch");
@@ -112,13 +112,13 @@ impl Dispatch {
         }
     }
 
-    /// Waits until this worker has begun this task, and no other one before it.
+    /// Asserts that `task` is the next task that `worker` starts.
     fn begins(&mut self, worker: usize, task: u32) {
         let received = self.workers[worker].event("received");
         assert_eq!(received["body"], task.to_string(), "worker {worker}");
     }
 
-    /// Ends a task of this worker's.
+    /// Releases `task` and waits until `worker` reports it done.
     fn end(&mut self, worker: usize, task: u32) {
         self.gates[&task].open();
         let done = self.workers[worker].event("done");
@@ -134,8 +134,8 @@ fn lesson_3_round_robin_keeps_one_worker_busy_and_the_other_idle() {
         dispatch.begins(1, light);
         dispatch.end(1, light);
     }
-    // The second worker has done all that it will ever get, and nothing waits in the queue: three
-    // tasks lie with the first one, which has not even done its first.
+    // The second worker is idle and the queue is empty, while the first worker still runs its first
+    // task and holds three more.
     dispatch.admin.wait_for_ready(0);
     dispatch.admin.wait_for_unsettled(env::shared(), 4);
     for heavy in [1, 3, 5, 7] {
@@ -153,8 +153,8 @@ fn lesson_4_fair_dispatch_is_as_good_as_ideal_assignment() {
     let mut dispatch = Dispatch::new("1");
     dispatch.begins(0, 1);
     dispatch.begins(1, 2);
-    // In what order tasks end if odd ones take four times as long as even ones and each next task
-    // goes to the worker that is free first.
+    // The completion order if odd tasks take four times as long as even ones and each task goes to
+    // the first free worker.
     let order = [
         (1, 2),
         (0, 1),

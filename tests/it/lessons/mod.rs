@@ -1,4 +1,4 @@
-//! What the tutorial teaches, lesson by lesson. The numbers are those of docs/tutorial.md.
+//! The tutorial's lessons, numbered as in docs/tutorial.md.
 
 mod acknowledgements;
 mod dispatch;
@@ -13,7 +13,7 @@ fn send(broker: &Broker, queue: &str, bodies: &[&str]) {
     }
 }
 
-/// Waits until `count` tasks are done, looking at both workers in turn, and ends them.
+/// Waits for an empty queue, stops the workers and asserts that they completed `expected` tasks.
 fn finish(admin: &Admin, workers: Vec<Running>, expected: usize) -> Vec<Ended> {
     admin.wait_for_ready(0);
     let ended: Vec<Ended> = workers.into_iter().map(Running::stopped).collect();

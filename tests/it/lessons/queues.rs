@@ -1,9 +1,9 @@
-//! Queues that differ, and those with a backlog.
+//! Conflicting queue declarations, and backlogs.
 
 use super::send;
 use crate::env::{self, Admin, Broker, Kind, Version};
 
-// Lesson 7 (Ctrl+C) is in `stopping`, lesson 8 (the broker's death) in `recovery`.
+// Lesson 7 (Ctrl+C) is in `stopping`, and lesson 8 (a broker crash) is in `recovery`.
 
 #[test]
 fn lesson_9_a_queue_with_other_properties_is_refused() {
@@ -31,7 +31,7 @@ fn lesson_9_a_queue_that_is_not_durable_is_refused() {
     }
 }
 
-/// Neither command uses the queue, and both say why.
+/// Asserts that both commands refuse the queue with the message `why`.
 fn refuse_both(broker: &Broker, admin: &Admin, why: &str) {
     let sent = env::new_task(broker, &admin.queue, &["x"]).expect(73);
     let sent = sent.says(why).says("406 PRECONDITION_FAILED");
@@ -42,7 +42,7 @@ fn refuse_both(broker: &Broker, admin: &Admin, why: &str) {
 }
 
 #[test]
-fn lesson_10_a_late_worker_gets_what_the_others_were_not_handed() {
+fn lesson_10_a_late_worker_gets_only_undelivered_tasks() {
     for (prefetch, expected) in [("0", 0), ("1", 1)] {
         let broker = env::shared();
         let admin = Admin::new(broker, "late");
@@ -54,7 +54,7 @@ fn lesson_10_a_late_worker_gets_what_the_others_were_not_handed() {
         );
         early.event("received");
         env::wait_for("handed out", || (admin.ready() == expected).then_some(()));
-        // Time passes for nothing where it gets nothing.
+        // The idle timeout costs time, so it is used only when no task is expected.
         let late = if expected == 0 {
             env::worker(broker, &admin.queue, &["--idle-timeout", "300ms"]).ended()
         } else {

@@ -6,7 +6,7 @@ mod misbehaving;
 use crate::env::{self, Admin, Ended, Running, Scratch, asking, words, worker_with};
 use rustix::process::Signal;
 
-/// A worker with a program in Python.
+/// Starts a worker whose persistent command is the Python source `program`.
 fn python(admin: &Admin, options: &[&str], program: &str) -> Running {
     let words = words(&["python3", "-uc", program]);
     let options = [&["--lines"], options].concat();
@@ -28,7 +28,7 @@ fn dead(ended: &Ended) -> Vec<[String; 2]> {
 }
 
 #[test]
-fn one_command_for_each_slot_answers_all_tasks() {
+fn one_command_per_slot_handles_all_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines");
     let program = "import os, sys
@@ -48,7 +48,7 @@ for line in sys.stdin: print(os.getpid(), line.upper(), end='')";
 }
 
 #[test]
-fn an_answer_may_say_that_its_task_has_failed() {
+fn a_reply_can_report_a_failure() {
     let admin = Admin::new(env::shared(), "lines-refused");
     send(&admin, &["good", "bad", "better"]);
     let program = "import os, sys
@@ -67,7 +67,7 @@ for line in sys.stdin: print('\\x15no such film' if 'bad' in line else os.getpid
 }
 
 #[test]
-fn a_command_that_ends_fails_the_task_that_it_did_not_answer() {
+fn a_command_that_exits_fails_its_unanswered_task() {
     let admin = Admin::new(env::shared(), "lines-ended");
     let all: Vec<String> = (0..200).map(|number| number.to_string()).collect();
     let all: Vec<&str> = all.iter().map(String::as_str).collect();
@@ -87,7 +87,7 @@ for line in sys.stdin:
 }
 
 #[test]
-fn bodies_and_answers_with_newlines_end_with_nul() {
+fn null_delimiters_allow_newlines_in_bodies_and_replies() {
     let broker = env::shared();
     let admin = Admin::new(broker, "lines-null");
     let body = Scratch::file("body", b"one\ntwo");
@@ -162,7 +162,7 @@ for line in sys.stdin:
 }
 
 #[test]
-fn a_command_that_ends_well_when_it_is_stopped_is_not_started_again() {
+fn a_terminated_command_that_exits_with_0_is_not_restarted() {
     let admin = Admin::new(env::shared(), "lines-stopped");
     let begun = Scratch::path("begun");
     let program = format!(

@@ -1,11 +1,11 @@
-//! Where a worker serves, and where it cannot.
+//! Listen addresses for `--metrics`.
 
 use crate::env::watch::get_from_file;
 use crate::env::{self, Admin, Ended, Scratch, command, spawn};
 use std::net::TcpListener;
 use std::path::Path;
 
-/// A worker that must not come to work.
+/// Runs a worker that is expected to fail to listen on `address`.
 fn refused(address: &str) -> Ended {
     let mut worker = command("worker");
     worker.args(["-u", &env::shared().url, "-q", "it-never-declared"]);
@@ -27,7 +27,7 @@ fn a_unix_socket_is_served_and_removed() {
 }
 
 #[test]
-fn an_address_that_cannot_be_used_is_told_at_the_start() {
+fn an_unusable_address_is_reported_at_startup() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
     let expected = format!("cannot listen on {taken} (--metrics): Address already in use");
@@ -35,7 +35,7 @@ fn an_address_that_cannot_be_used_is_told_at_the_start() {
     refused("/nowhere/metrics.sock")
         .expect(78)
         .says("No such file");
-    // An address of documentation, which no machine has.
+    // This address is reserved for documentation, so no host has it.
     let foreign = "192.0.2.1:9090";
     refused(foreign).expect(78).says(foreign);
 }

@@ -1,4 +1,4 @@
-//! Clients that mean no good, and what the others notice of them.
+//! Misbehaving HTTP clients and their effect on other clients.
 
 use super::ANY_PORT;
 use crate::env::watch::{ask, counts, get, served_at};
@@ -17,7 +17,7 @@ fn served(at: [&str; 2]) -> (Admin, Running, String) {
 }
 
 #[test]
-fn what_is_not_served_is_refused() {
+fn unsupported_requests_get_http_errors() {
     let (_admin, worker, address) = served(["--metrics", "[::1]:0"]);
     assert_eq!(get(&address, "/").status, 404);
     assert_eq!(get(&address, "/metrics/x").status, 404);
@@ -41,7 +41,7 @@ fn what_is_not_served_is_refused() {
 }
 
 #[test]
-fn a_request_without_end_is_cut_off() {
+fn an_endless_request_is_cut_off() {
     let (_admin, worker, address) = served(ANY_PORT);
     let mut socket = TcpStream::connect(&address).unwrap();
     let reader = socket.try_clone().unwrap();
@@ -57,15 +57,15 @@ fn a_request_without_end_is_cut_off() {
     let mut answered = Vec::new();
     let _ = { reader }.read_to_end(&mut answered);
     assert!(answered.starts_with(b"HTTP/1.1 431"), "{answered:?}");
-    // What the kernel holds besides was never read.
+    // The bound allows for data that the kernel buffered but the worker never read.
     assert!(writer.join().unwrap() < 16 * 1024 * 1024);
     worker.stopped().expect(0);
 }
 
 #[test]
-fn slow_clients_hold_up_neither_probes_nor_tasks() {
+fn slow_clients_block_neither_probes_nor_tasks() {
     let (admin, worker, address) = served(ANY_PORT);
-    // More than there are places, each in the middle of its request.
+    // Opens more connections than the server allows, each with an incomplete request.
     let slow: Vec<TcpStream> = (0..100)
         .map(|_| {
             let mut socket = TcpStream::connect(&address).unwrap();
@@ -80,11 +80,11 @@ fn slow_clients_hold_up_neither_probes_nor_tasks() {
     env::new_task(env::shared(), &admin.queue, &["x"]).expect(0);
     let outcome = ",outcome=\"done\"";
     counts(&address, &admin.queue, "tasks_total", outcome, 1.0);
-    // All of them lose their place in the end, without an answer.
+    // The server eventually closes every slow connection without a response.
     for mut socket in slow {
         socket.set_read_timeout(Some(env::DEADLINE)).unwrap();
         let mut byte = [0];
-        // Closed or reset, but not timed out.
+        // The read must end with EOF or a reset, not a timeout.
         let ended = socket.read(&mut byte);
         let is_over = match ended {
             Ok(count) => count == 0,

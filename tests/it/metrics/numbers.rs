@@ -1,10 +1,10 @@
-//! The numbers, compared with what has happened.
+//! Metric values after known workloads.
 
 use super::ANY_PORT;
 use crate::env::watch::{counts, get, numbers, served_at};
 use crate::env::{self, Admin, Gate, new_task};
 
-/// Runs a task per body through a shell, whose script is the body.
+/// Starts a worker that runs each body as a shell script. Also returns its metrics address.
 fn worker(queue: &str, options: &[&str]) -> (env::Running, String) {
     let all = [&ANY_PORT[..], options].concat();
     let words = env::words(&["sh", "-c", "eval \"$1\"", "sh", "{}"]);
@@ -41,7 +41,7 @@ fn each_outcome_is_counted_once() {
     counts("retries_total", "", 3.0);
     counts("task_duration_seconds_count", "", 7.0);
     counts("task_duration_seconds_bucket", ",le=\"0.25\"", 5.0);
-    // First attempts alone.
+    // The wait time is recorded only for first attempts.
     counts("task_wait_seconds_count", "", 4.0);
     counts("tasks_running", "", 0.0);
     let series = format!("task_worker_last_outcome_timestamp_seconds{{queue=\"{queue}\"}}");
@@ -57,19 +57,19 @@ fn each_outcome_is_counted_once() {
     ] {
         assert!(page.body.contains(line), "{page:?}");
     }
-    // Nothing of a task is told.
+    // Metrics expose neither task bodies nor IDs.
     assert!(!page.body.contains("secret"), "{page:?}");
     worker.stopped().expect(0);
 }
 
 #[test]
-fn what_is_dropped_prefetched_or_delivered_again_is_counted() {
+fn dropped_prefetched_and_redelivered_tasks_are_counted() {
     let broker = env::shared();
     let admin = Admin::new(broker, "prefetched");
     let queue = &admin.queue;
     admin.declare();
     admin.publish(&["x", "x", "x"]);
-    // The broker marks one as delivered.
+    // The nack marks one task as redelivered.
     admin.nack();
     let gate = Gate::new();
     let options = [&ANY_PORT[..], &["--prefetch", "3", "--on-failure", "drop"]].concat();
@@ -79,7 +79,7 @@ fn what_is_dropped_prefetched_or_delivered_again_is_counted() {
     counts("redeliveries_total", "", 1.0);
     counts("tasks_running", "", 1.0);
     counts("tasks_prefetched", "", 2.0);
-    // These tasks do not say when they were sent.
+    // Tasks without a timestamp have no wait time.
     counts("task_wait_seconds_count", "", 0.0);
     gate.open();
     counts("tasks_total", ",outcome=\"dropped\"", 3.0);

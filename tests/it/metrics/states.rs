@@ -1,11 +1,11 @@
-//! What the probes say of each state of a worker.
+//! Health probes in each worker state.
 
 use super::ANY_PORT;
 use crate::env::watch::{self, becomes, get, served_at};
 use crate::env::{self, Admin, Gate, Proxy, spawn};
 use rustix::process::Signal;
 
-/// Whatever the broker does, the worker lives.
+/// Asserts that the liveness probe passes, which must not depend on the broker.
 #[track_caller]
 fn lives(address: &str) {
     let answer = get(address, "/livez");
@@ -56,7 +56,7 @@ fn probes_follow_the_connection_and_the_drain() {
     worker.event("received");
     counts("tasks_running", 1.0);
     counts("slots", 2.0);
-    // A drain shows before the broker answers.
+    // The probe reports draining before the broker replies to the consumer's cancellation.
     proxy.stall();
     worker.signal(Signal::TERM);
     becomes(&address, 503, "draining, 1 running task");

@@ -1,6 +1,6 @@
-//! Users who may do only what a command needs, as the table in docs/permissions.md tells. Each permission is needed:
-//! without it the command ends with 77, and says so. A result that a worker may not deliver is an
-//! exception: its task is done all the same.
+//! Verifies that the permissions in docs/permissions.md are sufficient and minimal. Without any one
+//! of them, the command explains the refusal and exits with 77. The exception is a result that a
+//! worker may not publish: its task still completes.
 
 mod sending;
 mod steering;
@@ -18,12 +18,12 @@ struct Permissions {
 }
 
 impl Permissions {
-    /// What the table in docs/permissions.md says that this command needs on this queue.
+    /// The permissions that docs/permissions.md lists for `command` on `queue`.
     fn of(command: &str, queue: &str) -> Self {
         let page = std::fs::read_to_string(env::root().join("docs/permissions.md")).unwrap();
         let begin = format!("| `{command}`");
         let row = page.lines().find(|line| line.starts_with(&begin)).unwrap();
-        // A bar in a table is escaped, and the test's queues have no dot in their names.
+        // Markdown tables escape `|`. Test queue names contain no dots, so they need no escaping.
         let row = row.replace("\\|", "\0").replace('Q', queue);
         let cells =
             row.split('|')
@@ -41,7 +41,7 @@ impl Permissions {
         }
     }
 
-    /// The same without each of them in turn.
+    /// Every variant of these permissions that lacks exactly one.
     fn with_one_less(&self) -> Vec<Self> {
         let mut less = vec![self.clone(), self.clone(), self.clone()];
         let nothing = "^$";
@@ -62,7 +62,7 @@ impl Permissions {
     }
 }
 
-/// Users of the broker's, by their permissions.
+/// Temporary broker users, keyed by their permissions.
 struct Users<'a> {
     broker: &'a Broker,
     names: BTreeMap<(String, String, String), String>,
@@ -91,7 +91,7 @@ impl<'a> Users<'a> {
         spawn(command).ended()
     }
 
-    /// The command does its work with these permissions, and not with one less.
+    /// Asserts that the command succeeds with `permissions` and fails without any one of them.
     fn expect_just_enough(&self, permissions: &Permissions, queue: &str, words: &[&str]) -> Ended {
         for less in permissions.with_one_less() {
             let refused = self.run(&less, queue, words);

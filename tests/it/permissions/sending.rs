@@ -1,4 +1,4 @@
-//! Users who send.
+//! Permissions for sending tasks.
 
 use super::{Permissions, Users};
 use crate::env::{self, Admin};
@@ -17,7 +17,7 @@ fn sending() {
 }
 
 #[test]
-fn sending_for_later() {
+fn sending_with_a_delay() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let (queue, delay) = (
@@ -30,7 +30,7 @@ fn sending_for_later() {
     let later = ["new_task", "--delay", "10m", "x"];
     let in_any_case = ["new_task", "--no-declare", "--delay", "10m", "x"];
     let refused = users.run(&sends, queue, &in_any_case).expect(73);
-    // Either is missing, and the broker is asked for both at once.
+    // Both queues are missing and are checked concurrently, so the error may name either.
     refused.says(&format!("no queue '{queue}"));
     admin.declare();
     let refused = users.run(&sends, queue, &in_any_case).expect(73);
@@ -45,7 +45,7 @@ fn sending_for_later() {
 }
 
 #[test]
-fn asking_and_answering() {
+fn requesting_and_publishing_results() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let queue = admin.queue.as_str();
@@ -63,7 +63,7 @@ fn asking_and_answering() {
     ];
     let words = [&words[..], &["--max-redeliveries", "0", "--", "cat"]].concat();
     let [no_write, no_read]: [Permissions; 2] = answers.with_one_less().try_into().ok().unwrap();
-    // The task is done, whether or not anybody hears of it.
+    // The task completes even though its result cannot be published.
     let unheard = admin.ask("x");
     users
         .run(&no_write, queue, &words)

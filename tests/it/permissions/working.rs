@@ -1,4 +1,4 @@
-//! Users who work.
+//! Permissions for workers and administration.
 
 use super::{Permissions, Users};
 use crate::env::{self, Admin, Version, spawn};
@@ -33,7 +33,7 @@ fn working() {
 }
 
 #[test]
-fn failing_and_looking_after_it() {
+fn retrying_listing_and_replaying() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let queue = admin.queue.as_str();
@@ -68,7 +68,7 @@ fn failing_and_looking_after_it() {
         [&begin[..], options, &["--", "false"]].concat()
     };
 
-    // Nothing is there yet, and nothing may be made.
+    // The delay and dead-letter queues are missing, and the worker may not declare them.
     let refused = users
         .run(&works, queue, &fails(&["--no-declare"]))
         .expect(73);
@@ -85,7 +85,7 @@ fn failing_and_looking_after_it() {
     users.expect_just_enough(&replays, queue, &["worker", "--replay-dead"]);
     assert_eq!(admin.ready(), 1);
 
-    // Now the queues are there.
+    // The queues exist now, so `--no-declare` works.
     users.expect_just_enough(&works, queue, &fails(&["--no-declare"]));
     assert_eq!(admin.ready_in(&dead), 1);
     let replay = ["worker", "--replay-dead", "--no-declare"];
@@ -95,7 +95,7 @@ fn failing_and_looking_after_it() {
 }
 
 #[test]
-fn taking_tasks_back() {
+fn cancelling_and_emptying() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let queue = admin.queue.as_str();
@@ -110,7 +110,7 @@ fn taking_tasks_back() {
 }
 
 #[test]
-fn the_refusal_of_a_dead_letter_queue_gives_the_task_back() {
+fn a_forbidden_dead_letter_queue_requeues_the_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let queue = admin.queue.as_str();
@@ -136,7 +136,7 @@ fn a_user_who_may_not_publish_can_still_work() {
     let user = env::unique("reader");
     broker.ctl(&["-q", "add_user", &user, "pw"]);
     broker.ctl(&["-q", "set_permissions", &user, "^$", "^$", ".*"]);
-    // Taken and given back once, so that its return is to be counted.
+    // Killing a worker causes a redelivery, which the next worker tries to count.
     let mut doomed = env::worker(broker, &admin.queue, &["--", "sleep", "60"]);
     doomed.event("received");
     doomed.kill();
