@@ -3,7 +3,7 @@
 use crate::env::{self, Admin, Broker, Gate, Kind, Proxy, Version, left_out};
 
 #[test]
-fn lesson_8_the_brokers_death_loses_nothing() {
+fn lesson_8_a_broker_crash_loses_nothing() {
     let broker = Broker::private("", "");
     let queue = env::unique("death");
     let gate = Gate::new();
@@ -14,24 +14,24 @@ fn lesson_8_the_brokers_death_loses_nothing() {
     worker.event_of("received", "1");
     broker.script("kill");
     worker.event("disconnected");
-    // A producer that comes while there is no broker waits for it.
+    // A producer that starts during the outage waits for the broker.
     let mut command = env::on("new_task", &broker.url, &queue);
     command.args(["--retry-for", "1m", "6"]);
     let mut producer = env::spawn(command);
     producer.message("retrying");
-    // The running task goes on meanwhile.
+    // The running task continues during the outage.
     gate.open();
     worker.event_of("done", "1");
     worker.message("cannot be acknowledged");
     broker.script("start");
     producer.ended().expect(0);
     worker.event("reconnected");
-    // Done once, and acknowledged when it came back.
+    // The finished task's redelivery is acknowledged without running again.
     assert_eq!(worker.event("skipped")["body"], "1");
     let mut bodies: Vec<String> = (0..5)
         .map(|_| worker.event("done")["body"].as_str().unwrap().to_owned())
         .collect();
-    // A broker that was killed may mark any task as redelivered, which costs it its place.
+    // After a crash the broker may flag any task as redelivered, which changes the order.
     bodies.sort();
     assert_eq!(bodies, ["2", "3", "4", "5", "6"]);
     worker.stopped().expect(0);
@@ -39,7 +39,7 @@ fn lesson_8_the_brokers_death_loses_nothing() {
 }
 
 #[test]
-fn a_frozen_broker_is_given_up_and_used_again() {
+fn clients_detect_a_frozen_broker_and_the_worker_reconnects() {
     let broker = Broker::private("", "");
     let queue = env::unique("frozen");
     let options = ["--heartbeat", "1s", "--connect-timeout", "500ms"];
@@ -73,7 +73,7 @@ fn a_frozen_broker_is_given_up_and_used_again() {
 }
 
 #[test]
-fn a_task_goes_on_when_the_broker_stops_waiting_for_its_acknowledgement() {
+fn a_task_keeps_running_after_the_consumer_timeout() {
     let broker = Broker::private(
         "consumer_timeout = 1500\n",
         "[{rabbit, [{channel_tick_interval, 500}]}].\n",
@@ -93,7 +93,7 @@ fn a_task_goes_on_when_the_broker_stops_waiting_for_its_acknowledgement() {
     }
     gate.open();
     worker.event("done");
-    // The acknowledgement may have missed its connection. Then it goes out with the next one.
+    // An acknowledgement lost with its connection is sent again on the next connection.
     admin.wait_for_unsettled(&broker, 0);
     let ended = worker.stopped().expect(0);
     assert_eq!(ended.bodies("received"), ["long"]);
@@ -113,7 +113,7 @@ fn a_deleted_queue_is_declared_again() {
 }
 
 #[test]
-fn a_deleted_queue_that_may_not_be_declared_ends_the_worker() {
+fn a_deleted_queue_stops_a_worker_with_no_declare() {
     let broker = env::shared();
     let admin = Admin::new(broker, "deleted");
     admin.declare();
@@ -124,7 +124,7 @@ fn a_deleted_queue_that_may_not_be_declared_ends_the_worker() {
 }
 
 #[test]
-fn a_worker_goes_to_another_node_when_it_has_lost_its_own() {
+fn a_worker_fails_over_to_another_node() {
     let broker = env::shared();
     let admin = Admin::new(broker, "nodes");
     let nodes = [Proxy::start(&broker.url), Proxy::start(&broker.url)];
@@ -136,7 +136,7 @@ fn a_worker_goes_to_another_node_when_it_has_lost_its_own() {
     worker.event("waiting");
     env::new_task(broker, &admin.queue, &["1"]).expect(0);
     worker.event("retried");
-    // Tasks come over the first connection, retries go out over the second.
+    // The worker has one connection for consuming and one for publishing retries.
     assert_eq!(nodes.each_ref().map(Proxy::connections), [2, 0]);
     nodes[0].cut();
     let node = worker.event("reconnected")["broker"].to_string();
@@ -148,9 +148,9 @@ fn a_worker_goes_to_another_node_when_it_has_lost_its_own() {
     admin.delete_queue(&format!("{}.delay.3600000", admin.queue));
 }
 
-/// RabbitMQ says 404 of a classic queue whose node restarts, as of one that has crashed.
+/// RabbitMQ replies with 404 both for a crashed classic queue and for one whose node is restarting.
 #[test]
-fn a_queue_that_cannot_be_used_for_now_is_waited_for() {
+fn commands_wait_for_a_temporarily_unavailable_queue() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "crashed", Kind::Plain);
     let set_state = |state: &str| {

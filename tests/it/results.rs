@@ -55,7 +55,7 @@ fn results_are_collected_in_order_over_two_sends() {
 }
 
 #[test]
-fn outputs_come_back_as_files() {
+fn output_dir_stores_results_as_files() {
     let broker = env::shared();
     let admin = Admin::new(broker, "files");
     let script =
@@ -73,7 +73,7 @@ fn outputs_come_back_as_files() {
     ended.says("(`2`) was dropped");
     send(broker, &admin.queue, "3\n", "files");
     collect(broker, &admin.queue, &[&["files"], &into[..]].concat()).expect(0);
-    // It is the first of its own list.
+    // Task `3` is number 1 of its own list, so it overwrites the file `1`.
     assert_eq!(read("1").unwrap(), b"r\x003");
     assert_eq!(read("2").unwrap(), b"r\x002");
     assert_eq!(read("2.err").unwrap(), b"bad\n");
@@ -81,9 +81,9 @@ fn outputs_come_back_as_files() {
     std::fs::remove_dir_all(directory.as_str()).unwrap();
 }
 
-/// The queue holds both results when they are collected.
+/// The result queue holds both the failure and the later success.
 #[test]
-fn of_a_dead_letter_that_was_replayed_the_last_result_counts() {
+fn the_last_result_of_a_replayed_dead_letter_counts() {
     let broker = env::shared();
     let admin = Admin::new(broker, "replayed");
     let work = |script: &str| {
@@ -107,7 +107,7 @@ fn of_a_dead_letter_that_was_replayed_the_last_result_counts() {
 }
 
 #[test]
-fn an_interrupted_collector_goes_on_where_it_was() {
+fn an_interrupted_collector_resumes() {
     let broker = env::shared();
     let admin = Admin::new(broker, "pieces");
     for part in ["1\n2\n3\n", "4\n5\n6\n7\n8\n9\n"] {
@@ -148,9 +148,9 @@ fn an_interrupted_collector_goes_on_where_it_was() {
     assert!(columns.eq(env::numbered(9).lines().map(|number| [Some(number); 2])));
 }
 
-/// The first result is printed, the second one is not, and the third one waits for its turn.
+/// The first result is printed, printing the second fails, and the third is still buffered.
 #[test]
-fn what_could_not_be_printed_is_still_to_be_collected() {
+fn unprinted_results_can_be_collected_later() {
     let broker = env::shared();
     let admin = Admin::new(broker, "unprinted");
     let file = Scratch::file("list", "1\n2\n3\n");
@@ -160,7 +160,7 @@ fn what_could_not_be_printed_is_still_to_be_collected() {
     let words = env::words(&["sh", "-c", script, gate.path()]);
     let mut worker = worker_with(broker, &admin.queue, &["-j", "3"], &words);
     let output = Scratch::path("output");
-    // As on a full disk.
+    // The file size limit simulates a full disk.
     let limited = "trap '' XFSZ; ulimit -f 1; exec \"$0\" \"$@\" -k --wait >\"$OUTPUT\"";
     let mut command = std::process::Command::new("sh");
     command.env("OUTPUT", output.as_str());
@@ -178,9 +178,9 @@ fn what_could_not_be_printed_is_still_to_be_collected() {
     assert_eq!(ended.stdout.trim_start(), "2\n3\n");
 }
 
-/// What others put into these queues hurts nobody.
+/// Other clients may publish anything to the result queue and its state queue.
 #[test]
-fn garbage_is_removed_and_told() {
+fn invalid_messages_are_removed_and_reported() {
     let broker = env::shared();
     let admin = Admin::new(broker, "garbage");
     send(broker, &admin.queue, "1\n", "g");
@@ -193,9 +193,9 @@ fn garbage_is_removed_and_told() {
     ended.says("a message that is no result was removed");
 }
 
-/// A reader that is slow holds up the broker, and fills no memory.
+/// Backpressure keeps unread results in the broker.
 #[test]
-fn a_slow_reader_does_not_fill_the_memory() {
+fn memory_stays_bounded_with_a_slow_reader() {
     const BYTES: usize = 100_000;
     let broker = env::shared();
     let admin = Admin::new(broker, "slow-reader");
@@ -210,7 +210,7 @@ fn a_slow_reader_does_not_fill_the_memory() {
     worker_with(broker, &admin.queue, &options, &words)
         .ended()
         .expect(0);
-    // All are done, and nobody has read yet.
+    // All tasks are done, and no output has been read yet.
     let status = std::fs::read_to_string(format!("/proc/{}/status", waiting.id())).unwrap();
     let peak = status
         .lines()

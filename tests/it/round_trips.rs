@@ -1,15 +1,14 @@
-//! How often a send goes back and forth, counted by a link that is slow on purpose.
+//! The number of network round trips per send, counted by a proxy that adds latency.
 
 use crate::env::{self, Admin, Kind, LongWay, Version};
 use std::time::{Duration, Instant};
 
-/// TCP, three for the handshake, publish and confirm, the connection's close. The channel is opened
-/// together with the connection, the switch to confirms and the declaration wait for no answer, and
-/// the channel is closed by closing the connection.
+/// One round trip for TCP, three for the AMQP handshake, one for publish and confirm, and one to
+/// close. `channel.open` is pipelined with the handshake, `confirm.select` and the declaration use
+/// `nowait`, and the channel closes with the connection.
 const FEWEST: u32 = 6;
 
-/// What it takes besides where the queue is not there: another channel, the declaration, and the
-/// question what type of queue it made.
+/// The extra round trips for a missing queue: a new channel, the declaration and the type check.
 const FOR_A_NEW_QUEUE: u32 = 3;
 
 #[test]
@@ -24,9 +23,9 @@ fn a_single_send_makes_six_round_trips() {
     env::spawn(command).ended().expect(0);
     let took = began.elapsed();
     admin.wait_for_ready(1);
-    // The one of TCP itself is not seen by the link.
+    // The proxy does not see the TCP handshake.
     assert_eq!(way.round_trips() + 1, FEWEST);
-    // It cannot be faster than its round trips, or the link counts too many.
+    // A shorter elapsed time would mean that the proxy overcounts.
     assert!(took >= each_way * 2 * (FEWEST - 1), "{took:?}");
 
     let fresh = Admin::new(broker, "trips");
@@ -37,7 +36,7 @@ fn a_single_send_makes_six_round_trips() {
     let more = way.round_trips() + 1 - FEWEST;
     let is_made_durable = u32::from(broker.version() < Version(4, 3, 0));
     let expected = FOR_A_NEW_QUEUE + is_made_durable;
-    // The refusal comes behind the channel's opening. Where the client speaks in between, the link
-    // counts them as two answers.
+    // The refusal follows `channel.open-ok`. If the client writes between the two, the proxy counts
+    // two round trips.
     assert!((expected..=expected + 1).contains(&more), "{more}");
 }

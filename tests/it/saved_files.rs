@@ -1,4 +1,4 @@
-//! Files as people save them: with marks, other line ends, other encodings.
+//! Input files with byte order marks, other line endings or other encodings.
 
 use crate::env::{self, Admin, Ended, Scratch};
 
@@ -9,7 +9,7 @@ fn send(admin: &Admin, list: &[u8], options: &[&str]) -> Ended {
 }
 
 #[test]
-fn a_list_is_read_as_it_was_meant_or_the_cause_is_named() {
+fn list_encodings_are_handled_or_diagnosed() {
     let admin = Admin::new(env::shared(), "saved");
     admin.declare();
     let mark = "\u{feff}photo.jpg\r\nb.jpg\r\n";
@@ -42,7 +42,7 @@ fn a_list_is_read_as_it_was_meant_or_the_cause_is_named() {
 }
 
 #[test]
-fn what_was_not_sent_is_kept_without_a_mark() {
+fn the_unsent_file_omits_the_byte_order_mark() {
     let list = "\u{feff}a\r\nb\n";
     let (file, unsent) = (Scratch::file("list", list), Scratch::path("unsent"));
     let mut command = env::command("new_task");
@@ -53,7 +53,7 @@ fn what_was_not_sent_is_kept_without_a_mark() {
 }
 
 #[test]
-fn a_password_file_is_read_as_it_was_meant_or_the_cause_is_named() {
+fn password_file_encodings_are_handled_or_diagnosed() {
     let broker = env::shared();
     let queue = env::unique("password");
     let try_with = |password: &[u8]| {

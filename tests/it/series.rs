@@ -1,18 +1,18 @@
-//! Where RabbitMQ's series differ: priorities and counts of quorum queues, and what delays returned
-//! tasks.
+//! Differences between RabbitMQ versions in quorum queues: priorities, delivery limits and delayed
+//! retry.
 
 use crate::env::{self, Admin, Broker, Gate, Kind, Version};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// A policy for one queue, which goes with it.
+/// A policy for one queue, cleared on drop.
 struct Policy<'a> {
     broker: &'a Broker,
     queue: &'a str,
 }
 
 impl<'a> Policy<'a> {
-    /// Sets it, and waits until the queue obeys. `definition` is JSON.
+    /// Sets the policy and waits until it applies. `definition` is JSON.
     fn set(broker: &'a Broker, queue: &'a str, definition: &str) -> Self {
         let pattern = format!("^{queue}$");
         let command = ["set_policy", "--apply-to", "queues", queue, &pattern];
@@ -46,24 +46,24 @@ fn priorities_of_quorum_queues() {
         };
         env::new_task(broker, &admin.queue, words).expect(0);
     }
-    // It need not know the type.
+    // The worker does not need to know the queue type.
     let options = ["--no-declare", "--dot", "0s", "--exit-when-empty"];
     let done = env::worker(broker, &admin.queue, &options).ended();
     let expected = if version < Version(4, 0, 0) {
-        // None: tasks come as they were sent.
+        // Priorities are ignored, so tasks arrive in publish order.
         ["none", "1", "5", "9", "4", "31", "200"]
     } else if version < Version(4, 3, 0) {
-        // Two: those above 4 are high, and two of them come for each of the others.
+        // Two levels: priorities above 4 are high, and are delivered at a ratio of two to one.
         ["5", "9", "none", "31", "200", "1", "4"]
     } else {
-        // 32: a task without one has 4, so 1 is less than none; what is above 31 counts as 31.
+        // 32 levels: the default is 4, which outranks 1, and priorities above 31 count as 31.
         ["31", "200", "9", "5", "none", "4", "1"]
     };
     assert_eq!(done.expect(0).bodies("done"), expected, "{version}");
 }
 
-/// Beyond its limit a quorum queue discards a task, by default from RabbitMQ 4.0 on. Our count is
-/// kept by copies, which the queue takes for new tasks.
+/// A quorum queue drops a task at its delivery limit, which is on by default since RabbitMQ 4.0.
+/// Workers count redeliveries in copies, which the queue treats as new messages.
 #[test]
 fn the_queues_own_delivery_limit_discards_nothing() {
     let broker = env::shared();
@@ -85,19 +85,19 @@ fn the_queues_own_delivery_limit_discards_nothing() {
 }
 
 #[test]
-fn a_policy_of_delayed_retry_holds_returned_tasks_back() {
+fn a_delayed_retry_policy_delays_requeued_tasks() {
     let broker = env::shared();
     let version = broker.version();
     if version < Version(4, 3, 0) {
         env::left_out(version, "there is no delayed retry before 4.3");
         return;
     }
-    // The second one is for a machine that is too busy to look in time.
+    // The longer delay is a fallback for heavily loaded machines.
     let in_time = [4, 20].map(Duration::from_secs).into_iter();
     assert!({ in_time }.any(|held| drain_ends_while_a_task_is_held_back(broker, held)));
 }
 
-/// False if the task came back before there was a look at the queue without it.
+/// Returns false if the delay expired before the queue could be observed without the task.
 fn drain_ends_while_a_task_is_held_back(broker: &Broker, held: Duration) -> bool {
     let admin = Admin::with_queue(broker, "held-back", Kind::Quorum);
     let (queue, milliseconds) = (admin.queue.as_str(), held.as_millis());
@@ -110,7 +110,8 @@ fn drain_ends_while_a_task_is_held_back(broker: &Broker, held: Duration) -> bool
     let mut first = env::worker_with(broker, queue, &[], &gate.before("true"));
     first.event("received");
 
-    // The second signal gives the task back. It is not ready then, so a drain ends without it.
+    // The second signal requeues the task. While it is delayed, `--exit-when-empty` does not see
+    // it.
     let returned = Instant::now();
     first.signal(Signal::TERM);
     first.event("draining");
@@ -124,7 +125,7 @@ fn drain_ends_while_a_task_is_held_back(broker: &Broker, held: Duration) -> bool
     }
     assert!(drained.is_empty(), "{drained:?}");
 
-    // It comes when its time is over, counted like any other that came back.
+    // After the delay the task arrives as a normal redelivery.
     let one = ["--max-tasks", "1"];
     let mut second = env::worker_with(broker, queue, &one, &gate.before("true"));
     assert_eq!(second.event("received")["redelivered"], true);

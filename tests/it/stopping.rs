@@ -3,7 +3,7 @@
 use crate::env::{self, Admin, Gate};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// A worker in the middle of a task that takes `dot`, with a second task waiting.
+/// Starts a worker and waits until it runs a one-dot task, with a second task queued.
 fn in_mid_task(name: &str, options: &[&str]) -> (Admin, env::Running) {
     let broker = env::shared();
     let admin = Admin::new(broker, name);
@@ -27,7 +27,7 @@ fn lesson_7_the_first_ctrl_c_finishes_the_task() {
 }
 
 #[test]
-fn nohup_keeps_a_worker_when_its_terminal_goes() {
+fn a_worker_under_nohup_ignores_sighup() {
     let broker = env::shared();
     let admin = Admin::new(broker, "nohup");
     env::new_task(broker, &admin.queue, &["first"]).expect(0);
@@ -49,14 +49,14 @@ fn nohup_keeps_a_worker_when_its_terminal_goes() {
     worker.signal(Signal::TERM);
     let ended = worker.ended().expect(0);
     assert_eq!(ended.events("stopped")[0]["reason"], "signal");
-    // Without it, the terminal's end stops a worker.
+    // Without nohup, SIGHUP stops the worker.
     let worker = env::worker(broker, &admin.queue, &[]);
     worker.signal(Signal::HUP);
     worker.ended().expect(0);
 }
 
 #[test]
-fn lesson_7_the_second_ctrl_c_gives_the_task_back() {
+fn lesson_7_the_second_ctrl_c_requeues_the_task() {
     let (admin, mut worker) = in_mid_task("second", &["--dot", "60s"]);
     worker.signal(Signal::INT);
     worker.message("Ctrl+C again");
@@ -85,7 +85,7 @@ fn grace_bounds_the_wait_for_running_tasks() {
 }
 
 #[test]
-fn max_tasks_takes_no_more_than_it_says() {
+fn max_tasks_consumes_no_extra_tasks() {
     let broker = env::shared();
     for options in [["-j", "1"], ["-j", "2"], ["-p", "0"]] {
         let admin = Admin::new(broker, "max");
@@ -108,9 +108,9 @@ fn max_tasks_takes_no_more_than_it_says() {
     }
 }
 
-/// `worker … | tee log`, and Ctrl+C for both.
+/// Ctrl+C on `worker … | tee log` signals both processes.
 #[test]
-fn a_reader_that_ends_with_the_worker_undoes_no_finished_task() {
+fn a_reader_that_exits_with_the_worker_requeues_no_finished_task() {
     let broker = env::shared();
     for (slots, left) in [(1, &["2"][..]), (2, &[])] {
         let admin = Admin::new(broker, "reader");
@@ -118,7 +118,7 @@ fn a_reader_that_ends_with_the_worker_undoes_no_finished_task() {
         admin.publish(&["1", "2"]);
         let gate = Gate::new();
         let worker = env!("CARGO_BIN_EXE_worker");
-        // The reader goes first, as it has less to do.
+        // The reader exits first, because it has no tasks to finish.
         let script = format!(
             "('{worker}' -u {} -q {} -j {slots} -- \"$@\" & echo pid $! >&2; wait $!) |
              (read -r waiting; {} exec <&-; echo nobody reads it >&2)",
@@ -142,7 +142,7 @@ fn a_reader_that_ends_with_the_worker_undoes_no_finished_task() {
 }
 
 #[test]
-fn looking_at_a_broker_that_is_away_can_be_stopped() {
+fn admin_commands_can_be_interrupted_while_connecting() {
     for what in ["--status", "--list-dead", "--replay-dead"] {
         let mut command = env::command("worker");
         command.args(["-u", "amqp://localhost:1", what]);

@@ -1,9 +1,9 @@
-//! Lines of output behind their task (`--tag`).
+//! Prefixing output lines with their task (`--tag`).
 
 use crate::env::{self, Admin, Scratch, asking, sh, worker_with};
 
 #[test]
-fn each_line_stands_behind_its_task() {
+fn each_line_is_prefixed_with_its_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "tag");
     let script = "cat >/dev/null; printf 'one\\n\\ntwo'; printf 'oops\\nagain' >&2";

@@ -1,4 +1,4 @@
-//! What is sent and how it is shown: bodies, properties, JSON events.
+//! Task bodies, properties and JSON events.
 
 use crate::env::{self, Admin, spawn};
 use std::ffi::OsStr;
@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::os::unix::ffi::OsStrExt as _;
 
 #[test]
-fn properties_arrive_as_they_were_given() {
+fn properties_arrive_unchanged() {
     let broker = env::shared();
     let admin = Admin::new(broker, "properties");
     let arguments = [
@@ -42,7 +42,7 @@ fn properties_arrive_as_they_were_given() {
 }
 
 #[test]
-fn bodies_may_be_any_bytes_from_none_to_many() {
+fn empty_binary_and_large_bodies_arrive_unchanged() {
     let broker = env::shared();
     let admin = Admin::new(broker, "bytes");
     let path = std::env::temp_dir().join(env::unique("body"));
@@ -72,7 +72,7 @@ fn bodies_may_be_any_bytes_from_none_to_many() {
 }
 
 #[test]
-fn json_events_bear_the_exact_body() {
+fn json_events_carry_the_exact_body() {
     let broker = env::shared();
     let admin = Admin::new(broker, "json");
     let sent = env::new_task(broker, &admin.queue, &["--log-format", "json", "a\tb"]).expect(0);
@@ -104,7 +104,7 @@ fn json_events_bear_the_exact_body() {
 }
 
 #[test]
-fn quiet_leaves_errors_alone() {
+fn quiet_prints_only_errors() {
     let broker = env::shared();
     let admin = Admin::new(broker, "quiet");
     let ended = env::new_task(broker, &admin.queue, &["--quiet", "x"]).expect(0);

@@ -1,4 +1,4 @@
-//! What a person sees who sits in front of it.
+//! Terminal output: slot rows, progress bars and notes.
 
 use crate::env::{self, Admin, Broker, Kind, Terminal, command};
 
@@ -18,7 +18,7 @@ fn worker(queue: &str, arguments: &[&str], columns: u16, rows: u16) -> Terminal 
 #[test]
 fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
     let admin = Admin::with_queue(env::shared(), "rows", Kind::Plain);
-    // More dots than anybody waits for.
+    // A thousand dots keep the task running for the whole test.
     let long = "one ".to_owned() + &".".repeat(1000);
     admin.publish(&[
         &long,
@@ -38,7 +38,7 @@ fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
     assert_eq!(rows[at + 2], status, "{screen}");
     terminal.interrupt();
     terminal.shows("stopping after 2 running tasks; Ctrl+C again returns them to the queue");
-    // Closer together they would count as one.
+    // Two signals in quick succession would count as one.
     terminal.shows("held 0");
     std::thread::sleep(std::time::Duration::from_millis(150));
     terminal.interrupt();
@@ -52,7 +52,7 @@ fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
 }
 
 #[test]
-fn a_worker_without_a_broker_shows_that_it_tries() {
+fn a_disconnected_worker_shows_its_connection_attempts() {
     let mut command = command("worker");
     command.args(["-u", "amqp://localhost:1", "--", "true"]);
     let mut terminal = Terminal::run(&command, 80, 24);
@@ -64,14 +64,14 @@ fn a_worker_without_a_broker_shows_that_it_tries() {
 }
 
 #[test]
-fn output_without_a_newline_does_not_run_into_what_follows() {
+fn output_without_a_final_newline_gets_one() {
     let admin = Admin::with_queue(env::shared(), "open-line", Kind::Plain);
     admin.publish(&["x"]);
     let arguments = ["--exit-when-empty", "--", "cat"];
     let (code, screen) = worker(&admin.queue, &arguments, 80, 24).ended();
     assert_eq!(code, 0, "{screen}");
     assert!(screen.contains("Received x\nx\n [x] Done\n"), "{screen}");
-    // Not on a terminal.
+    // The newline is also added when stdout is a pipe.
     admin.publish(&["x"]);
     let command = on(env::shared(), "worker", &admin.queue, &arguments);
     let ended = env::spawn(command).ended().expect(0);
@@ -82,7 +82,7 @@ fn output_without_a_newline_does_not_run_into_what_follows() {
 }
 
 #[test]
-fn who_waits_without_a_worker_is_told_so_and_sees_that_it_waits() {
+fn waiting_without_a_worker_shows_progress_and_a_note() {
     let admin = Admin::new(env::shared(), "nobody");
     let waiting = on(env::shared(), "new_task", &admin.queue, &["--wait", "x"]);
     let terminal = Terminal::run(&waiting, 80, 24);
@@ -103,7 +103,7 @@ fn who_waits_without_a_worker_is_told_so_and_sees_that_it_waits() {
 }
 
 #[test]
-fn results_of_a_file_have_a_goal_and_their_interruption_a_count() {
+fn a_bulk_wait_shows_its_total_and_counts_outstanding_results_on_ctrl_c() {
     let admin = Admin::new(env::shared(), "goal");
     let list = env::Scratch::file("goal", env::numbered(20));
     let arguments = ["--wait", "-f", list.as_str()];
@@ -135,7 +135,7 @@ fn results_of_a_file_have_a_goal_and_their_interruption_a_count() {
 }
 
 #[test]
-fn nothing_is_drawn_between_the_lines_that_somebody_types() {
+fn no_progress_is_drawn_while_tasks_are_typed() {
     let admin = Admin::new(env::shared(), "typed");
     let sending = on(env::shared(), "new_task", &admin.queue, &["-f", "-"]);
     let mut terminal = Terminal::run(&sending, 80, 24);
@@ -150,7 +150,7 @@ fn nothing_is_drawn_between_the_lines_that_somebody_types() {
 }
 
 #[test]
-fn failures_stand_out_and_are_told_once() {
+fn failures_are_highlighted_and_reported_once() {
     let admin = Admin::with_queue(env::shared(), "stands-out", Kind::Plain);
     admin.publish(&["x"]);
     let arguments = [

@@ -1,9 +1,9 @@
-//! A worker whose stdout or stderr nobody reads any more, or that cannot keep the output of its commands.
+//! Workers whose stdout or stderr is closed, or that cannot buffer their commands' output.
 
 use crate::env::{self, Admin, Gate};
 use rustix::process::{Pid, Resource, getrlimit, prlimit};
 
-/// A worker that waits for tasks, and whose stdout is a pipe that nobody reads any more.
+/// Starts an idle worker whose stdout is a broken pipe.
 fn unread_worker(admin: &Admin, options: &str) -> env::Running {
     let gate = Gate::new();
     let (worker, broker) = (env!("CARGO_BIN_EXE_worker"), env::shared());
@@ -27,14 +27,14 @@ fn unread_worker(admin: &Admin, options: &str) -> env::Running {
 }
 
 #[test]
-fn a_worker_whose_output_nobody_reads_stops_and_keeps_its_tasks() {
+fn a_worker_with_a_broken_stdout_stops_and_requeues_its_tasks() {
     let keeps = |options: &str| {
         let admin = Admin::new(env::shared(), "unread");
         admin.declare();
         let shell = unread_worker(&admin, options);
         admin.publish(&["1", "2", "3"]);
         shell.ended().says("code 74");
-        // What could not be told is not acknowledged, and nothing else becomes of it.
+        // Tasks that could not be reported are neither acknowledged nor dead-lettered.
         admin.wait_for_ready(3);
         assert_eq!(admin.bodies(), [b"1", b"2", b"3"], "{options}");
         assert_eq!(admin.ready_in(&format!("{}.dead", admin.queue)), 0);
@@ -49,7 +49,7 @@ fn a_worker_whose_output_nobody_reads_stops_and_keeps_its_tasks() {
             "-j 2 -p 100 -- echo",
             "-- false",
             "-j 2 --retries 0 -- false",
-            // These workers tell nothing, but their commands do.
+            // With `--quiet`, only the commands write to stdout.
             "--quiet -- echo",
             "--quiet --retries 0 -- cat",
             "--quiet -j 2 -- echo",
@@ -61,7 +61,7 @@ fn a_worker_whose_output_nobody_reads_stops_and_keeps_its_tasks() {
 }
 
 #[test]
-fn commands_whose_stderr_cannot_be_passed_on_are_done_all_the_same() {
+fn tasks_complete_even_if_stderr_is_unwritable() {
     let admin = Admin::new(env::shared(), "stderr");
     admin.declare();
     admin.publish(&["1", "2", "3"]);
@@ -77,7 +77,7 @@ fn commands_whose_stderr_cannot_be_passed_on_are_done_all_the_same() {
 }
 
 #[test]
-fn tasks_that_run_when_the_terminal_goes_are_finished_and_acknowledged() {
+fn running_tasks_are_finished_and_acknowledged_after_a_hangup() {
     let admin = Admin::new(env::shared(), "hang-up");
     admin.declare();
     admin.publish(&["1", "2", "waiting"]);
@@ -94,7 +94,7 @@ fn tasks_that_run_when_the_terminal_goes_are_finished_and_acknowledged() {
         });
     }
     drop(terminal);
-    // It takes no more tasks, and waits for those two.
+    // The worker stops consuming and waits for its two running tasks.
     admin.wait_for_consumers(0);
     gate.open();
     assert_eq!(worker.wait().unwrap().exit_code(), 0);
@@ -106,7 +106,7 @@ fn a_command_waits_until_there_is_room_for_its_output() {
     let admin = Admin::new(env::shared(), "no-room");
     admin.declare();
     admin.publish(&["x"]);
-    // Files have a limit, as on a full disk.
+    // The file size limit simulates a full disk.
     let limited = "trap '' XFSZ; ulimit -S -f 4000; exec \"$0\" \"$@\"";
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", limited, env!("CARGO_BIN_EXE_worker")]);

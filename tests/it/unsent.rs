@@ -1,11 +1,11 @@
-//! What could not be sent: `--unsent`.
+//! Saving unconfirmed tasks with `--unsent`.
 
 use crate::env::{self, Admin, Kind, Running, Scratch, wait_for};
 use rustix::process::Signal;
 use std::io::Write as _;
 use std::process::ChildStdin;
 
-/// A send from stdin to a queue that takes no more than `room` of these lines. stdin stays open.
+/// Starts sending `lines` from stdin to a queue limited to `room` messages. Stdin stays open.
 fn stuck(what: &str, room: i64, lines: &str) -> (Admin, Scratch, Running, ChildStdin) {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, what, Kind::Full(room));
@@ -19,7 +19,7 @@ fn stuck(what: &str, room: i64, lines: &str) -> (Admin, Scratch, Running, ChildS
 }
 
 #[test]
-fn what_was_not_confirmed_is_kept_to_be_sent_later() {
+fn unconfirmed_tasks_are_saved_for_a_later_send() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "unsent", Kind::Full(3));
     let file = Scratch::file("list", b"1\n2\r\n3\n4\r\n\n5 \xff\n  6 ");
@@ -55,10 +55,10 @@ fn what_was_not_confirmed_is_kept_to_be_sent_later() {
 }
 
 #[test]
-fn after_ctrl_c_the_rest_of_the_input_is_kept_as_well() {
+fn ctrl_c_also_saves_the_remaining_input() {
     let (_admin, unsent, sending, mut stdin) = stuck("interrupted", 2, "1\n2\n3\n4\n");
     sending.signal(Signal::INT);
-    // What was under way is in the file before the rest is read.
+    // Tasks in flight are saved before the remaining input is read.
     wait_for("the tasks under way in the file", || {
         (unsent.read() == b"3\n4\n").then_some(())
     });
@@ -96,9 +96,9 @@ fn on_a_full_disk_whole_records_are_kept_and_counted() {
 }
 
 #[test]
-fn two_signals_at_once_are_one() {
+fn two_simultaneous_signals_count_as_one() {
     let (_admin, unsent, mut sending, mut stdin) = stuck("timeout", 1, "1\n2\n");
-    // As `timeout` does: the child, and then its group.
+    // `timeout` signals twice: first the child, then its process group.
     let pid = rustix::process::Pid::from_raw(i32::try_from(sending.id()).unwrap()).unwrap();
     for _ in 0..2 {
         rustix::process::kill_process(pid, Signal::TERM).unwrap();
@@ -111,7 +111,7 @@ fn two_signals_at_once_are_one() {
 }
 
 #[test]
-fn the_second_ctrl_c_leaves_the_rest_of_the_input() {
+fn the_second_ctrl_c_skips_the_remaining_input() {
     let (_admin, unsent, mut sending, _stdin) = stuck("leave", 1, "1\n2\n");
     sending.signal(Signal::INT);
     sending.message("Press Ctrl+C to skip this");
@@ -125,7 +125,7 @@ fn the_second_ctrl_c_leaves_the_rest_of_the_input() {
 }
 
 #[test]
-fn without_its_queue_nothing_is_sent_and_nothing_lost() {
+fn all_tasks_are_saved_if_the_queue_is_missing() {
     let broker = env::shared();
     let queue = env::unique("missing");
     let file = Scratch::file("list", "1\n2\n");

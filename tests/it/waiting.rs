@@ -1,4 +1,4 @@
-//! The outcome of tasks as `new_task --wait` tells it.
+//! Waiting for results with `new_task --wait`.
 
 use crate::env::{self, Admin, Broker, Gate, Kind, Scratch, asking, sh, words, worker_with};
 use rustix::process::Signal;
@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::process::Stdio;
 
 #[test]
-fn the_tasks_output_and_exit_code_become_the_commands_own() {
+fn the_sender_forwards_the_output_and_exit_code_of_the_task() {
     let broker = env::shared();
     let admin = Admin::new(broker, "wait");
     let script = "read n; echo \"got $n\"; printf 'end\\377' ; echo oops >&2
@@ -20,14 +20,14 @@ fn the_tasks_output_and_exit_code_become_the_commands_own() {
     let ended = asking(broker, &admin.queue, &["7"]).ended().expect(7);
     assert!(ended.stdout.starts_with("got 7\n"), "{ended}");
     ended.says("was dead-lettered on").says("exit code 7");
-    // A signal is told as shells do.
+    // A signal is reported as 128 plus its number, as in shells.
     asking(broker, &admin.queue, &["TERM"])
         .ended()
         .expect(128 + 15);
 }
 
 #[test]
-fn one_failure_among_many_is_told_and_counts() {
+fn one_failure_among_many_is_reported_and_fails_the_run() {
     let broker = env::shared();
     let admin = Admin::new(broker, "one-of-many");
     let script = "read n; echo $n; test $n != 2";
@@ -52,12 +52,12 @@ fn one_failure_among_many_is_told_and_counts() {
 }
 
 #[test]
-fn without_a_worker_the_wait_ends_and_the_tasks_stay() {
+fn without_a_worker_the_wait_times_out_and_the_tasks_stay_queued() {
     let broker = env::shared();
     let list = Scratch::file("list", "1\n2\n3\n");
     for (tasks, count, left) in [
         (&["x"][..], 1, "1 result is still to be collected: "),
-        // The third may not be sent before there is a result.
+        // `--ahead 2` holds back the third task until a result arrives.
         (&["-f", list.as_str(), "--ahead", "2"], 2, "2 results are"),
     ] {
         let admin = Admin::new(broker, "nobody");
@@ -72,7 +72,7 @@ fn without_a_worker_the_wait_ends_and_the_tasks_stay() {
 }
 
 #[test]
-fn without_a_results_queue_a_broken_connection_loses_results_and_says_so() {
+fn without_a_results_queue_a_broken_connection_reports_lost_results() {
     let broker = Broker::private("", "");
     let queue = env::unique("broken");
     let gate = Gate::new();
@@ -115,9 +115,9 @@ fn a_broken_connection_loses_no_result() {
     assert!(!left.contains(&format!("{queue}.results.")), "{left}");
 }
 
-/// Twice the next result comes after more others than the broker delivers at first.
+/// Tasks `a` and `b` are each overtaken by more results than the collector's initial prefetch.
 #[test]
-fn results_in_order_come_though_others_are_there_first() {
+fn ordered_results_arrive_despite_gaps_larger_than_the_prefetch() {
     let broker = env::shared();
     let admin = Admin::new(broker, "gaps");
     let gates = [Gate::new(), Gate::new()];
@@ -140,19 +140,19 @@ fn results_in_order_come_though_others_are_there_first() {
 }
 
 #[test]
-fn tasks_in_order_are_not_sent_far_ahead_of_their_output() {
+fn keeping_order_limits_the_outstanding_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "window");
     let file = Scratch::file("list", env::numbered(10_500));
     let waiting = asking(broker, &admin.queue, &["-f", file.as_str(), "-k"]);
     admin.wait_for_ready(10_000);
     waiting.signal(Signal::INT);
-    // Some may be in the queue, and their confirms on the way.
+    // The confirmed count varies, because some confirms may still be in flight.
     waiting.ended().expect(130).says("sent 10000, confirmed ");
 }
 
 #[test]
-fn a_results_queue_that_is_deleted_is_told() {
+fn a_deleted_results_queue_is_reported() {
     let broker = env::shared();
     let admin = Admin::new(broker, "deleted");
     admin.declare();
@@ -166,7 +166,7 @@ fn a_results_queue_that_is_deleted_is_told() {
 }
 
 #[test]
-fn who_may_not_declare_a_results_queue_waits_without_one() {
+fn waiting_works_without_permission_to_declare_a_results_queue() {
     let broker = env::shared();
     let admin = Admin::new(broker, "narrow");
     let only = format!("^{}$", admin.queue);
@@ -184,7 +184,7 @@ fn who_may_not_declare_a_results_queue_waits_without_one() {
 }
 
 #[test]
-fn a_full_queue_costs_no_outcome() {
+fn a_full_work_queue_loses_no_result() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "full-wait", Kind::Full(2));
     let file = Scratch::file("list", env::numbered(12));
@@ -205,7 +205,7 @@ fn a_full_queue_costs_no_outcome() {
 }
 
 #[test]
-fn a_reader_that_goes_away_ends_the_wait() {
+fn a_closed_stdout_stops_the_wait() {
     let broker = env::shared();
     let admin = Admin::new(broker, "reader");
     let _worker = worker_with(broker, &admin.queue, &[], &words(&["cat"]));
@@ -217,16 +217,16 @@ fn a_reader_that_goes_away_ends_the_wait() {
     let mut running = env::spawn(command);
     let mut stdin = running.stdin();
     running.message("gone");
-    // stdin stays open: it is not the end of the input that ends the command.
+    // Stdin stays open, so only the closed stdout can stop the sender.
     writeln!(stdin, "1").unwrap();
     assert!(running.message("").starts_with("to cancel these tasks: "));
-    // Quietly, as `head` wants it.
+    // A broken pipe prints no error, which suits pipelines with `head`.
     let said = running.message("");
     let (_, name) = said.split_once(" --collect ").unwrap();
     let said = running.message("");
     assert!(said.starts_with("sent 1, confirmed 1"), "{said}");
     assert_eq!(running.line(), "over");
-    // What could not be printed is not lost.
+    // The unprinted result can still be collected.
     let collected = env::new_task(broker, &admin.queue, &["--collect", name]);
     assert_eq!(collected.expect(0).stdout, "1\n");
 }

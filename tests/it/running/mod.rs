@@ -22,7 +22,7 @@ fn with_tasks(name: &str, bodies: &[&str]) -> Admin {
 }
 
 #[test]
-fn the_body_is_in_place_of_braces_or_else_on_stdin() {
+fn the_body_replaces_placeholders_or_goes_to_stdin() {
     let script = "cat; echo \" $0 $1\"";
     for (options, words, told) in [
         (&["--quiet"][..], ["x={}", "{}{}"], " x=a b;c a b;ca b;c\n"),
@@ -41,12 +41,12 @@ fn the_body_is_in_place_of_braces_or_else_on_stdin() {
 }
 
 #[test]
-fn placeholders_stand_for_parts_of_the_body_and_for_its_number() {
+fn placeholders_expand_to_parts_of_the_body_and_the_task_number() {
     let broker = env::shared();
     let admin = with_tasks("parts", &[]);
     let list = env::Scratch::file("list", "a.b/c.jpg,50%\n\nd,70%\ne\n");
     env::new_task(broker, &admin.queue, &["--file", list.as_str()]).expect(0);
-    // Not from a list.
+    // A task that is not part of a list has no number.
     admin.publish(&["x,1"]);
     let script = "echo \"$@\" $TASK_NUMBER";
     let words = ["{1/.}", "{2}", "{//}", "{#}"];
@@ -66,7 +66,7 @@ fn placeholders_stand_for_parts_of_the_body_and_for_its_number() {
 }
 
 #[test]
-fn a_dry_run_prints_the_command_and_asks_no_broker() {
+fn a_dry_run_prints_the_command_without_connecting() {
     let mut worker = command("worker");
     worker.args(["--url", "none", "--dry-run", "it's/a b.jpg", "--"]);
     worker.args(["echo", "{}", "{.}.png", "{#}"]);
@@ -78,7 +78,7 @@ fn a_dry_run_prints_the_command_and_asks_no_broker() {
 }
 
 #[test]
-fn what_would_ask_the_terminal_fails() {
+fn a_command_that_reads_the_terminal_fails() {
     let broker = env::shared();
     let admin = with_tasks("asks", &["x"]);
     let mut worker = env::on("worker", &broker.url, &admin.queue);
@@ -95,7 +95,7 @@ fn no_shell_sees_the_body() {
 }
 
 #[test]
-fn the_environment_tells_of_the_task_and_not_of_the_broker() {
+fn the_environment_describes_the_task_and_hides_the_broker() {
     let broker = env::shared();
     let admin = Admin::new(broker, "environment");
     let id = ["--id", "job-7", "--priority", "3"];
@@ -134,7 +134,7 @@ fn commands_may_read_all_half_or_nothing_of_large_bodies() {
     let broker = env::shared();
     let admin = Admin::new(broker, "large");
     let path = std::env::temp_dir().join(env::unique("body"));
-    // More than a pipe holds, and nearly all that RabbitMQ 4 takes.
+    // One size exceeds the pipe buffer, and the other is near RabbitMQ 4's message size limit.
     for size in [65_537, 15_000_000] {
         std::fs::write(&path, vec![b'x'; size]).unwrap();
         for (words, expected) in [
@@ -165,9 +165,9 @@ fn commands_may_read_all_half_or_nothing_of_large_bodies() {
 }
 
 #[test]
-fn a_command_that_cannot_be_run_is_told_before_a_task_is_taken() {
+fn an_unrunnable_command_is_reported_before_consuming() {
     let admin = with_tasks("missing", &["x"]);
-    // It is in the folder where the worker starts.
+    // `build.rs` exists in the working directory but is not on PATH.
     let ended = run(&admin, &[], &["build.rs"]).expect(78);
     ended.says("cannot run `build.rs`").says("write ./build.rs");
     assert_eq!(admin.ready(), 1);
@@ -198,7 +198,7 @@ fn a_body_that_cannot_be_an_argument_is_a_dead_letter_with_that_reason() {
 }
 
 #[test]
-fn much_output_passes_whole() {
+fn large_output_is_passed_through_completely() {
     for slots in ["1", "2"] {
         let admin = with_tasks("output", &["x"]);
         let script =
@@ -227,7 +227,7 @@ fn no_file_descriptor_leaks_into_commands() {
     let script = "for fd in /proc/$$/fd/*; do echo ${fd##*/}; done";
     let options = ["--quiet", "-j", "2", "--metrics", "127.0.0.1:0"];
     let ended = run(&admin, &options, &["sh", "-c", script]).expect(0);
-    // What the test itself was given, and what the shell opens.
+    // The baseline is the descriptors that the test inherited plus those that the shell opens.
     let mut shell = std::process::Command::new("sh");
     shell.args(["-c", script]);
     let mut expected = spawn(shell).ended().expect(0).stdout;
@@ -236,7 +236,7 @@ fn no_file_descriptor_leaks_into_commands() {
 }
 
 #[test]
-fn what_a_task_leaves_in_the_background_outlives_the_worker_and_may_write() {
+fn a_background_process_outlives_the_worker_and_can_still_write() {
     let admin = with_tasks("daemon", &["x"]);
     let gate = env::Gate::new();
     let written = env::Scratch::path("written");
