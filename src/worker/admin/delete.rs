@@ -162,7 +162,7 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
             name,
             evidence,
             contents,
-        })
+        });
     };
     let delays = DelayFinder::new(config).search(connection)?;
     if let Some(fault) = delays.fault() {

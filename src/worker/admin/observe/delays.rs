@@ -109,12 +109,11 @@ impl DelayFinder {
                         candidates.extend(ms.checked_add(1));
                     }
                 }
-                Ok(None) => {}
                 Err(fault) if fault.kind != Kind::Refused => return Err(fault),
                 Err(fault) if self.known.contains(&ms) || self.hints.contains(&ms) => {
                     queues.refusal = Some(fault);
                 }
-                Err(_) => {}
+                Ok(None) | Err(_) => {}
             }
         }
         if is_guessing {

@@ -37,7 +37,7 @@ impl<'a> Poller<'a> {
             match observe(connection) {
                 Err(_) if is_cancelled(self.config.interrupt()) => return Err(interrupted()),
                 Err(fault) if fault.is_transient() => {
-                    report.warn(&format!("{fault}; reconnecting"))
+                    report.warn(&format!("{fault}; reconnecting"));
                 }
                 result => return result,
             }
