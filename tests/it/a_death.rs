@@ -99,8 +99,8 @@ fn cancellations(broker: &Broker) -> Check {
     run(broker, &queue, &["--cancel", "wrong"]);
     Box::new(move |broker| {
         let ended = run(broker, &queue, &["--exit-when-empty", "--", "true"]);
-        let is_told = ended.stdout.contains(" [x] Cancelled wrong\n");
-        assert!(is_told, "{ended}");
+        let is_reported = ended.stdout.contains(" [x] Cancelled wrong\n");
+        assert!(is_reported, "{ended}");
         ended.says("stopped: 1 done, 1 cancelled");
     })
 }

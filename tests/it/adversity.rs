@@ -4,7 +4,7 @@ use crate::env::{self, Admin, spawn};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
 /// Runs a worker until the queue is empty, after the shell command `limits`.
-fn limited(admin: &Admin, limits: &str, options: &[&str]) -> env::Ended {
+fn run_limited(admin: &Admin, limits: &str, options: &[&str]) -> env::Ended {
     let worker = env!("CARGO_BIN_EXE_worker");
     let mut shell = std::process::Command::new("sh");
     let script = format!("{limits}; exec '{worker}' \"$@\"");
@@ -18,13 +18,13 @@ fn limited(admin: &Admin, limits: &str, options: &[&str]) -> env::Ended {
 fn more_slots_than_the_system_allows_are_refused_with_advice() {
     let admin = Admin::new(env::shared(), "descriptors");
     let options = ["-j", "200", "--", "true"];
-    limited(&admin, "ulimit -n 1024", &options)
+    run_limited(&admin, "ulimit -n 1024", &options)
         .expect(78)
         .says("--concurrency 200 needs")
         .says("take at most --concurrency 122");
     // The worker raises a soft limit that is too low.
     let options = ["-j", "20", "--", "true"];
-    limited(&admin, "ulimit -S -n 64", &options).expect(0);
+    run_limited(&admin, "ulimit -S -n 64", &options).expect(0);
 }
 
 #[test]
@@ -48,6 +48,6 @@ fn a_transient_spawn_error_does_not_fail_the_task() {
     let ended = worker.stopped().expect(0);
     assert!(ended.events("failed").is_empty(), "{ended}");
     assert_eq!(ended.events("received").len(), 2);
-    let said = ended.stderr.matches("cannot start a command").count();
-    assert_eq!(said, 1, "{ended}");
+    let warnings = ended.stderr.matches("cannot start a command").count();
+    assert_eq!(warnings, 1, "{ended}");
 }

@@ -8,16 +8,16 @@ fn ask(options: &str, script: &str) -> Answer {
     let broker = env::shared();
     let admin = Admin::new(broker, "answer");
     admin.declare();
-    let asked = admin.ask("question");
+    let request = admin.ask("question");
     let options: Vec<&str> = options.split(' ').chain(["--exit-when-empty"]).collect();
     let worker = env::worker_with(broker, &admin.queue, &options, &env::sh(script));
     worker.ended().expect(0);
-    asked.answer()
+    request.answer()
 }
 
 #[test]
 fn the_reply_carries_stdout_and_the_exit_status() {
-    for (options, script, told) in [
+    for (options, script, expected) in [
         ("-j 1", "cat", "done 0: question"),
         ("-j 2", "cat", "done 0: question"),
         ("--on-failure drop", "kill -TERM $$", "dropped 15: "),
@@ -28,19 +28,19 @@ fn the_reply_carries_stdout_and_the_exit_status() {
             "dead-lettered 7: 2\n",
         ),
     ] {
-        let began = SystemTime::now();
+        let sent_at = SystemTime::now();
         let answer = ask(options, &format!("echo oops >&2; {script}"));
         let header = |name: &str| answer.headers.get(name).map_or("", String::as_str);
-        let ending = [header("task-exit-code"), header("task-signal")].concat();
+        let status = [header("task-exit-code"), header("task-signal")].concat();
         let outcome = header("task-outcome");
-        assert_eq!(format!("{outcome} {ending}: {}", answer.body), told);
+        assert_eq!(format!("{outcome} {status}: {}", answer.body), expected);
         assert_eq!(header("task-stderr"), "oops\n");
         assert_eq!(answer.correlation_id, "question");
         assert!(answer.headers.contains_key("task-host"));
         assert!(header("task-duration-ms").parse::<u64>().is_ok());
         let started = Duration::from_millis(header("task-started-at").parse().unwrap());
         let started = UNIX_EPOCH + started;
-        assert!(began <= started + Duration::from_millis(1) && started <= SystemTime::now());
+        assert!(sent_at <= started + Duration::from_millis(1) && started <= SystemTime::now());
     }
 }
 
@@ -64,10 +64,10 @@ fn a_result_arrives_despite_a_small_frame_max() {
     let admin = Admin::new(&broker, "frames");
     let _worker = env::worker(&broker, &admin.queue, &["--", "wc", "-c"]);
     let [short, long] = [1000, 10_000].map(|size| env::Scratch::file("body", vec![b'x'; size]));
-    let asked = env::asking(&broker, &admin.queue, &["--body-file", short.as_str()]);
-    assert_eq!(asked.ended().expect(0).stdout, "1000\n");
-    let asked = env::asking(&broker, &admin.queue, &["--body-file", long.as_str()]);
-    asked.ended().expect(1).says("is cut: it was too large");
+    let request = env::asking(&broker, &admin.queue, &["--body-file", short.as_str()]);
+    assert_eq!(request.ended().expect(0).stdout, "1000\n");
+    let request = env::asking(&broker, &admin.queue, &["--body-file", long.as_str()]);
+    request.ended().expect(1).says("is cut: it was too large");
     // A task with oversized headers is refused without losing the connection.
     let header = format!("x={}", "x".repeat(9000));
     let refused = env::new_task(&broker, &admin.queue, &["-H", &header, "x"]).expect(75);

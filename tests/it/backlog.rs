@@ -11,7 +11,8 @@ fn numbers(count: u32) -> Scratch {
 fn a_full_backlog_fails_immediately_without_a_backlog_timeout() {
     let broker = env::shared();
     let admin = Admin::new(broker, "limit");
-    let (file, unsent) = (numbers(25), Scratch::path("unsent"));
+    let file = numbers(25);
+    let unsent = Scratch::path("unsent");
     let arguments = [
         "-f",
         file.as_str(),

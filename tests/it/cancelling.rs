@@ -23,7 +23,7 @@ fn worker(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
 }
 
 /// Drains the queue. Returns the bodies of the completed and of the cancelled tasks, in order.
-fn worked_off(broker: &Broker, queue: &str) -> [Vec<String>; 2] {
+fn drain(broker: &Broker, queue: &str) -> [Vec<String>; 2] {
     let options = ["--exit-when-empty", "--log-format", "json", "--", "true"];
     let ended = worker(broker, queue, &options).expect(0);
     ["done", "cancelled"].map(|event| ended.bodies(event))
@@ -65,22 +65,22 @@ fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
     let queue = &admin.queue;
     let options = ["-j", "2", "--kill-after", "1s"];
     let stubborn = env::sh("read task; trap '' TERM; while [ $task = x ]; do sleep 0.1; done");
-    let mut worker_of_both = env::worker_with(broker, queue, &options, &stubborn);
+    let mut running_worker = env::worker_with(broker, queue, &options, &stubborn);
     let asking = env::asking(broker, queue, &["x", "--log-format", "json"]);
-    let received = worker_of_both.event("received");
-    let begun = Instant::now();
+    let received = running_worker.event("received");
+    let started = Instant::now();
     worker(broker, queue, &["--cancel", &id(&received)]).expect(0);
     let result = &asking.ended().expect(1).events("result")[0];
     assert_eq!(result["outcome"], "cancelled");
     assert!(
-        begun.elapsed() >= Duration::from_secs(1),
+        started.elapsed() >= Duration::from_secs(1),
         "it has time to end"
     );
-    assert_eq!(worker_of_both.event("cancelled")["slot"], received["slot"]);
+    assert_eq!(running_worker.event("cancelled")["slot"], received["slot"]);
     // The cancellation does not affect the next task.
     env::new_task(broker, queue, &["y"]).expect(0);
-    worker_of_both.event_of("done", "y");
-    worker_of_both.stopped().expect(0);
+    running_worker.event_of("done", "y");
+    running_worker.stopped().expect(0);
     admin.expect_empty(queue);
 }
 
@@ -95,14 +95,14 @@ fn the_command_printed_by_a_bulk_send_cancels_its_batch() {
     let list = Scratch::file("list", env::numbered(3000));
     let ended = env::new_task(broker, queue, &["-f", list.as_str()]).expect(0);
     sent(broker, queue, &["another"]);
-    let told = ended.stderr.lines().next().unwrap();
-    let (_, told) = told.split_once("worker ").unwrap();
-    let told: Vec<&str> = told.split(' ').collect();
-    assert_eq!(told[..3], ["-q", queue, "--cancel-batch"]);
+    let hint = ended.stderr.lines().next().unwrap();
+    let (_, hint) = hint.split_once("worker ").unwrap();
+    let hint: Vec<&str> = hint.split(' ').collect();
+    assert_eq!(hint[..3], ["-q", queue, "--cancel-batch"]);
     // Passing a batch ID to `--cancel` is an easy mistake, so it gets a hint.
-    let wrong = worker(broker, queue, &["--cancel", told[3]]).expect(0);
+    let wrong = worker(broker, queue, &["--cancel", hint[3]]).expect(0);
     wrong.says("looks like a batch; --cancel-batch");
-    worker(broker, queue, &told[2..]).expect(0);
+    worker(broker, queue, &hint[2..]).expect(0);
     for _ in 0..3000 {
         working.event("cancelled");
     }
@@ -131,7 +131,7 @@ fn tasks_sent_or_replayed_after_a_cancellation_run() {
     sent(broker, queue, &["--id", "job", "second"]);
     worker(broker, queue, &["--replay-dead"]).expect(0);
     assert_eq!(
-        worked_off(broker, queue),
+        drain(broker, queue),
         [vec!["second", "letter"], vec!["first"]]
     );
 }

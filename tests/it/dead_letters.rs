@@ -154,11 +154,11 @@ fn a_missing_queue_is_not_reported_as_empty() {
         &["--replay-dead"],
         &["--drop-dead", "--yes"],
     ] {
-        let told = format!(
+        let expected = format!(
             "there is neither a queue `{0}` nor a queue `{0}.dead`",
             admin.queue
         );
-        worker(&admin, option).expect(73).says(&told);
+        worker(&admin, option).expect(73).says(&expected);
     }
     worker(&admin, &["--status"])
         .expect(73)

@@ -13,7 +13,7 @@ fn a_shorter_delay_does_not_wait_behind_a_longer_one() {
     for admin in queues("delay") {
         let broker = env::shared();
         let mut worker = env::worker(broker, &admin.queue, &["--dot", "0s"]);
-        let began = Instant::now();
+        let started = Instant::now();
         let sending = [("1h", "long"), ("500ms", "short")].map(|(delay, body)| {
             let mut sending = env::on("new_task", &broker.url, &admin.queue);
             sending.args(["--delay", delay, body]);
@@ -23,7 +23,7 @@ fn a_shorter_delay_does_not_wait_behind_a_longer_one() {
             sent.ended().expect(0);
         }
         assert_eq!(worker.event("done")["body"], "short");
-        assert!(began.elapsed() >= Duration::from_millis(500));
+        assert!(started.elapsed() >= Duration::from_millis(500));
         let longer = format!("{}.delay.3600000", admin.queue);
         assert_eq!(admin.ready_in(&longer), 1);
         worker.stopped().expect(0);

@@ -19,14 +19,14 @@ fn connection_errors_name_their_cause() {
     let nowhere = "cannot connect to amqp://guest@localhost:1: connection refused";
     let wrong_password = env::shared().url_with("guest:wrong", "");
     let unknown_vhost = env::shared().url_with("guest:guest", "/no%2Fsuch");
-    for (url, code, told) in [
+    for (url, code, expected) in [
         ("amqp://localhost:1", 69, nowhere),
         ("amqp://no.such.host.invalid", 69, "cannot look up"),
         (&wrong_password, 77, "refused the log-in of user `guest`"),
         (&unknown_vhost, 77, "has no vhost `no/such`"),
     ] {
         for ended in both(&["-u", url, "--retry-for", "0s"]) {
-            ended.expect(code).says(told);
+            ended.expect(code).says(expected);
         }
     }
 }
@@ -60,12 +60,12 @@ fn a_missing_dead_letter_queue_is_reported_at_startup() {
     let admin = Admin::new(broker, "no-dead");
     admin.declare();
     let warning = format!("there is no queue `{}.dead`", admin.queue);
-    for (fatal, is_told) in [("", false), ("--fatal-exit 3", true)] {
+    for (fatal, is_reported) in [("", false), ("--fatal-exit 3", true)] {
         let drops = "--no-declare --on-failure drop --max-redeliveries 0 --exit-when-empty";
         let line = format!("{drops} {fatal} -- true");
         let words: Vec<&str> = line.split_whitespace().collect();
         let ended = env::worker(broker, &admin.queue, &words).ended().expect(0);
-        assert_eq!(ended.stderr.contains(&warning), is_told, "{ended}");
+        assert_eq!(ended.stderr.contains(&warning), is_reported, "{ended}");
     }
 }
 

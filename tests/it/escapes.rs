@@ -11,7 +11,7 @@ use std::process::Command;
 /// switches to right-to-left text.
 const ESCAPES: &str = "\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}gpj.\r";
 /// The escaped form of the start of [`ESCAPES`].
-const SHOWN: &str = r"\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}gpj";
+const ESCAPED: &str = r"\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}gpj";
 
 #[track_caller]
 fn assert_harmless(ended: &Ended) {
@@ -39,7 +39,7 @@ fn bodies_headers_and_names_are_escaped() {
         let sent = env::new_task(broker, &admin.queue, &arguments).expect(0);
         assert_harmless(&sent);
         if format == "text" {
-            assert!(sent.stdout.contains(SHOWN), "{sent}");
+            assert!(sent.stdout.contains(ESCAPED), "{sent}");
         } else {
             // JSON escaping preserves the exact value.
             let events = sent.events("sent");
@@ -124,7 +124,7 @@ fn on_a_terminal(command: &Command) -> (u32, String) {
 /// Checks only for the injected sequences, because the progress bar emits escapes of its own.
 #[track_caller]
 fn assert_no_escapes(written: &str) {
-    assert!(written.matches(&SHOWN[..20]).count() >= 2, "{written:?}");
+    assert!(written.matches(&ESCAPED[..20]).count() >= 2, "{written:?}");
     for harmful in ["\x1b[2J\x1b]", "\x1b]0", "\x07", "\u{9b}", "\u{202e}"] {
         assert!(!written.contains(harmful), "{harmful:?}\n{written:?}");
     }

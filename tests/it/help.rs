@@ -1,4 +1,4 @@
-//! What `--help` and the manual pages tell, compared with what the code does.
+//! Checks `--help` and the manual pages against the commands' behaviour.
 
 use crate::env::{self, Scratch, command, spawn};
 use std::fs;
@@ -48,8 +48,8 @@ fn every_exit_code_is_named() {
 }
 
 #[test]
-fn examples_are_command_lines() {
-    // The real parser sees each of them, and nothing is sent.
+fn examples_are_valid_command_lines() {
+    // Each example goes through the real argument parser, but sends nothing.
     const FUNCTIONS: &str =
         "check() { local name=$1; shift; \"$name\" --generate man \"$@\" >/dev/null; }
          new_task() { check \"$NEW_TASK\" \"$@\"; }; worker() { check \"$WORKER\" \"$@\"; }";
@@ -62,7 +62,7 @@ fn examples_are_command_lines() {
         assert!(lines.len() >= 5, "{examples}");
         for line in lines {
             let mut bash = Command::new("bash");
-            // Without pipefail: what writes to a pipe that nobody reads is killed.
+            // `pipefail` stays off, because a writer to an unread pipe dies of SIGPIPE.
             bash.args(["-euc", &format!("{FUNCTIONS}\n{line}")]);
             bash.current_dir(env::root().join("docs"));
             bash.env("NEW_TASK", env!("CARGO_BIN_EXE_new_task"));
@@ -89,7 +89,7 @@ fn help_fits_a_screen() {
 }
 
 #[test]
-fn the_manual_pages_are_read() {
+fn the_manual_pages_render() {
     for name in COMMANDS {
         let page = output(name, &["--generate", "man"]);
         let file = Scratch::file("page", &page);
@@ -116,7 +116,7 @@ fn the_manual_pages_are_read() {
         let usage = short.lines().find_map(|line| line.strip_prefix("Usage: "));
         assert!(ended.stdout.contains(usage.unwrap()), "{ended}");
         assert!(ended.stdout.contains("--password-file FILE"), "{ended}");
-        // A copied option or example is what the shell takes.
+        // Options and examples must work when pasted into a shell.
         let is_plain = |c: char| c.is_ascii() || c == '\u{2019}';
         let odd: String = ended.stdout.chars().filter(|c| !is_plain(*c)).collect();
         assert_eq!(odd, "", "{ended}");
@@ -124,7 +124,7 @@ fn the_manual_pages_are_read() {
 }
 
 #[test]
-fn pages_and_completions_get_to_their_places() {
+fn manual_pages_and_completions_are_installed() {
     let directory = std::env::temp_dir().join(env::unique("share"));
     for name in COMMANDS {
         output(name, &["--generate-to", directory.to_str().unwrap()]);

@@ -13,9 +13,9 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
     let options = [&ALWAYS_BUSY[..], &["--metrics", "127.0.0.1:0"]].concat();
     let mut busy = worker_with(broker, &admin.queue, &options, &sh("exit 1"));
     let address = watch::served_at(&mut busy);
-    let told = busy.message("taking no tasks until that is over");
+    let reported = busy.message("taking no tasks until that is over");
     let reason = "of memory is available (--min-memory 921600G)";
-    assert!(told.contains(reason), "{told}");
+    assert!(reported.contains(reason), "{reported}");
     watch::becomes(&address, 503, "the host is busy");
     watch::counts(&address, &admin.queue, "paused", "", 1.0);
     for number in 1..=5 {
@@ -31,8 +31,8 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
         wait_for(&format!("{count} paused"), || {
             let mut command = env::on("worker", &broker.url, &admin.queue);
             command.args(status);
-            let told = env::spawn(command).ended().expect(0).events("status");
-            (told[0]["paused"] == count && told[0]["consumers"] == 0).then_some(())
+            let reported = env::spawn(command).ended().expect(0).events("status");
+            (reported[0]["paused"] == count && reported[0]["consumers"] == 0).then_some(())
         });
     };
     paused(1);
@@ -53,13 +53,13 @@ fn the_worker_resumes_when_the_load_drops() {
     let load = env::Scratch::file("load", "9.00 0.00 0.00 1/1 1\n");
     // A private mount namespace replaces /proc/loadavg for this worker only.
     let script = "mount --bind \"$0\" /proc/loadavg && exec \"$@\"";
-    let space = ["--user", "--map-root-user", "--mount"];
-    let space = [&space[..], &["sh", "-c", script, load.as_str()]].concat();
-    if !env::may_unshare(&space) {
+    let namespace = ["--user", "--map-root-user", "--mount"];
+    let namespace = [&namespace[..], &["sh", "-c", script, load.as_str()]].concat();
+    if !env::may_unshare(&namespace) {
         return;
     }
     let mut worker = std::process::Command::new("unshare");
-    worker.args(space).arg(env!("CARGO_BIN_EXE_worker"));
+    worker.args(namespace).arg(env!("CARGO_BIN_EXE_worker"));
     worker.args(["-u", &broker.url, "-q", &admin.queue, "--max-load", "1"]);
     worker.args(["--log-format", "json", "--max-tasks", "1"]);
     let mut worker = env::spawn(worker);

@@ -104,8 +104,8 @@ fn rpc(language: &str) {
     let _server = env::worker_with(broker, &admin.queue, &[], &words);
     let mut client = tutorial(language, "rpc_client", broker, &admin.queue);
     client.args(["30", "10"]);
-    let said = env::spawn(client).ended().expect(0).stdout;
-    let lines: Vec<_> = said.lines().collect();
+    let stdout = env::spawn(client).ended().expect(0).stdout;
+    let lines: Vec<_> = stdout.lines().collect();
     assert_eq!(
         lines,
         [

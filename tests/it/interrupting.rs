@@ -39,14 +39,14 @@ fn a_signal_before_the_confirm_exits_with_130() {
 
 #[test]
 fn interrupting_the_wait_for_a_confirm_warns_that_the_task_may_be_queued() {
-    for (step, told) in [
+    for (step, expected) in [
         (Step::Accepted, "interrupted"),
         (Step::Confirm, "may or may not be in the queue"),
     ] {
         let (sending, is_silent) = silent_at(step, |_| Ok(()));
         is_silent.recv_timeout(Duration::from_secs(60)).unwrap();
         sending.signal(Signal::INT);
-        sending.ended().expect(130).says(told);
+        sending.ended().expect(130).says(expected);
     }
 }
 

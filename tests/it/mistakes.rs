@@ -10,7 +10,7 @@ fn worker(arguments: &[&str]) -> Ended {
 }
 
 /// Runs a worker until `admin`'s queue is empty.
-fn emptying(admin: &Admin, arguments: &[&str]) -> Ended {
+fn drain(admin: &Admin, arguments: &[&str]) -> Ended {
     let url = &env::shared().url;
     let common = ["-u", url, "-q", &admin.queue, "--exit-when-empty"];
     worker(&[&common[..], arguments].concat())
@@ -19,7 +19,7 @@ fn emptying(admin: &Admin, arguments: &[&str]) -> Ended {
 #[test]
 fn worker_usage_errors_include_a_hint() {
     let too_long = "q".repeat(256);
-    for (arguments, told) in [
+    for (arguments, expected) in [
         (
             &["convert.sh", "{}"][..],
             "tip: put `--` before the command: worker [OPTIONS] -- convert.sh",
@@ -45,7 +45,7 @@ fn worker_usage_errors_include_a_hint() {
         (&["--id", "x"], "--list-dead"),
         (&["--empty", "--yes", "--id", "x"], "--list-dead"),
     ] {
-        let ended = worker(arguments).expect(2).says(told);
+        let ended = worker(arguments).expect(2).says(expected);
         assert!(!ended.stderr.contains("Usage"), "{ended}");
     }
     // clap's default tip would suggest passing the unknown option as the command.
@@ -55,7 +55,7 @@ fn worker_usage_errors_include_a_hint() {
 
 #[test]
 fn invalid_new_task_options_are_refused() {
-    for (line, told) in [
+    for (line, expected) in [
         ("-f list word", "'[MESSAGE]...'"),
         ("-f - --body-file -", "'--body-file <FILE>'"),
         ("-f list --id one", "'--id <ID>'"),
@@ -85,7 +85,7 @@ fn invalid_new_task_options_are_refused() {
     ] {
         let mut new_task = command("new_task");
         new_task.env("AMQP_URL", "none").args(line.split(' '));
-        env::spawn(new_task).ended().expect(2).says(told);
+        env::spawn(new_task).ended().expect(2).says(expected);
     }
 }
 
@@ -93,7 +93,7 @@ fn invalid_new_task_options_are_refused() {
 fn body_as_code_allows_running_the_body_as_a_script() {
     let admin = Admin::with_queue(env::shared(), "code", Kind::Plain);
     admin.publish(&["echo one; echo two"]);
-    let ended = emptying(&admin, &["--body-as-code", "--", "sh", "-c", "{}"]).expect(0);
+    let ended = drain(&admin, &["--body-as-code", "--", "sh", "-c", "{}"]).expect(0);
     assert!(ended.stdout.contains("one\ntwo\n"), "{ended}");
 }
 
@@ -109,7 +109,7 @@ fn a_command_that_ignores_its_task_gets_one_note() {
         (&["--retries", "0", "--", "false"], 0),
     ] {
         admin.publish(&["x", "y"]);
-        let ended = emptying(&admin, command).expect(0);
+        let ended = drain(&admin, command).expect(0);
         assert_eq!(ended.stderr.matches(note).count(), times, "{ended}");
     }
 }
@@ -117,16 +117,16 @@ fn a_command_that_ignores_its_task_gets_one_note() {
 #[test]
 fn a_worker_without_a_command_reports_that_it_simulates() {
     let admin = Admin::with_queue(env::shared(), "pretends", Kind::Plain);
-    let told = format!(
+    let expected = format!(
         "pretending to work 1ms per dot; tasks leave queue `{}`",
         admin.queue
     );
-    emptying(&admin, &["--dot", "1ms"]).expect(0).says(&told);
+    drain(&admin, &["--dot", "1ms"]).expect(0).says(&expected);
     // A trailing `--` results from `-- $COMMAND` with an unset variable.
-    emptying(&admin, &["--dot", "1ms", "--"])
+    drain(&admin, &["--dot", "1ms", "--"])
         .expect(0)
-        .says(&told);
-    let quiet = emptying(&admin, &["--quiet"]).expect(0);
+        .says(&expected);
+    let quiet = drain(&admin, &["--quiet"]).expect(0);
     assert_eq!(quiet.stderr, "");
 }
 
@@ -176,5 +176,5 @@ fn a_nested_new_task_uses_only_the_broker_of_its_worker() {
     let new_task = env!("CARGO_BIN_EXE_new_task");
     let script = "[ \"$1\" = second ] || exec \"$0\" second";
     let options = ["--pass-url", "--", "sh", "-c", script, new_task, "{}"];
-    emptying(&admin, &options).expect(0).says("stopped: 2 done");
+    drain(&admin, &options).expect(0).says("stopped: 2 done");
 }

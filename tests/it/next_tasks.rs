@@ -5,7 +5,7 @@ use crate::env::{self, Admin, Gate, spawn};
 const BOTH: &str = "echo out $0; echo err $0 >&2";
 
 /// Runs 60 tasks and returns the lines of the worker's combined stdout and stderr.
-fn said(options: &[&str], script: &str) -> Vec<String> {
+fn output_lines(options: &[&str], script: &str) -> Vec<String> {
     let admin = Admin::new(env::shared(), "next");
     admin.declare();
     let bodies: Vec<String> = (1..=60).map(|number| number.to_string()).collect();
@@ -35,24 +35,24 @@ fn command_output_and_status_lines_stay_in_order() {
             expected.push(" [x] Done".to_owned());
         }
         expected.retain(|line| has_lines || !line.starts_with(' '));
-        let mut said = said(options, BOTH);
+        let mut output_lines = output_lines(options, BOTH);
         let others = [" [*] Waiting for", "stopped: ", "{"];
-        said.retain(|line| !others.iter().any(|begin| line.starts_with(begin)));
-        assert_eq!(said, expected, "{options:?}");
+        output_lines.retain(|line| !others.iter().any(|prefix| line.starts_with(prefix)));
+        assert_eq!(output_lines, expected, "{options:?}");
     }
 }
 
 #[test]
 fn concurrent_output_directly_precedes_its_done_line() {
-    let said = said(&["-j", "4"], BOTH);
-    let ends: Vec<usize> = (0..said.len())
-        .filter(|at| said[*at].starts_with(" [x] Done"))
+    let output_lines = output_lines(&["-j", "4"], BOTH);
+    let ends: Vec<usize> = (0..output_lines.len())
+        .filter(|at| output_lines[*at].starts_with(" [x] Done"))
         .collect();
     assert_eq!(ends.len(), 60);
     for end in ends {
-        let number = said[end].rsplit(' ').next().unwrap();
+        let number = output_lines[end].rsplit(' ').next().unwrap();
         let before = [format!("out {number}"), format!("err {number}")];
-        assert_eq!(said[end - 2..end], before);
+        assert_eq!(output_lines[end - 2..end], before);
     }
 }
 
@@ -84,8 +84,8 @@ fn a_task_is_reported_and_acknowledged_while_the_next_one_runs() {
 #[test]
 fn a_partial_line_is_terminated_even_if_the_next_command_prints_nothing() {
     for slots in ["1", "4"] {
-        let said = said(&["-j", slots], "[ $(($0 % 2)) = 0 ] || printf open");
-        let whole = said.iter().filter(|line| *line == "open");
-        assert_eq!(whole.count(), 30, "{said:?}");
+        let output_lines = output_lines(&["-j", slots], "[ $(($0 % 2)) = 0 ] || printf open");
+        let whole = output_lines.iter().filter(|line| *line == "open");
+        assert_eq!(whole.count(), 30, "{output_lines:?}");
     }
 }

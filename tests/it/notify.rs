@@ -22,27 +22,27 @@ impl Manager {
     }
 
     /// Waits for a line with the given prefix. Fails if a prefix in `not_before` arrives first.
-    fn hears(&mut self, begin: &str, not_before: &[&str]) {
+    fn wait_for_line(&mut self, prefix: &str, not_before: &[&str]) {
         let deadline = Instant::now() + env::DEADLINE;
         loop {
             let mut message = [0; 4096];
             let count = self.socket.recv(&mut message);
-            let count = count.unwrap_or_else(|why| panic!("no {begin}: {why}; {:?}", self.seen));
-            assert!(Instant::now() < deadline, "no {begin}: {:?}", self.seen);
+            let count = count.unwrap_or_else(|why| panic!("no {prefix}: {why}; {:?}", self.seen));
+            assert!(Instant::now() < deadline, "no {prefix}: {:?}", self.seen);
             let text = std::str::from_utf8(&message[..count]).unwrap();
             self.seen.extend(text.lines().map(str::to_owned));
-            let is_early = |line: &&str| not_before.iter().any(|begin| line.starts_with(begin));
-            assert_eq!(text.lines().find(is_early), None, "before {begin}");
-            if text.lines().any(|line| line.starts_with(begin)) {
+            let is_early = |line: &&str| not_before.iter().any(|prefix| line.starts_with(prefix));
+            assert_eq!(text.lines().find(is_early), None, "before {prefix}");
+            if text.lines().any(|line| line.starts_with(prefix)) {
                 return;
             }
         }
     }
 
     /// The number of received lines with the given prefix.
-    fn count(&self, begin: &str) -> usize {
+    fn count(&self, prefix: &str) -> usize {
         let lines = self.seen.iter();
-        lines.filter(|line| line.starts_with(begin)).count()
+        lines.filter(|line| line.starts_with(prefix)).count()
     }
 }
 
@@ -68,28 +68,28 @@ fn a_worker_notifies_startup_status_and_shutdown() {
     worker.arg("--").args(gate.before("true"));
     let mut worker = spawn(worker);
     let ready = ["READY=1"];
-    manager.hears("EXTEND_TIMEOUT_USEC=30000000", &ready);
+    manager.wait_for_line("EXTEND_TIMEOUT_USEC=30000000", &ready);
     worker.message("retrying");
     proxy.restore();
-    manager.hears("READY=1", &["STOPPING=1"]);
+    manager.wait_for_line("READY=1", &["STOPPING=1"]);
     assert_eq!(manager.count("STATUS=waiting for the broker"), 1);
     assert!(manager.count("WATCHDOG=1") >= 1);
     for body in ["1", "2"] {
         new_task(broker, &admin.queue, &[body]).expect(0);
     }
     let stopping = ["STOPPING=1"];
-    manager.hears("STATUS=2 of 4 slots busy, 0 done, 0 dead", &stopping);
+    manager.wait_for_line("STATUS=2 of 4 slots busy, 0 done, 0 dead", &stopping);
     proxy.stall();
     proxy.cut();
-    manager.hears("STATUS=not connected, 2 of 4 slots busy", &stopping);
+    manager.wait_for_line("STATUS=not connected, 2 of 4 slots busy", &stopping);
     proxy.restore();
-    manager.hears(
+    manager.wait_for_line(
         "STATUS=2 of 4 slots busy",
         &["READY=1", "EXTEND", "STOPPING=1"],
     );
     worker.signal(Signal::TERM);
-    manager.hears("STOPPING=1", &ready);
-    manager.hears("STATUS=draining, 2 of 4 slots busy", &ready);
+    manager.wait_for_line("STOPPING=1", &ready);
+    manager.wait_for_line("STATUS=draining, 2 of 4 slots busy", &ready);
     assert!(manager.count("EXTEND_TIMEOUT_USEC=") >= 2);
     gate.open();
     worker.ended().expect(0);

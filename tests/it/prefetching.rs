@@ -5,13 +5,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// A one-way latency that makes tasks of 1 to 2 ms count as short, even on a busy machine.
-const EACH_WAY: Duration = Duration::from_millis(20);
+const LATENCY: Duration = Duration::from_millis(20);
 const TASKS: usize = 300;
 /// The index of the long task.
 const LONG: usize = 150;
 
 /// Declares a queue with `count` numbered tasks.
-fn filled(broker: &Broker, kind: Kind, count: usize) -> Admin {
+fn filled_queue(broker: &Broker, kind: Kind, count: usize) -> Admin {
     let admin = Admin::with_queue(broker, "ahead", kind);
     let bodies: Vec<String> = (0..count).map(|number| number.to_string()).collect();
     admin.publish(&bodies.iter().map(String::as_str).collect::<Vec<_>>());
@@ -20,8 +20,8 @@ fn filled(broker: &Broker, kind: Kind, count: usize) -> Admin {
 
 /// Starts a worker on a high-latency connection. Task number `long` waits for `gate`.
 fn worker(broker: &Broker, admin: &Admin, options: &[&str], long: usize, gate: &Gate) -> Running {
-    let way = LongWay::to(broker, EACH_WAY);
-    let mut command = env::on("worker", &way.url, &admin.queue);
+    let proxy = LongWay::to(broker, LATENCY);
+    let mut command = env::on("worker", &proxy.url, &admin.queue);
     command.args(["--log-format", "json"]);
     let path = gate.path();
     let script = format!("test $0 != {long} || until [ -e {path} ]; do sleep 0.02; done");
@@ -34,13 +34,14 @@ fn worker(broker: &Broker, admin: &Admin, options: &[&str], long: usize, gate: &
 /// A worker that runs the long task and has prefetched others, and the time when that task started.
 fn blocked(broker: &Broker) -> (Admin, Running, Gate, Instant) {
     for _ in 0..5 {
-        let (admin, gate) = (filled(broker, Kind::Plain, TASKS), Gate::new());
+        let admin = filled_queue(broker, Kind::Plain, TASKS);
+        let gate = Gate::new();
         let mut worker = worker(broker, &admin, &[], LONG, &gate);
         worker.event_of("received", &LONG.to_string());
-        let began = Instant::now();
-        while began.elapsed() < Duration::from_millis(700) {
-            if admin.ready() < behind(3) {
-                return (admin, worker, gate, began);
+        let started = Instant::now();
+        while started.elapsed() < Duration::from_millis(700) {
+            if admin.ready() < ready_count(3) {
+                return (admin, worker, gate, started);
             }
         }
         // The worker was lowering its prefetch and consumes nothing during the long task. Try
@@ -50,7 +51,7 @@ fn blocked(broker: &Broker) -> (Admin, Running, Gate, Instant) {
 }
 
 /// The ready count when the worker holds `worker_has` tasks, including the long one.
-fn behind(worker_has: usize) -> u32 {
+fn ready_count(worker_has: usize) -> u32 {
     u32::try_from(TASKS - LONG - worker_has).unwrap()
 }
 
@@ -67,10 +68,10 @@ fn bodies(worker: &mut Running, name: &str, count: usize) -> Vec<usize> {
 
 #[test]
 fn a_lone_worker_prefetches_short_tasks_and_keeps_their_order() {
-    let (admin, mut worker, gate, began) = blocked(env::shared());
+    let (admin, mut worker, gate, started) = blocked(env::shared());
     // Waits past the threshold at which prefetched tasks would be released to other workers.
-    thread::sleep(Duration::from_secs(2).saturating_sub(began.elapsed()));
-    assert!(admin.ready() < behind(3), "nothing was given back");
+    thread::sleep(Duration::from_secs(2).saturating_sub(started.elapsed()));
+    assert!(admin.ready() < ready_count(3), "nothing was given back");
     gate.open();
     let after = bodies(&mut worker, "done", TASKS - LONG);
     assert!(after.iter().copied().eq(LONG..TASKS), "{after:?}");
@@ -93,7 +94,8 @@ fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
 fn a_single_active_consumer_is_not_replaced() {
     const FEW: usize = 40;
     let broker = env::shared();
-    let (admin, gate) = (filled(broker, Kind::OneActive, FEW), Gate::new());
+    let admin = filled_queue(broker, Kind::OneActive, FEW);
+    let gate = Gate::new();
     let options = [
         "--no-declare",
         "--on-failure",

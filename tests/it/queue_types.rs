@@ -100,20 +100,20 @@ fn new_queues_that_default_to_quorum_survive_a_broker_crash() {
     let url = quorum_vhost(&broker, "young");
     // This send gives the new vhost time to reach the disk.
     new_task(&url, "settled", &["first"]).expect(0);
-    let dies = || {
+    let crash = || {
         broker.script("kill");
         broker.script("start");
     };
 
     new_task(&url, "fresh", &["task"]).expect(0);
-    dies();
+    crash();
     let ended = worker(&url, "fresh", &["--dot", "1ms", "--max-tasks", "1"]).ended();
     assert_eq!(ended.expect(0).bodies("done"), ["task"]);
 
     new_task(&url, "settled", &["sad"]).expect(0);
     let mut failing = worker(&url, "settled", &["--retries", "0", "--", "false"]);
     failing.event_of("dead_lettered", "first");
-    dies();
+    crash();
     failing.stopped();
     // The queue appears empty until it has elected a leader.
     env::wait_for("the dead letter", || {
@@ -193,10 +193,10 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "delay", Kind::Plain);
     let times = [1, 2, 3].map(|number| {
-        let began = Instant::now();
+        let started = Instant::now();
         let body = number.to_string();
         env::new_task(broker, &admin.queue, &["--delay", "3s", &body]).expect(0);
-        began.elapsed()
+        started.elapsed()
     });
     // The first send waits two seconds for the new delay queue to reach the disk.
     assert!(times[0] >= Duration::from_secs(2), "{times:?}");
@@ -204,13 +204,14 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     admin.wait_for_ready(3);
     // An existing but empty delay queue costs at most one extra round trip.
     let count = |arguments: &[&str]| {
-        let way = env::LongWay::to(broker, Duration::from_millis(20));
-        let mut command = env::on("new_task", &way.url, &admin.queue);
+        let proxy = env::LongWay::to(broker, Duration::from_millis(20));
+        let mut command = env::on("new_task", &proxy.url, &admin.queue);
         command.args(arguments);
         env::spawn(command).ended().expect(0);
-        way.round_trips()
+        proxy.round_trips()
     };
-    let (at_once, delayed) = (count(&["4"]), count(&["--delay", "3s", "5"]));
+    let at_once = count(&["4"]);
+    let delayed = count(&["--delay", "3s", "5"]);
     assert!(
         delayed <= at_once + 1,
         "{delayed} round trips, {at_once} without a delay"
@@ -235,10 +236,10 @@ fn an_ineffective_priority_is_reported() {
     assert!(!send(&fresh, &with).contains(no_effect));
     assert!(!send(&fresh, &with).contains(no_effect));
     let quorum = Admin::with_queue(broker, "priority", Kind::Quorum);
-    let told = send(&quorum, &["--priority", "5", "x"]);
+    let stderr = send(&quorum, &["--priority", "5", "x"]);
     assert_eq!(
-        told.contains(no_effect),
+        stderr.contains(no_effect),
         broker.version() < Version(4, 0, 0),
-        "{told}"
+        "{stderr}"
     );
 }

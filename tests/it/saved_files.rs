@@ -12,10 +12,10 @@ fn send(admin: &Admin, list: &[u8], options: &[&str]) -> Ended {
 fn list_encodings_are_handled_or_diagnosed() {
     let admin = Admin::new(env::shared(), "saved");
     admin.declare();
-    let mark = "\u{feff}photo.jpg\r\nb.jpg\r\n";
+    let with_bom = "\u{feff}photo.jpg\r\nb.jpg\r\n";
     for (list, options, tasks, says) in [
         (
-            mark,
+            with_bom,
             &[][..],
             &["photo.jpg", "b.jpg"][..],
             "byte order mark",
@@ -44,7 +44,8 @@ fn list_encodings_are_handled_or_diagnosed() {
 #[test]
 fn the_unsent_file_omits_the_byte_order_mark() {
     let list = "\u{feff}a\r\nb\n";
-    let (file, unsent) = (Scratch::file("list", list), Scratch::path("unsent"));
+    let file = Scratch::file("list", list);
+    let unsent = Scratch::path("unsent");
     let mut command = env::command("new_task");
     command.args(["-u", "amqp://localhost:1", "--retry-for", "0s"]);
     command.args(["--file", file.as_str(), "--unsent", unsent.as_str()]);

@@ -100,7 +100,8 @@ fn a_delayed_retry_policy_delays_requeued_tasks() {
 /// Returns false if the delay expired before the queue could be observed without the task.
 fn drain_ends_while_a_task_is_held_back(broker: &Broker, held: Duration) -> bool {
     let admin = Admin::with_queue(broker, "held-back", Kind::Quorum);
-    let (queue, milliseconds) = (admin.queue.as_str(), held.as_millis());
+    let queue = admin.queue.as_str();
+    let milliseconds = held.as_millis();
     let limits =
         format!(r#""delayed-retry-min": {milliseconds}, "delayed-retry-max": {milliseconds}"#);
     let definition = format!(r#"{{"delayed-retry-type": "all", {limits}}}"#);

@@ -6,7 +6,8 @@ use rustix::process::{Pid, Resource, getrlimit, prlimit};
 /// Starts an idle worker whose stdout is a broken pipe.
 fn unread_worker(admin: &Admin, options: &str) -> env::Running {
     let gate = Gate::new();
-    let (worker, broker) = (env!("CARGO_BIN_EXE_worker"), env::shared());
+    let worker = env!("CARGO_BIN_EXE_worker");
+    let broker = env::shared();
     let first = if options.starts_with("--quiet") {
         format!("while [ ! -e '{}' ]; do sleep 0.02; done", gate.path())
     } else {
@@ -82,7 +83,7 @@ fn running_tasks_are_finished_and_acknowledged_after_a_hangup() {
     admin.declare();
     admin.publish(&["1", "2", "waiting"]);
     let gate = Gate::new();
-    let begun = |slot| format!("{}.{slot}", gate.path());
+    let started = |slot| format!("{}.{slot}", gate.path());
     let wait = "touch \"$0.$WORKER_SLOT\"; while [ ! -e \"$0\" ]; do sleep 0.02; done; echo x";
     let mut command = env::on("worker", &env::shared().url, &admin.queue);
     command.args(["-j", "2", "--"]);
@@ -90,7 +91,7 @@ fn running_tasks_are_finished_and_acknowledged_after_a_hangup() {
     let (terminal, mut worker) = env::in_terminal(&command, 80, 24);
     for slot in [1, 2] {
         env::wait_for("both slots to be busy", || {
-            std::fs::remove_file(begun(slot)).ok()
+            std::fs::remove_file(started(slot)).ok()
         });
     }
     drop(terminal);

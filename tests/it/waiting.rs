@@ -221,10 +221,10 @@ fn a_closed_stdout_stops_the_wait() {
     writeln!(stdin, "1").unwrap();
     assert!(running.message("").starts_with("to cancel these tasks: "));
     // A broken pipe prints no error, which suits pipelines with `head`.
-    let said = running.message("");
-    let (_, name) = said.split_once(" --collect ").unwrap();
-    let said = running.message("");
-    assert!(said.starts_with("sent 1, confirmed 1"), "{said}");
+    let message = running.message("");
+    let (_, name) = message.split_once(" --collect ").unwrap();
+    let message = running.message("");
+    assert!(message.starts_with("sent 1, confirmed 1"), "{message}");
     assert_eq!(running.line(), "over");
     // The unprinted result can still be collected.
     let collected = env::new_task(broker, &admin.queue, &["--collect", name]);

@@ -61,12 +61,11 @@ fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
     let mut sending = env::piped(&broker, &queue, &["-f", "-", "--retry-for", "1m"]);
     // Input is written continuously so that every fault interrupts a send. Long lines fill the pipe
     // quickly, which blocks the writer while the broker is unavailable.
-    let (stop, written) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU32::new(0)),
-    );
+    let stop = Arc::new(AtomicBool::new(false));
+    let written = Arc::new(AtomicU32::new(0));
     let mut stdin = sending.stdin();
-    let (stopped, count) = (Arc::clone(&stop), Arc::clone(&written));
+    let stopped = Arc::clone(&stop);
+    let count = Arc::clone(&written);
     let writer = thread::spawn(move || {
         while !stopped.load(Ordering::SeqCst) {
             for _ in 0..2 {

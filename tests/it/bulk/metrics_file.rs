@@ -4,7 +4,7 @@ use crate::env::{self, Admin, Scratch, command, new_task, spawn};
 use std::os::unix::fs::PermissionsExt as _;
 
 /// The value of the metric `new_task_{name}`, if present.
-fn number(file: &Scratch, name: &str) -> Option<f64> {
+fn metric(file: &Scratch, name: &str) -> Option<f64> {
     let text = String::from_utf8(file.read()).unwrap();
     let mut lines = text.lines();
     let line = lines.find(|line| line.starts_with(&format!("new_task_{name}{{queue=\"")));
@@ -20,18 +20,18 @@ fn a_run_writes_its_counts_and_the_time_of_the_last_success() {
     // The success timestamp is absent until a run succeeds.
     let arguments = ["-f", "/nowhere", "--metrics-file", numbers.as_str()];
     new_task(broker, &admin.queue, &arguments).expect(74);
-    assert_eq!(number(&numbers, "tasks_sent"), Some(0.0));
-    assert_eq!(number(&numbers, "last_success_timestamp_seconds"), None);
+    assert_eq!(metric(&numbers, "tasks_sent"), Some(0.0));
+    assert_eq!(metric(&numbers, "last_success_timestamp_seconds"), None);
 
     let arguments = ["-f", tasks.as_str(), "--metrics-file", numbers.as_str()];
     new_task(broker, &admin.queue, &arguments).expect(0);
     for (name, expected) in [("sent", 7.0), ("confirmed", 7.0), ("failed", 0.0)] {
         let name = format!("tasks_{name}");
-        assert_eq!(number(&numbers, &name), Some(expected), "{name}");
+        assert_eq!(metric(&numbers, &name), Some(expected), "{name}");
     }
-    assert!(number(&numbers, "duration_seconds") > Some(0.0));
-    let success = number(&numbers, "last_success_timestamp_seconds");
-    assert_eq!(success, number(&numbers, "last_run_timestamp_seconds"));
+    assert!(metric(&numbers, "duration_seconds") > Some(0.0));
+    let success = metric(&numbers, "last_success_timestamp_seconds");
+    assert_eq!(success, metric(&numbers, "last_run_timestamp_seconds"));
     let mode = std::fs::metadata(numbers.as_str()).unwrap().permissions();
     assert_eq!(mode.mode() & 0o400, 0o400, "{mode:?}");
 
@@ -40,9 +40,9 @@ fn a_run_writes_its_counts_and_the_time_of_the_last_success() {
     failing.args(["-u", "amqp://127.0.0.1:1", "-q", &admin.queue]);
     failing.args(["--retry-for", "0s"]).args(arguments);
     spawn(failing).ended().expect(69);
-    assert_eq!(number(&numbers, "tasks_confirmed"), Some(0.0));
-    assert_eq!(number(&numbers, "last_success_timestamp_seconds"), success);
-    assert!(number(&numbers, "last_run_timestamp_seconds") > success);
+    assert_eq!(metric(&numbers, "tasks_confirmed"), Some(0.0));
+    assert_eq!(metric(&numbers, "last_success_timestamp_seconds"), success);
+    assert!(metric(&numbers, "last_run_timestamp_seconds") > success);
 }
 
 #[test]

@@ -20,11 +20,13 @@ impl Http {
         let address = listener.local_addr().unwrap().to_string();
         let requests = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&requests);
-        let (answer, count) = (Arc::new(answer), AtomicU32::new(0));
+        let answer = Arc::new(answer);
+        let count = AtomicU32::new(0);
         thread::spawn(move || {
             for socket in listener.incoming() {
                 let mut socket = socket.unwrap();
-                let (seen, answer) = (Arc::clone(&seen), Arc::clone(&answer));
+                let seen = Arc::clone(&seen);
+                let answer = Arc::clone(&answer);
                 let number = count.fetch_add(1, Ordering::SeqCst);
                 thread::spawn(move || {
                     seen.lock().unwrap().push(head(&mut socket));
@@ -43,7 +45,8 @@ impl Http {
 
 /// Reads a request's head, which may be incomplete at EOF.
 fn head(socket: &mut TcpStream) -> String {
-    let (mut head, mut byte) = (Vec::new(), [0]);
+    let mut head = Vec::new();
+    let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") && socket.read(&mut byte).is_ok_and(|count| count > 0) {
         head.push(byte[0]);
     }

@@ -31,14 +31,16 @@ impl LongWay {
         let (_, address) = broker.url.rsplit_once('@').unwrap();
         let address = address.split('/').next().unwrap().to_owned();
         let trips: Arc<Trips> = Arc::default();
-        let (asking, answering) = (Arc::clone(&trips), Arc::clone(&trips));
+        let asking = Arc::clone(&trips);
+        let answering = Arc::clone(&trips);
         thread::spawn(move || {
             let (client, _) = listener.accept().unwrap();
             let server = TcpStream::connect(&address).unwrap();
             for end in [&client, &server] {
                 end.set_nodelay(true).unwrap();
             }
-            let (to_client, to_server) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            let to_client = client.try_clone().unwrap();
+            let to_server = server.try_clone().unwrap();
             forward(client, to_server, each_way, move || {
                 asking.asked.store(true, Ordering::SeqCst);
             });

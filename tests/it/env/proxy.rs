@@ -115,7 +115,8 @@ impl State {
         let known = Arc::downgrade(&connection);
         self.connections.lock().unwrap().push(known);
         for from_client in [true, false] {
-            let (state, connection) = (Arc::clone(self), Arc::clone(&connection));
+            let state = Arc::clone(self);
+            let connection = Arc::clone(&connection);
             thread::spawn(move || {
                 let _ = state.pump(&connection, from_client);
                 connection.end();

@@ -17,7 +17,8 @@ pub fn spawn(mut command: Command) -> Running {
     let mut child = command
         .spawn()
         .unwrap_or_else(|error| panic!("{line}: {error}"));
-    let (stdout, stderr) = (child.stdout.take().unwrap(), child.stderr.take().unwrap());
+    let stdout = child.stdout.take().unwrap();
+    let stderr = child.stderr.take().unwrap();
     Running {
         line,
         child,

@@ -43,7 +43,8 @@ fn a_task_that_names_a_nonexistent_program_fails() {
 fn a_command_that_is_being_replaced_is_waited_for() {
     let broker = env::shared();
     let admin = Admin::new(broker, "replaced");
-    let (program, aside) = (Scratch::path("program"), Scratch::path("aside"));
+    let program = Scratch::path("program");
+    let moved = Scratch::path("aside");
     fs::copy("/bin/sh", program.as_str()).unwrap();
     fs::set_permissions(program.as_str(), Permissions::from_mode(0o755)).unwrap();
     let mut command = sh("true");
@@ -56,10 +57,10 @@ fn a_command_that_is_being_replaced_is_waited_for() {
     drop(writer);
     worker.event_of("done", "busy");
 
-    fs::rename(program.as_str(), aside.as_str()).unwrap();
+    fs::rename(program.as_str(), moved.as_str()).unwrap();
     env::new_task(broker, &admin.queue, &["gone"]).expect(0);
     worker.message("No such file");
-    fs::rename(aside.as_str(), program.as_str()).unwrap();
+    fs::rename(moved.as_str(), program.as_str()).unwrap();
     worker.event_of("done", "gone");
     let ended = worker.stopped().expect(0);
     assert_eq!(ended.events("stopped")[0]["failed"], 0, "{ended}");

@@ -15,15 +15,15 @@ fn a_task_is_retried_and_then_dead_lettered_with_failure_details() {
     env::new_task(broker, &admin.queue, &task).expect(0);
     let script = ["sh", "-c", "echo \"attempt $TASK_ATTEMPT\" >&2; exit 3"];
     let ended = run(broker, &admin.queue, &QUICK, &script).expect(0);
-    let told = |event: &str, field: &str| -> Vec<Value> {
+    let field_values = |event: &str, field: &str| -> Vec<Value> {
         let events = ended.events(event).into_iter();
         events.map(|event| event[field].clone()).collect()
     };
-    assert_eq!(told("retried", "delay_ms"), [100, 200], "{ended}");
-    assert_eq!(told("failed", "attempt"), [1, 2, 3]);
-    assert_eq!(told("failed", "exit_code"), [3, 3, 3]);
-    assert_eq!(told("retried", "slot"), [1, 1]);
-    assert_eq!(told("dead_lettered", "slot"), [1]);
+    assert_eq!(field_values("retried", "delay_ms"), [100, 200], "{ended}");
+    assert_eq!(field_values("failed", "attempt"), [1, 2, 3]);
+    assert_eq!(field_values("failed", "exit_code"), [3, 3, 3]);
+    assert_eq!(field_values("retried", "slot"), [1, 1]);
+    assert_eq!(field_values("dead_lettered", "slot"), [1]);
     assert_eq!((admin.ready(), admin.ready_in(&dead)), (0, 1));
     // `x-expires` would delete the delay queue together with its tasks.
     let listed = broker.ctl(&["-q", "list_queues", "name", "arguments"]);
@@ -80,8 +80,8 @@ fn failure_policies_determine_the_event_and_exit_code() {
         let ended = run(broker, &admin.queue, &options, &["sh", "-c", &script]);
         let has_failed = exit_code != 0;
         let ended = ended.expect(i32::from(has_failed));
-        let is_told = ended.stderr.contains("tasks were given up");
-        assert_eq!(is_told, has_failed, "{ended}");
+        let is_reported = ended.stderr.contains("tasks were given up");
+        assert_eq!(is_reported, has_failed, "{ended}");
         assert_eq!(ended.events(event).len(), 1, "{ended}");
         let letters = admin.ready_in(&format!("{}.dead", admin.queue));
         assert_eq!(letters, dead, "{ended}");

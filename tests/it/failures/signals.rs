@@ -31,11 +31,11 @@ fn a_timeout_terminates_the_whole_process_group() {
     assert!(took >= 400, "{took} ms");
     let grandchild = std::fs::read_to_string(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
-    wait_for_end(grandchild.trim());
+    wait_for_exit(grandchild.trim());
 }
 
 /// Waits until the process is gone or is a zombie.
-fn wait_for_end(pid: &str) {
+fn wait_for_exit(pid: &str) {
     env::wait_for("the process to end", || {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
         (stat.is_empty() || stat.contains(") Z ")).then_some(())
@@ -112,6 +112,6 @@ fn the_second_signal_terminates_commands_and_the_third_kills_them() {
     let ended = worker.ended().expect(130);
     assert_eq!(ended.bodies("returned"), ["x"]);
     assert!(ended.events("failed").is_empty(), "{ended}");
-    wait_for_end(&child);
+    wait_for_exit(&child);
     admin.wait_for_ready(1);
 }

@@ -44,7 +44,7 @@ fn each_row_records_the_outcome_of_its_task() {
     let _worker = worker_with(broker, &admin.queue, &options, &sh(script));
     let file = Scratch::file("list", b"1\0\x32\0\x33\0\x34\0a\\b\tc\nd\xff\0");
     let log = Scratch::file("log", "what was there before");
-    let began = now();
+    let sent_at = now();
     let arguments = ["-0", "-f", file.as_str(), "-k", "--joblog", log.as_str()];
     asking(broker, &admin.queue, &arguments).ended().expect(1);
     let ended = now();
@@ -61,7 +61,7 @@ fn each_row_records_the_outcome_of_its_task() {
         r"5 8 4 0 0 a\\b\tc\nd\xff",
     ];
     assert_eq!(shown, expected);
-    let mut last = began - 0.001;
+    let mut last = sent_at - 0.001;
     for line in &lines {
         assert!(!line[1].is_empty());
         assert!(

@@ -24,8 +24,8 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     let arguments = ["-f", file.as_str(), "--joblog", log.as_str(), "-k"];
     let mut first = asking(broker, &admin.queue, &arguments);
     wait_for("three lines", || {
-        let is_begun = std::fs::exists(log.as_str()).unwrap();
-        (is_begun && log.read().ends_with(b"\t3\n")).then_some(())
+        let exists = std::fs::exists(log.as_str()).unwrap();
+        (exists && log.read().ends_with(b"\t3\n")).then_some(())
     });
     first.kill();
     // Simulates a kill during a write. The partial row must be ignored.
@@ -61,7 +61,8 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
 fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
     let broker = env::shared();
     let admin = Admin::new(broker, "joblog-rest");
-    let (gate, ran) = (Gate::new(), Scratch::file("ran", ""));
+    let gate = Gate::new();
+    let ran = Scratch::file("ran", "");
     let script =
         "read n; echo $n >>\"$1\"; while [ $n -gt 2 ] && [ ! -e \"$0\" ]; do sleep 0.02; done";
     let words = words(&["sh", "-c", script, gate.path(), ran.as_str()]);
@@ -78,8 +79,8 @@ fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
     ];
     let first = asking(broker, &admin.queue, &arguments);
     wait_for("two lines", || {
-        let is_begun = std::fs::exists(log.as_str()).unwrap();
-        (is_begun && log.read().ends_with(b"\t2\n")).then_some(())
+        let exists = std::fs::exists(log.as_str()).unwrap();
+        (exists && log.read().ends_with(b"\t2\n")).then_some(())
     });
     first.signal(Signal::INT);
     let ended = first.ended().expect(130).says("--resume sends the rest");
@@ -140,8 +141,8 @@ fn a_full_disk_stops_the_run_and_leaves_a_resumable_log() {
     command.args(["-u", &broker.url, "-q", &admin.queue, "--wait", "-k"]);
     command.args(["-f", file.as_str(), "--joblog", log.as_str()]);
     let ended = env::spawn(command).ended().expect(74);
-    let told = ended.stderr.matches("cannot write to the log").count();
-    assert_eq!(told, 1, "{ended}");
+    let errors = ended.stderr.matches("cannot write to the log").count();
+    assert_eq!(errors, 1, "{ended}");
     let written = String::from_utf8_lossy(&log.read()).matches('\n').count() - 1;
     assert!((1..20).contains(&written), "{written} lines");
     let arguments = [

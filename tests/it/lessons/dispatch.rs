@@ -113,13 +113,13 @@ impl Dispatch {
     }
 
     /// Asserts that `task` is the next task that `worker` starts.
-    fn begins(&mut self, worker: usize, task: u32) {
+    fn expect_start(&mut self, worker: usize, task: u32) {
         let received = self.workers[worker].event("received");
         assert_eq!(received["body"], task.to_string(), "worker {worker}");
     }
 
     /// Releases `task` and waits until `worker` reports it done.
-    fn end(&mut self, worker: usize, task: u32) {
+    fn complete(&mut self, worker: usize, task: u32) {
         self.gates[&task].open();
         let done = self.workers[worker].event("done");
         assert_eq!(done["body"], task.to_string(), "worker {worker}");
@@ -129,19 +129,19 @@ impl Dispatch {
 #[test]
 fn lesson_3_round_robin_keeps_one_worker_busy_and_the_other_idle() {
     let mut dispatch = Dispatch::new("0");
-    dispatch.begins(0, 1);
+    dispatch.expect_start(0, 1);
     for light in [2, 4, 6, 8] {
-        dispatch.begins(1, light);
-        dispatch.end(1, light);
+        dispatch.expect_start(1, light);
+        dispatch.complete(1, light);
     }
     // The second worker is idle and the queue is empty, while the first worker still runs its first
     // task and holds three more.
     dispatch.admin.wait_for_ready(0);
     dispatch.admin.wait_for_unsettled(env::shared(), 4);
     for heavy in [1, 3, 5, 7] {
-        dispatch.end(0, heavy);
+        dispatch.complete(0, heavy);
         if heavy < 7 {
-            dispatch.begins(0, heavy + 2);
+            dispatch.expect_start(0, heavy + 2);
         }
     }
     let ended = finish(&dispatch.admin, dispatch.workers.into(), 8);
@@ -151,8 +151,8 @@ fn lesson_3_round_robin_keeps_one_worker_busy_and_the_other_idle() {
 #[test]
 fn lesson_4_fair_dispatch_is_as_good_as_ideal_assignment() {
     let mut dispatch = Dispatch::new("1");
-    dispatch.begins(0, 1);
-    dispatch.begins(1, 2);
+    dispatch.expect_start(0, 1);
+    dispatch.expect_start(1, 2);
     // The completion order if odd tasks take four times as long as even ones and each task goes to
     // the first free worker.
     let order = [
@@ -166,9 +166,9 @@ fn lesson_4_fair_dispatch_is_as_good_as_ideal_assignment() {
         (1, 7),
     ];
     for (next, (worker, task)) in (3..).zip(order) {
-        dispatch.end(worker, task);
+        dispatch.complete(worker, task);
         if next <= 8 {
-            dispatch.begins(worker, next);
+            dispatch.expect_start(worker, next);
         }
     }
     finish(&dispatch.admin, dispatch.workers.into(), 8);

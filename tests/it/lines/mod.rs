@@ -164,26 +164,26 @@ for line in sys.stdin:
 #[test]
 fn a_terminated_command_that_exits_with_0_is_not_restarted() {
     let admin = Admin::new(env::shared(), "lines-stopped");
-    let begun = Scratch::path("begun");
+    let started = Scratch::path("begun");
     let program = format!(
         "import signal, sys, time
 signal.signal(signal.SIGTERM, lambda *_: sys.exit())
 for line in sys.stdin:
     open('{}', 'a').write(line)
     time.sleep(float(line)); print(line, end='')",
-        begun.as_str()
+        started.as_str()
     );
     send(&admin, &["0", "60"]);
     let mut worker = python(&admin, &[], &program);
     worker.event_of("received", "60");
     env::wait_for("the second task to begin", || {
-        (begun.read() == b"0\n60\n").then_some(())
+        (started.read() == b"0\n60\n").then_some(())
     });
     worker.signal(Signal::INT);
     worker.event("draining");
     worker.signal(Signal::INT);
     worker.ended().expect(130);
-    assert_eq!(begun.read(), b"0\n60\n");
+    assert_eq!(started.read(), b"0\n60\n");
     assert_eq!(admin.ready(), 1);
 }
 

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 
 /// Asserts that the liveness probe passes, which must not depend on the broker.
 #[track_caller]
-fn lives(address: &str) {
+fn assert_live(address: &str) {
     let answer = get(address, "/livez");
     assert_eq!((answer.status, answer.body.as_str()), (200, "live\n"));
 }
@@ -31,13 +31,13 @@ fn probes_follow_the_connection_and_the_drain() {
     becomes(&address, 503, "starting, not connected");
     worker.message("retrying");
     becomes(&address, 503, "starting, not connected");
-    lives(&address);
+    assert_live(&address);
     counts("connected", 0.0);
 
     proxy.restore();
     worker.event("waiting");
     becomes(&address, 200, "ready");
-    lives(&address);
+    assert_live(&address);
     counts("connected", 1.0);
     counts("reconnects_total", 0.0);
 
@@ -45,7 +45,7 @@ fn probes_follow_the_connection_and_the_drain() {
     proxy.cut();
     worker.event("disconnected");
     becomes(&address, 503, "the connection to the broker is lost");
-    lives(&address);
+    assert_live(&address);
     counts("connected", 0.0);
     proxy.restore();
     worker.event("reconnected");
@@ -60,7 +60,7 @@ fn probes_follow_the_connection_and_the_drain() {
     proxy.stall();
     worker.signal(Signal::TERM);
     becomes(&address, 503, "draining, 1 running task");
-    lives(&address);
+    assert_live(&address);
     counts("draining", 1.0);
     proxy.restore();
     gate.open();

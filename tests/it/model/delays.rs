@@ -20,7 +20,8 @@ fn delay(milliseconds: i64, work: &str) -> Arguments {
 #[test]
 fn expired_messages_reach_the_work_queue_with_death_headers() {
     for work_arguments in [Arguments::default(), quorum()] {
-        let (work, [first, second]) = (unique("model"), ["model", "model"].map(unique));
+        let work = unique("model");
+        let [first, second] = ["model", "model"].map(unique);
         let mut comparison = Comparison::new(shared());
         comparison.run([
             (1, durable(&work, &work_arguments)),

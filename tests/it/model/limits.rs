@@ -41,7 +41,8 @@ fn an_oversized_header_frame_closes_the_connection() {
 #[test]
 fn a_forbidden_declare_or_publish_closes_the_channel() {
     let broker = shared();
-    let (queue, [reader, writer]) = (unique("model"), ["reader", "writer"].map(unique));
+    let queue = unique("model");
+    let [reader, writer] = ["reader", "writer"].map(unique);
     let owner = &mut Comparison::new(broker);
     owner.run([(1, durable(&queue, &Arguments::default()))]);
     broker.add_users([

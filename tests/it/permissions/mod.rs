@@ -21,8 +21,8 @@ impl Permissions {
     /// The permissions that docs/permissions.md lists for `command` on `queue`.
     fn of(command: &str, queue: &str) -> Self {
         let page = std::fs::read_to_string(env::root().join("docs/permissions.md")).unwrap();
-        let begin = format!("| `{command}`");
-        let row = page.lines().find(|line| line.starts_with(&begin)).unwrap();
+        let prefix = format!("| `{command}`");
+        let row = page.lines().find(|line| line.starts_with(&prefix)).unwrap();
         // Markdown tables escape `|`. Test queue names contain no dots, so they need no escaping.
         let row = row.replace("\\|", "\0").replace('Q', queue);
         let cells =
@@ -42,7 +42,7 @@ impl Permissions {
     }
 
     /// Every variant of these permissions that lacks exactly one.
-    fn with_one_less(&self) -> Vec<Self> {
+    fn each_missing_one(&self) -> Vec<Self> {
         let mut less = vec![self.clone(), self.clone(), self.clone()];
         let nothing = "^$";
         nothing.clone_into(&mut less[0].configure);
@@ -72,7 +72,7 @@ impl<'a> Users<'a> {
     fn new(broker: &'a Broker, all: &[Permissions]) -> Self {
         let mut names: BTreeMap<(String, String, String), String> = BTreeMap::new();
         for permissions in all {
-            for user in permissions.with_one_less().iter().chain([permissions]) {
+            for user in permissions.each_missing_one().iter().chain([permissions]) {
                 names.insert(user.key(), env::unique("user"));
             }
         }
@@ -92,8 +92,8 @@ impl<'a> Users<'a> {
     }
 
     /// Asserts that the command succeeds with `permissions` and fails without any one of them.
-    fn expect_just_enough(&self, permissions: &Permissions, queue: &str, words: &[&str]) -> Ended {
-        for less in permissions.with_one_less() {
+    fn expect_minimal(&self, permissions: &Permissions, queue: &str, words: &[&str]) -> Ended {
+        for less in permissions.each_missing_one() {
             let refused = self.run(&less, queue, words);
             refused
                 .expect(77)

@@ -11,8 +11,8 @@ fn sending() {
     let declares = Permissions::of("new_task", queue);
     let sends = Permissions::of("new_task --no-declare", queue);
     let users = Users::new(broker, &[declares.clone(), sends.clone()]);
-    users.expect_just_enough(&declares, queue, &["new_task", "x"]);
-    users.expect_just_enough(&sends, queue, &["new_task", "--no-declare", "x"]);
+    users.expect_minimal(&declares, queue, &["new_task", "x"]);
+    users.expect_minimal(&sends, queue, &["new_task", "--no-declare", "x"]);
     assert_eq!(admin.ready(), 2);
 }
 
@@ -20,26 +20,24 @@ fn sending() {
 fn sending_with_a_delay() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
-    let (queue, delay) = (
-        admin.queue.as_str(),
-        format!("{}.delay.600000", admin.queue),
-    );
+    let queue = admin.queue.as_str();
+    let delay = format!("{}.delay.600000", admin.queue);
     let declares = Permissions::of("new_task --delay", queue);
     let sends = Permissions::of("new_task --no-declare --delay", queue);
     let users = Users::new(broker, &[declares.clone(), sends.clone()]);
     let later = ["new_task", "--delay", "10m", "x"];
-    let in_any_case = ["new_task", "--no-declare", "--delay", "10m", "x"];
-    let refused = users.run(&sends, queue, &in_any_case).expect(73);
+    let no_declare = ["new_task", "--no-declare", "--delay", "10m", "x"];
+    let refused = users.run(&sends, queue, &no_declare).expect(73);
     // Both queues are missing and are checked concurrently, so the error may name either.
     refused.says(&format!("no queue '{queue}"));
     admin.declare();
-    let refused = users.run(&sends, queue, &in_any_case).expect(73);
+    let refused = users.run(&sends, queue, &no_declare).expect(73);
     refused.says(&format!("no queue '{delay}'"));
-    users.expect_just_enough(&declares, queue, &later);
-    users.expect_just_enough(&sends, queue, &in_any_case);
+    users.expect_minimal(&declares, queue, &later);
+    users.expect_minimal(&sends, queue, &no_declare);
     assert_eq!(admin.ready_in(&delay), 2);
     let into_a_short_queue = ["new_task", "--no-declare", "--max-backlog", "1", "x"];
-    users.expect_just_enough(&sends, queue, &into_a_short_queue);
+    users.expect_minimal(&sends, queue, &into_a_short_queue);
     assert_eq!(admin.ready(), 1);
     admin.delete_queue(&delay);
 }
@@ -62,15 +60,15 @@ fn requesting_and_publishing_results() {
         "drop",
     ];
     let words = [&words[..], &["--max-redeliveries", "0", "--", "cat"]].concat();
-    let [no_write, no_read]: [Permissions; 2] = answers.with_one_less().try_into().ok().unwrap();
+    let [no_write, no_read]: [Permissions; 2] = answers.each_missing_one().try_into().ok().unwrap();
     // The task completes even though its result cannot be published.
-    let unheard = admin.ask("x");
+    let request = admin.ask("x");
     users
         .run(&no_write, queue, &words)
         .expect(0)
         .says("a result could not be delivered")
         .says("set_permissions");
-    drop(unheard);
+    drop(request);
     assert_eq!(admin.ready(), 0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -81,7 +79,7 @@ fn requesting_and_publishing_results() {
             users.run(&answers, queue, &words).expect(0);
         });
         let words = ["new_task", "--no-declare", "--wait", "x"];
-        let ended = users.expect_just_enough(&asks, queue, &words);
+        let ended = users.expect_minimal(&asks, queue, &words);
         assert_eq!(ended.stdout, "x\n");
     });
 }

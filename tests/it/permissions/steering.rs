@@ -26,9 +26,9 @@ fn the_documented_permissions_steer_a_worker_and_those_of_a_sender_do_not() {
     for subcommand in ["pause", "stop"] {
         users.run(&sends, queue, &["worker", subcommand]).expect(77);
     }
-    let paused = users.expect_just_enough(&pauses, queue, &["worker", "pause"]);
+    let paused = users.expect_minimal(&pauses, queue, &["worker", "pause"]);
     assert!(paused.stdout.contains("confirmed by 1 worker"), "{paused}");
     worker.event("paused");
-    users.expect_just_enough(&stops, queue, &["worker", "stop"]);
+    users.expect_minimal(&stops, queue, &["worker", "stop"]);
     worker.ended().expect(0);
 }

@@ -12,21 +12,21 @@ fn working() {
     admin.publish(&["1", "2"]);
     let declares = Permissions::of("worker", queue);
     let works = Permissions::of("worker --no-declare", queue);
-    let looks = Permissions::of("worker --status", queue);
-    let users = Users::new(broker, &[declares.clone(), works.clone(), looks.clone()]);
+    let inspects = Permissions::of("worker --status", queue);
+    let users = Users::new(broker, &[declares.clone(), works.clone(), inspects.clone()]);
     let one = ["worker", "--max-tasks", "1"];
-    users.expect_just_enough(&declares, queue, &one);
-    users.expect_just_enough(&works, queue, &[&one[..], &["--no-declare"]].concat());
+    users.expect_minimal(&declares, queue, &one);
+    users.expect_minimal(&works, queue, &[&one[..], &["--no-declare"]].concat());
     assert_eq!(admin.ready(), 0);
 
     let status = ["worker", "--status"];
     let version = broker.version();
     if version >= Version(4, 2, 6) {
-        users.expect_just_enough(&looks, queue, &status);
+        users.expect_minimal(&inspects, queue, &status);
     } else {
         let why = "everyone may ask whether a queue is there, so --status needs no permission";
         env::left_out(version, why);
-        for enough in looks.with_one_less().iter().chain([&looks]) {
+        for enough in inspects.each_missing_one().iter().chain([&inspects]) {
             users.run(enough, queue, &status).expect(0);
         }
     }
@@ -37,7 +37,8 @@ fn retrying_listing_and_replaying() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
     let queue = admin.queue.as_str();
-    let (dead, delay) = (format!("{queue}.dead"), format!("{queue}.delay.20"));
+    let dead = format!("{queue}.dead");
+    let delay = format!("{queue}.delay.20");
     admin.declare();
     admin.publish(&["x"]);
     let declares = Permissions::of("worker -- COMMAND", queue);
@@ -56,7 +57,7 @@ fn retrying_listing_and_replaying() {
         ],
     );
     let fails = |options: &[&'static str]| {
-        let begin = [
+        let prefix = [
             "worker",
             "--retries",
             "1",
@@ -65,7 +66,7 @@ fn retrying_listing_and_replaying() {
             "--max-tasks",
             "2",
         ];
-        [&begin[..], options, &["--", "false"]].concat()
+        [&prefix[..], options, &["--", "false"]].concat()
     };
 
     // The delay and dead-letter queues are missing, and the worker may not declare them.
@@ -79,17 +80,17 @@ fn retrying_listing_and_replaying() {
         ));
     admin.wait_for_ready(1);
 
-    users.expect_just_enough(&declares, queue, &fails(&[]));
+    users.expect_minimal(&declares, queue, &fails(&[]));
     assert_eq!(admin.ready_in(&dead), 1);
-    users.expect_just_enough(&lists, queue, &["worker", "--list-dead"]);
-    users.expect_just_enough(&replays, queue, &["worker", "--replay-dead"]);
+    users.expect_minimal(&lists, queue, &["worker", "--list-dead"]);
+    users.expect_minimal(&replays, queue, &["worker", "--replay-dead"]);
     assert_eq!(admin.ready(), 1);
 
     // The queues exist now, so `--no-declare` works.
-    users.expect_just_enough(&works, queue, &fails(&["--no-declare"]));
+    users.expect_minimal(&works, queue, &fails(&["--no-declare"]));
     assert_eq!(admin.ready_in(&dead), 1);
     let replay = ["worker", "--replay-dead", "--no-declare"];
-    users.expect_just_enough(&sends, queue, &replay);
+    users.expect_minimal(&sends, queue, &replay);
     assert_eq!(admin.ready(), 1);
     admin.delete_queue(&delay);
 }
@@ -104,8 +105,8 @@ fn cancelling_and_emptying() {
     let cancels = Permissions::of("worker --cancel", queue);
     let empties = Permissions::of("worker --empty", queue);
     let users = Users::new(broker, &[cancels.clone(), empties.clone()]);
-    users.expect_just_enough(&cancels, queue, &["worker", "--cancel", "some"]);
-    users.expect_just_enough(&empties, queue, &["worker", "--empty", "--yes"]);
+    users.expect_minimal(&cancels, queue, &["worker", "--cancel", "some"]);
+    users.expect_minimal(&empties, queue, &["worker", "--empty", "--yes"]);
     assert_eq!(admin.ready(), 0);
 }
 

@@ -24,7 +24,7 @@ fn with_tasks(name: &str, bodies: &[&str]) -> Admin {
 #[test]
 fn the_body_replaces_placeholders_or_goes_to_stdin() {
     let script = "cat; echo \" $0 $1\"";
-    for (options, words, told) in [
+    for (options, words, expected) in [
         (&["--quiet"][..], ["x={}", "{}{}"], " x=a b;c a b;ca b;c\n"),
         (&["--quiet"], ["x", "{#}"], "a b;c x 1\n"),
         (&["--quiet", "--stdin"], ["x", "{}"], "a b;c x a b;c\n"),
@@ -36,7 +36,7 @@ fn the_body_replaces_placeholders_or_goes_to_stdin() {
             options,
             &[&["sh", "-c", script], &words[..]].concat(),
         );
-        assert_eq!(ended.expect(0).stdout, told);
+        assert_eq!(ended.expect(0).stdout, expected);
     }
 }
 

@@ -119,7 +119,8 @@ impl Broker {
             let Some(queue) = self.queues.get_mut(name) else {
                 return;
             };
-            let (kind, Some(message)) = (queue.kind, queue.pop()) else {
+            let kind = queue.kind;
+            let Some(message) = queue.pop() else {
                 return;
             };
             self.deliver(name, kind, message, subscriber);
