@@ -82,7 +82,7 @@ fn help_fits_a_screen() {
         assert!(!short.contains("--heartbeat"), "{short}");
         let long = output(name, &["--help"]);
         assert!(long.contains("--heartbeat"));
-        // From there on lines are not broken for the terminal.
+        // The sections from "Exit status" onwards are not wrapped to the terminal width.
         let (_, sections) = long.split_once("\nExit status:\n").unwrap();
         assert!(sections.lines().all(|line| line.len() <= 80), "{sections}");
     }
