@@ -9,18 +9,21 @@ use super::process::control::Control;
 use crate::worker::core::{CannotRun, Input, Job, Moment};
 use crate::worker::inbox::{Incoming, Outbox};
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// A longer sleep saves little, because acknowledgements wake the loop every 20 ms.
 const MAX_SLEEP: Duration = Duration::from_millis(10);
 
 /// The most tasks that the queue holds.
-const CAPACITY: usize = 64;
+const CAPACITY: usize = 128;
 
 pub(super) struct ReadyQueue {
     state: Mutex<State>,
+    /// Wakes the event loop.
     wake: Condvar,
+    /// Wakes slots that wait for the next offer.
+    offered: Condvar,
     outbox: Outbox,
 }
 
@@ -32,6 +35,8 @@ struct State {
     /// The number of runs that finished since the loop last reclaimed the queue.
     finished: usize,
     should_wake: bool,
+    /// The last offer was not empty, so the next one probably is not either.
+    expects_offer: bool,
     /// A slot has taken a job whose start the loop has not printed yet.
     has_unannounced: bool,
 }
@@ -41,6 +46,7 @@ impl ReadyQueue {
         Self {
             state: Mutex::default(),
             wake: Condvar::new(),
+            offered: Condvar::new(),
             outbox,
         }
     }
@@ -49,7 +55,13 @@ impl ReadyQueue {
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
         let mut state = lock(&self.state);
         state.jobs.extend(jobs.take(CAPACITY).cloned());
-        !state.jobs.is_empty()
+        let has_jobs = !state.jobs.is_empty();
+        let was_expected = std::mem::replace(&mut state.expects_offer, has_jobs);
+        drop(state);
+        if was_expected {
+            self.offered.notify_all();
+        }
+        has_jobs
     }
 
     /// Sleeps until the slots need the loop, for at most `limit`. Returns whether they do.
@@ -79,6 +91,16 @@ impl ReadyQueue {
         lock(&self.state).has_unannounced
     }
 
+    /// Waits briefly if the loop is about to refill the queue. Otherwise a task of a few microseconds would
+    /// always finish between two offers, and each one would go through the loop.
+    fn await_offer<'a>(&self, state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
+        let is_pending = |state: &mut State| state.expects_offer && state.jobs.is_empty();
+        let woken = self
+            .offered
+            .wait_timeout_while(state, MAX_SLEEP, is_pending);
+        woken.unwrap_or_else(PoisonError::into_inner).0
+    }
+
     /// Reports a slot's run to the loop, and returns the slot's next job if it may take one.
     pub fn complete(
         &self,
@@ -93,6 +115,7 @@ impl ReadyQueue {
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
         let mut state = lock(&self.state);
         let next = if may_continue {
+            state = self.await_offer(state);
             state.jobs.pop_front()
         } else {
             None
