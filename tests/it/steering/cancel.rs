@@ -102,3 +102,15 @@ fn a_deleted_or_empty_stream_does_not_hold_tasks() {
     let ended = work();
     assert!(!ended.stderr.contains("may run"), "{ended}");
 }
+
+#[test]
+fn the_first_cancellations_of_a_queue_may_be_concurrent() {
+    let (job, _admin) = Job::new(env::shared());
+    job.drain();
+    let bodies = ["a", "b", "c", "d", "e", "f"];
+    job.send(&[&["--each"][..], &bodies].concat());
+    for cancel in bodies.map(|body| job.start(&["cancel", "--body", body])) {
+        cancel.ended().expect(0);
+    }
+    assert_eq!(job.drain(), [vec![], bodies.to_vec()]);
+}
