@@ -62,7 +62,7 @@ pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Opti
     if inspect(connection, &names::stream(work))?.is_some() {
         let channel = connection.channel()?;
         Reader::replay(connection, &channel, work, |record| {
-            record.update(&mut pause)
+            record.update(&mut pause);
         })?;
     }
     Ok(pause)

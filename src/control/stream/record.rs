@@ -126,7 +126,7 @@ impl Record {
                 *pause = Some(Pause {
                     at: self.at,
                     host: host.clone(),
-                })
+                });
             }
             Change::Resume => *pause = None,
             Change::Cancel(_) => {}

@@ -25,6 +25,21 @@ pub fn append(
     work: &QueueName,
     change: Change,
 ) -> Result<Appended, Fault> {
+    try_append(connection, work, change).map_err(|fault| match fault.reply() {
+        // A concurrent writer without the lock has replaced the exchange. The caller retries.
+        Some(reply) if reply.code == 404 && !fault.is_transient() => Fault::new(
+            Kind::Lost,
+            format!("`{work}.cancelled` was deleted during the write"),
+        ),
+        _ => fault,
+    })
+}
+
+fn try_append(
+    connection: &mut Connection,
+    work: &QueueName,
+    change: Change,
+) -> Result<Appended, Fault> {
     let name = names::stream(work);
     let is_new = inspect(connection, &name)?.is_none();
     connection

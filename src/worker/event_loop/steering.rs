@@ -13,7 +13,7 @@ impl EventLoop<'_> {
         while let Some(effect) = self.fleet.next_effect() {
             match effect {
                 Effect::Hold(reason) => {
-                    self.input(Input::Hold(HoldCause::Cancellations, reason.to_owned()))
+                    self.input(Input::Hold(HoldCause::Cancellations, reason.to_owned()));
                 }
                 Effect::Release => self.input(Input::Release(HoldCause::Cancellations)),
                 Effect::Pause(reason) => self.input(Input::Hold(HoldCause::Paused, reason)),

@@ -114,7 +114,7 @@ impl Follower {
         let channel = connection.channel()?;
         let mut pause = None;
         let mut reader = Reader::replay(connection, &channel, &self.queue, |record| {
-            self.forward(record, &mut pause)
+            self.forward(record, &mut pause);
         })?;
         self.backoff.reset();
         loop {
@@ -136,7 +136,7 @@ impl Follower {
         let channel = connection.channel()?;
         let mut pause = None;
         Reader::replay(connection, &channel, &self.queue, |record| {
-            self.forward(record, &mut pause)
+            self.forward(record, &mut pause);
         })?;
         self.backoff.reset();
         self.report(StreamNews::UpToDate(pause));
