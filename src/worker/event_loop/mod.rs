@@ -112,7 +112,7 @@ impl<'a> EventLoop<'a> {
             monitoring,
             statistics,
             fleet: Fleet::new(fleet_config, move |notice| {
-                outbox.send(Incoming::Fleet(notice))
+                outbox.send(Incoming::Fleet(notice));
             }),
         })
     }

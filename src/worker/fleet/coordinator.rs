@@ -235,7 +235,7 @@ impl Fleet {
             StreamNews::Exists | StreamNews::Unknown if self.stream.is_known_to_exist() => {}
             StreamNews::Unknown => self.set_stream(StreamState::Absent),
             StreamNews::Exists if self.threads.has_follower() => {
-                self.set_stream(StreamState::reading(Instant::now()))
+                self.set_stream(StreamState::reading(Instant::now()));
             }
             StreamNews::Exists => self.restart_stream(StreamState::reading(Instant::now())),
             StreamNews::Record(record) => {

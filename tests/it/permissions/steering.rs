@@ -26,8 +26,8 @@ fn the_documented_permissions_steer_a_worker_and_those_of_a_sender_do_not() {
     for subcommand in ["pause", "stop"] {
         users.run(&sends, queue, &["worker", subcommand]).expect(77);
     }
-    let paused = users.expect_minimal(&pauses, queue, &["worker", "pause"]);
-    assert!(paused.stdout.contains("confirmed by 1 worker"), "{paused}");
+    let ended = users.expect_minimal(&pauses, queue, &["worker", "pause"]);
+    assert!(ended.stdout.contains("confirmed by 1 worker"), "{ended}");
     worker.event("paused");
     users.expect_minimal(&stops, queue, &["worker", "stop"]);
     worker.ended().expect(0);
