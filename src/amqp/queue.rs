@@ -171,6 +171,12 @@ impl Channel {
         self.request(|channel| channel.queue_delete(queue, QueueDeleteOptions::default()))
     }
 
+    /// Declares an exchange passively. Fails with 404 if it does not exist.
+    pub fn inspect_exchange(&self, name: &str) -> Result<(), Fault> {
+        check_name(name)?;
+        self.request(|channel| channel.exchange_declare_passive(name).map(drop))
+    }
+
     /// Deletes an exchange, if there is one.
     pub fn delete_exchange(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;

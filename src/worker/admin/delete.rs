@@ -1,13 +1,13 @@
 //! `worker delete`: removes a work queue and everything that belongs to it.
 
 use super::config::{Config, Consent};
+use super::dead::has_only_own_letters;
 use super::observe::DelayFinder;
-use crate::amqp::{Connection, Declared, QueueArguments, check_name};
+use crate::amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
 use crate::base::{Fault, Kind, counted, escape};
 use crate::control::names;
 use crate::output::Report;
 use crate::queues::{Destination, Index, QueueName, QueueType, ResultsName, inspect};
-use crate::worker::core::messages;
 use crate::worker::rate_limit;
 use serde_json::json;
 
@@ -19,7 +19,7 @@ enum Evidence {
     Arguments(QueueArguments),
     /// The queue expires, which a work queue does not.
     Expires,
-    /// The queue is empty, or its first message is a dead letter of the work queue.
+    /// The queue holds nothing but dead letters of the work queue.
     DeadLetter,
 }
 
@@ -51,7 +51,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         unused.clone()?;
     }
     for exchange in [names::stream(work), names::exchange(work)] {
-        if check_name(&exchange).is_err() {
+        if !is_own_exchange(&mut connection, work, &exchange, report)? {
             continue;
         }
         if consent == Consent::Given {
@@ -128,6 +128,35 @@ fn check_unused(
     ))
 }
 
+/// Whether the exchange exists and is declared as workers declare theirs. Warns about any other.
+fn is_own_exchange(
+    connection: &mut Connection,
+    work: &QueueName,
+    name: &str,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let has_code = |fault: &Fault, code| fault.reply().is_some_and(|reply| reply.code == code);
+    if check_name(name).is_err() {
+        return Ok(false);
+    }
+    match connection.channel()?.inspect_exchange(name) {
+        Err(fault) if has_code(&fault, 404) => return Ok(false),
+        result => result?,
+    }
+    let flag_kind = (name == names::stream(work)).then_some(ExchangeKind::Direct);
+    for kind in flag_kind.into_iter().chain([ExchangeKind::Fanout]) {
+        match connection.channel()?.declare_exchange(name, kind) {
+            Err(fault) if has_code(&fault, 406) => {}
+            result => return result.map(|()| true),
+        }
+    }
+    let name = escape(name.as_bytes());
+    report.warn(&format!(
+        "keeping exchange `{name}`, which does not appear to belong to `{work}`"
+    ));
+    Ok(false)
+}
+
 /// The existing queues that belong to the work queue, with their counts.
 fn find_queues(
     config: &Config,
@@ -140,7 +169,7 @@ fn find_queues(
         let Some(counts) = inspect(connection, &candidate.name)? else {
             continue;
         };
-        if candidate.belongs_to(work, connection)? {
+        if candidate.is_own(config, connection, report)? {
             queues.push((candidate, counts));
         } else {
             let name = candidate.name;
@@ -203,7 +232,12 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
 }
 
 impl Candidate {
-    fn belongs_to(&self, work: &QueueName, connection: &mut Connection) -> Result<bool, Fault> {
+    fn is_own(
+        &self,
+        config: &Config,
+        connection: &mut Connection,
+        report: &Report,
+    ) -> Result<bool, Fault> {
         let channel = connection.channel()?;
         // The broker's complaint, if the queue has other arguments.
         let mismatch = |arguments| match channel.declare(&self.name, arguments) {
@@ -220,15 +254,7 @@ impl Candidate {
                 let complaint = mismatch(&QueueArguments::default())?;
                 Ok(complaint.is_some_and(|text| text.contains("inequivalent arg 'x-expires'")))
             }
-            Evidence::DeadLetter => {
-                let Some(first) = channel.get(&self.name)? else {
-                    return Ok(true);
-                };
-                channel.requeue(first.token)?;
-                let header = |name| first.properties.header(name);
-                let origin = header(messages::QUEUE).or_else(|| header("x-first-death-queue"));
-                Ok(origin.as_deref() == Some(work.as_str()))
-            }
+            Evidence::DeadLetter => has_only_own_letters(config, report),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{new_queue, run, send, status_when};
 use crate::env;
+use amiquip::{Connection, ExchangeDeclareOptions, ExchangeType};
 
 #[test]
 fn purge_warns_that_senders_keep_waiting() {
@@ -85,4 +86,38 @@ fn delete_keeps_work_queues_with_similar_names() {
         admin.wait_for_ready_in(other, 1);
         admin.delete_queue(other);
     }
+}
+
+#[test]
+fn delete_keeps_a_dead_letter_queue_that_another_queue_shares() {
+    let admin = new_queue("owner");
+    let other = new_queue("sharer");
+    let dead = format!("{}.dead", admin.queue);
+    let fail = format!("--exit-when-empty --retries 0 --dead-letter-queue {dead} -- false");
+    for queue in [&admin, &other] {
+        send(queue, "a");
+        run(queue, &fail).expect(0);
+    }
+    run(&admin, "delete --yes").expect(0).says("keeping queue");
+    admin.wait_for_ready_in(&dead, 2);
+}
+
+#[test]
+fn delete_skips_exchanges_that_are_foreign_or_missing() {
+    let admin = new_queue("orders");
+    let name = format!("{}.cancelled", admin.queue);
+    let mut connection = Connection::insecure_open(&env::shared().url).unwrap();
+    let channel = connection.open_channel(None).unwrap();
+    let foreign = channel
+        .exchange_declare(
+            ExchangeType::Topic,
+            &name,
+            ExchangeDeclareOptions::default(),
+        )
+        .unwrap();
+    let ended = run(&admin, "delete --yes").expect(0);
+    channel.exchange_declare_passive(&name).unwrap();
+    assert!(!ended.stdout.contains("exchange"), "{ended}");
+    ended.says("keeping exchange");
+    foreign.delete(false).unwrap();
 }

@@ -7,6 +7,7 @@ use crate::output::Report;
 use crate::queues::{QueueName, inspect};
 use crate::task::Task;
 use crate::worker::admin::config::Config;
+use crate::worker::core::messages;
 use crossbeam_channel::never;
 use std::collections::VecDeque;
 use std::thread;
@@ -23,6 +24,22 @@ const BATCH_BYTES: usize = 16 << 20;
 
 /// How long to wait for letters that another client may have taken.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether every message in `Q.dead` is a dead letter of the work queue `Q`.
+pub fn has_only_own_letters(config: &Config, report: &Report) -> Result<bool, Fault> {
+    let work = &config.queue.name;
+    let queue = work.dead_letters();
+    let all = Selection::default();
+    let mut letters = DeadLetters::open_queue(config, &queue, &all, report)?;
+    while let Some((task, _)) = letters.next()? {
+        let header = |name| task.properties.header(name);
+        let origin = header(messages::QUEUE).or_else(|| header("x-first-death-queue"));
+        if origin.as_deref() != Some(work.as_str()) {
+            return letters.close().map(|()| false);
+        }
+    }
+    letters.close().map(|()| true)
+}
 
 /// A cursor over the letters that were in the queue when it was opened. Other clients do not see
 /// fetched letters until they are requeued, which happens on drop at the latest.
@@ -49,8 +66,16 @@ impl<'a> DeadLetters<'a> {
         selection: &'a Selection,
         report: &Report,
     ) -> Result<Self, Fault> {
+        Self::open_queue(config, &config.dead_letters, selection, report)
+    }
+
+    fn open_queue(
+        config: &Config,
+        queue: &'a QueueName,
+        selection: &'a Selection,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let work = &config.queue.name;
-        let queue = &config.dead_letters;
         let (mut connection, found) = config.connect(report, |mut connection| {
             let found = inspect(&mut connection, queue.as_str())?;
             if found.is_none() && inspect(&mut connection, work.as_str())?.is_none() {
@@ -114,7 +139,8 @@ impl<'a> DeadLetters<'a> {
         let more = (BATCH_BYTES / first.body.len().max(1)).min(self.unfetched - 1);
         let more = BATCH_LETTERS.min(more.try_into().unwrap_or(BATCH_LETTERS));
         self.fetched.push_back(first);
-        if more > 0 {
+        // The first message comes alone, since it may show that this is not a dead-letter queue.
+        if more > 0 && !self.batch_ends.is_empty() {
             let options = ConsumeOptions::new(more.into());
             let mut consuming = self.channel.consume(&self.connection, queue, options)?;
             for _ in 0..more {

@@ -8,6 +8,7 @@ mod list;
 mod replay;
 mod summary;
 
+pub(super) use browse::has_only_own_letters;
 pub(super) use discard::discard;
 pub use letter::Selection;
 pub(super) use list::list;
