@@ -12,7 +12,7 @@ use crate::amqp::{
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
 use crate::queues::QueueName;
 use crossbeam_channel::never;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -30,6 +30,8 @@ const ROSTER_RECHECK: Duration = Duration::from_secs(30);
 
 /// Workers beyond this number count as silent.
 const MAX_REPLIES: usize = 10_000;
+/// Bounds a broadcast to a fleet whose workers keep leaving.
+const MAX_ROUNDS: u32 = 5;
 
 /// The outcome of one broadcast.
 #[derive(Clone, Debug, Default)]
@@ -104,13 +106,12 @@ impl Client {
         let headcount = self.count()?;
         let mut broadcast = Broadcast {
             queue: &queue,
-            id: uuid::Uuid::now_v7().to_string(),
+            round: Round::new(1),
             body: request.encode(),
             timeout,
             last_reply: Instant::now(),
             interrupt: &interrupt,
             headcount,
-            replied: Replied::default(),
             replies: BTreeMap::new(),
             on_reply: &mut on_reply,
         };
@@ -171,19 +172,37 @@ enum Ending {
     Alarm(String),
 }
 
+/// The replies that can be compared with the current [`Headcount`].
+struct Round {
+    number: u32,
+    /// The correlation ID. A worker replies once per ID, however often the request is repeated.
+    id: String,
+    worker_ids: BTreeSet<String>,
+    replied: Replied,
+}
+
+impl Round {
+    fn new(number: u32) -> Self {
+        Self {
+            number,
+            id: uuid::Uuid::now_v7().to_string(),
+            worker_ids: BTreeSet::new(),
+            replied: Replied::default(),
+        }
+    }
+}
+
 /// One request and the replies to it so far.
 struct Broadcast<'a> {
     queue: &'a QueueName,
-    /// The correlation ID, by which workers recognize a repeated request.
-    id: String,
+    round: Round,
     body: Vec<u8>,
     timeout: Duration,
     /// When the last reply arrived or, before that, when the broadcast began.
     last_reply: Instant,
     interrupt: &'a WhenCancelled,
     headcount: Headcount,
-    replied: Replied,
-    /// Replies by worker ID.
+    /// The first reply of each worker, by worker ID.
     replies: BTreeMap<String, Reply>,
     on_reply: &'a mut dyn FnMut(&Reply) -> ControlFlow<()>,
 }
@@ -222,17 +241,33 @@ impl Broadcast<'_> {
                 }
                 return Ok(ending);
             }
-            // Workers may have exited or stopped consuming since the last count.
-            self.headcount.update(connection, self.queue)?;
+            self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
                 return Ok(Ending::Finished);
             }
         }
     }
 
+    /// Counts again, since workers may have exited or stopped consuming.
+    ///
+    /// A worker that left after its reply would cancel out a silent one. If the counts have fallen,
+    /// all workers must therefore reply again. Every request is idempotent.
+    fn recount(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        if self.round.number == MAX_ROUNDS {
+            return Ok(());
+        }
+        let silent_before = self.silent();
+        self.headcount.update(connection, self.queue)?;
+        if self.silent() < silent_before && self.round.replied.workers > 0 {
+            self.round = Round::new(self.round.number + 1);
+            self.last_reply = Instant::now();
+        }
+        Ok(())
+    }
+
     fn publish(&self, channel: &Channel) -> Result<(), Fault> {
         let properties = Properties::default()
-            .with_correlation_id(self.id.clone())
+            .with_correlation_id(self.round.id.clone())
             .with_reply_to(DIRECT_REPLY_TO.to_owned());
         let exchange = names::exchange(self.queue);
         channel
@@ -251,6 +286,9 @@ impl Broadcast<'_> {
                     let Some(reply) = Reply::decode(&delivery.body) else {
                         continue;
                     };
+                    if delivery.properties.correlation_id() == Some(&self.round.id) {
+                        self.count_reply(&reply.status);
+                    }
                     if self.accept(reply).is_break() {
                         break;
                     }
@@ -276,6 +314,14 @@ impl Broadcast<'_> {
         Ok(Some(Ending::Finished))
     }
 
+    fn count_reply(&mut self, worker: &WorkerStatus) {
+        if self.round.worker_ids.insert(worker.id.clone()) {
+            self.last_reply = Instant::now();
+            self.round.replied.workers += 1;
+            self.round.replied.consumers += worker.consumers;
+        }
+    }
+
     fn accept(&mut self, reply: Reply) -> ControlFlow<()> {
         if self.replies.len() >= MAX_REPLIES {
             return ControlFlow::Break(());
@@ -284,19 +330,17 @@ impl Broadcast<'_> {
             return ControlFlow::Continue(());
         }
         self.last_reply = Instant::now();
-        self.replied.workers += 1;
-        self.replied.consumers += reply.status.consumers;
         let flow = (self.on_reply)(&reply);
         self.replies.insert(reply.status.id.clone(), reply);
         flow
     }
 
     fn silent(&self) -> u64 {
-        self.headcount.silent(self.replied)
+        self.headcount.silent(self.round.replied)
     }
 
     fn is_complete(&self) -> bool {
-        self.headcount.is_complete(self.replied)
+        self.headcount.is_complete(self.round.replied)
     }
 
     fn has_timed_out(&self) -> bool {

@@ -76,6 +76,10 @@ pub struct Target {
 }
 
 impl Target {
+    pub fn is_single_worker(&self) -> bool {
+        self.pid.is_some()
+    }
+
     pub fn matches(&self, host: &str, pid: u32) -> bool {
         self.host.eq_ignore_ascii_case(host) && self.pid.is_none_or(|wanted| wanted == pid)
     }

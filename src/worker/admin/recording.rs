@@ -65,7 +65,7 @@ fn append_making_room(
     append(connection, queue, change.clone())
 }
 
-/// How many consumers did not reply, or could not read the record.
+/// How many consumers did not reply, could not read the record, or ignore it.
 pub(super) fn unconfirmed(survey: &Survey) -> u64 {
     survey.silent + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
 }

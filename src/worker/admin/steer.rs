@@ -179,7 +179,7 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
     Ok(survey)
 }
 
-/// Fails unless every target has replied or, without targets, every consumer.
+/// Fails unless every addressed worker has replied. A silent consumer may be on any host.
 fn check_reached(survey: &Survey, targets: &[Target], report: &mut Report) -> Result<(), Fault> {
     report.flush();
     let missing: Vec<String> = targets
@@ -187,12 +187,13 @@ fn check_reached(survey: &Survey, targets: &[Target], report: &mut Report) -> Re
         .filter(|target| !applied(survey).any(|worker| target.matches(&worker.host, worker.pid)))
         .map(|target| format!("`{target}`"))
         .collect();
+    let names_each_worker = !targets.is_empty() && targets.iter().all(Target::is_single_worker);
     let text = if !missing.is_empty() {
         format!(
             "no worker replied as {}; `worker status` lists the workers",
             missing.join(", ")
         )
-    } else if targets.is_empty() && survey.silent > 0 {
+    } else if !names_each_worker && survey.silent > 0 {
         format!(
             "{} did not reply: frozen or older workers, other programs, or workers with \
              --no-declare or without permission",

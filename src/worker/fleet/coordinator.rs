@@ -221,8 +221,8 @@ impl Fleet {
     }
 
     fn answer_refreshes(&mut self) {
-        while let Some((to, at)) = self.receipts.pop_satisfied() {
-            self.queue_reply(to, Outcome::Read { at });
+        while let Some((to, outcome)) = self.receipts.pop_satisfied() {
+            self.queue_reply(to, outcome);
         }
     }
 
@@ -239,15 +239,17 @@ impl Fleet {
             }
             StreamNews::Exists => self.restart_stream(StreamState::reading(Instant::now())),
             StreamNews::Record(record) => {
-                self.receipts.add_record(&record);
-                if let (Change::Cancel(tasks), true) =
-                    (record.change, self.config.obeys_cancellations)
-                {
-                    self.effects.push_back(Effect::Cancel(Cancellation {
-                        at: record.at,
-                        tasks,
-                    }));
-                }
+                let at = record.at;
+                let outcome = match record.change {
+                    Change::Cancel(_) if !self.config.obeys_cancellations => Outcome::Ignored,
+                    Change::Cancel(tasks) => {
+                        self.effects
+                            .push_back(Effect::Cancel(Cancellation { at, tasks }));
+                        Outcome::Read { at }
+                    }
+                    Change::Pause { .. } | Change::Resume => Outcome::Applied,
+                };
+                self.receipts.add_record(record.id, outcome);
             }
             StreamNews::UpToDate(pause) => {
                 self.has_warned = false;

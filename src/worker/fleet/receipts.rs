@@ -1,8 +1,8 @@
 //! Remembers recent records and the tasks they terminated, for replies to refresh requests. No I/O.
 
+use super::effect::Outcome;
 use super::notice::ReplyAddress;
 use crate::control::TerminatedTask;
-use crate::control::stream::Record;
 use std::collections::VecDeque;
 
 /// The capacity of each list. The oldest entries are dropped first.
@@ -10,8 +10,8 @@ const CAPACITY: usize = 128;
 
 #[derive(Default)]
 pub struct Receipts {
-    /// The ID and timestamp of each recent record.
-    records: VecDeque<(String, u64)>,
+    /// The ID of each recent record, and what the worker did about it.
+    records: VecDeque<(String, Outcome)>,
     /// Terminated tasks, each with the timestamp of its cancellation.
     terminated: VecDeque<(u64, TerminatedTask)>,
     /// Requests that await the record with this ID.
@@ -19,8 +19,8 @@ pub struct Receipts {
 }
 
 impl Receipts {
-    pub fn add_record(&mut self, record: &Record) {
-        push_bounded(&mut self.records, (record.id.clone(), record.at));
+    pub fn add_record(&mut self, id: String, outcome: Outcome) {
+        push_bounded(&mut self.records, (id, outcome));
     }
 
     pub fn add_terminated(&mut self, cancelled_at: u64, task: TerminatedTask) {
@@ -31,18 +31,18 @@ impl Receipts {
         push_bounded(&mut self.waiting, (record, reply_to));
     }
 
-    /// Removes a request whose record has been read, and returns it with the record's timestamp.
-    pub fn pop_satisfied(&mut self) -> Option<(ReplyAddress, u64)> {
-        let (index, at) = self
-            .waiting
-            .iter()
-            .enumerate()
-            .find_map(|(index, (awaited, _))| {
-                let (_, at) = self.records.iter().find(|(id, _)| id == awaited)?;
-                Some((index, *at))
-            })?;
+    /// Removes a request whose record has been read, and returns it with the record's outcome.
+    pub fn pop_satisfied(&mut self) -> Option<(ReplyAddress, Outcome)> {
+        let (index, outcome) =
+            self.waiting
+                .iter()
+                .enumerate()
+                .find_map(|(index, (awaited, _))| {
+                    let (_, outcome) = self.records.iter().find(|(id, _)| id == awaited)?;
+                    Some((index, *outcome))
+                })?;
         let (_, reply_to) = self.waiting.remove(index)?;
-        Some((reply_to, at))
+        Some((reply_to, outcome))
     }
 
     pub fn pop_waiting(&mut self) -> Option<ReplyAddress> {

@@ -1,4 +1,4 @@
-//! `worker concurrency` and `worker stop`.
+//! `worker concurrency` and `worker stop`, and who counts as having obeyed a request.
 
 use super::Job;
 use crate::env::{self, Gate};
@@ -73,4 +73,44 @@ fn workers_that_exit_while_others_join_lose_no_connection() {
             });
         }
     });
+}
+
+#[test]
+fn workers_that_obey_do_not_hide_a_consumer_that_does_not() {
+    let (job, admin) = Job::new(env::shared());
+    let _obedient = job.consumer(&[]);
+    job.await_workers(1);
+    let _unreachable = job.consumer(&["--no-declare"]);
+    job.run(&["pause"])
+        .expect(0)
+        .says("1 consumer did not confirm the pause");
+    job.run(&["resume"]).expect(0);
+    admin.wait_for_consumers(2);
+    job.run(&["stop"])
+        .expect(1)
+        .says("1 consumer did not reply");
+}
+
+#[test]
+fn stopping_a_host_fails_if_one_of_its_workers_is_frozen() {
+    let (job, _admin) = Job::new(env::shared());
+    let mut frozen = job.start(&[]);
+    let waiting = frozen.event("waiting");
+    let (host, _) = waiting["worker"].as_str().unwrap().split_once(':').unwrap();
+    let _healthy = job.consumer(&[]);
+    job.await_workers(2);
+    frozen.signal(Signal::STOP);
+    job.run(&["stop", "--worker", host])
+        .expect(1)
+        .says("1 consumer did not reply");
+}
+
+#[test]
+fn a_worker_that_ignores_cancellations_does_not_confirm_them() {
+    let (job, _admin) = Job::new(env::shared());
+    let _worker = job.consumer(&["--ack", "auto", "--", "true"]);
+    job.await_workers(1);
+    job.run(&["cancel", "x"])
+        .expect(0)
+        .says("1 consumer did not confirm the cancellation");
 }
