@@ -58,7 +58,7 @@ fn send_list(
     let outcome = send::run(&config.send, &config.results, &connector, &mut parts);
     let outcome = save_unsent(outcome, &mut parts, &signals);
     for warning in parts.pending.take_warnings() {
-        parts.reporter.warn(&warning);
+        parts.reporter.warn_about_input(&warning);
     }
     *counts = parts.recorder.counts();
     counts.failed += parts.pending.too_large();

@@ -20,6 +20,7 @@ pub struct ReporterConfig {
     pub queue: WorkQueue,
     /// Whether `--wait` was given, which reserves stdout for the tasks' output.
     pub waits: bool,
+    pub reads_csv: bool,
     pub output_dir: Option<PathBuf>,
     pub joblog: Option<PathBuf>,
 }
@@ -277,6 +278,15 @@ impl<'a> Reporter<'a> {
 
     pub fn warn(&self, text: &str) {
         self.bar.suspend(|| self.report.warn(text));
+    }
+
+    /// Warns about the list. A misread CSV file sends wrong tasks, so its warnings ignore `--quiet`.
+    pub fn warn_about_input(&self, text: &str) {
+        if self.config.reads_csv {
+            self.bar.suspend(|| self.report.warn_always(text));
+        } else {
+            self.warn(text);
+        }
     }
 
     pub fn note(&self, text: &str) {

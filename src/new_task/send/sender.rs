@@ -228,7 +228,7 @@ impl MessageSource for Sender<'_, '_> {
     fn feed(&mut self, core: &mut Core<PendingTask>, now: Instant) {
         self.parts.pending.refill();
         for warning in self.parts.pending.take_warnings() {
-            self.parts.reporter.warn(&warning);
+            self.parts.reporter.warn_about_input(&warning);
         }
         if !self.parts.pending.has_task() {
             return self.input_is_idle(core, now);

@@ -88,3 +88,13 @@ fn a_pipe_is_sent_as_it_arrives_up_to_its_first_error() {
         .says("sent 2, confirmed 2")
         .says("line 5: 3 fields");
 }
+
+#[test]
+fn doubts_about_the_layout_are_printed_despite_quiet() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "csv-quiet");
+    let file = Scratch::file("table", "a.jpg,640\nb.jpg,800\n");
+    env::new_task(broker, &admin.queue, &["--quiet", "--csv", file.as_str()])
+        .expect(0)
+        .says("looks like data");
+}

@@ -53,12 +53,18 @@ impl Header {
                  --csv-header",
                 index + 1
             )
-        } else if names.len() > 1 && row.fields == *names {
+        } else if row.fields.as_slice().starts_with('\u{feff}') {
+            "a byte order mark starts another file; send each table separately".to_owned()
+        } else if names.len() > 1 && self.is_repeated_by(row) {
             "the header is repeated; send each table separately".to_owned()
         } else {
             return Ok(());
         };
         Err(malformed(row.line, cause))
+    }
+
+    pub fn is_repeated_by(&self, row: &Row) -> bool {
+        row.fields == self.0.fields
     }
 
     /// Whether `row` ends before the last named column.

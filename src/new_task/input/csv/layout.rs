@@ -28,6 +28,8 @@ pub struct Layout {
     pub first_line: u64,
     /// Whether text above the header was taken for a title.
     pub has_title: bool,
+    /// The line of a row that is read as data although it looks like column names.
+    pub possible_header: Option<u64>,
 }
 
 /// Detects the layout, and appends the bytes it consumes to `consumed`.
@@ -41,6 +43,7 @@ pub fn detect(
             separator,
             first_line,
             has_title: false,
+            possible_header: None,
         });
     }
     let lines = SAMPLE_LINES.saturating_add(options.header_line.unwrap_or(0));
@@ -77,6 +80,9 @@ pub fn detect(
         separator: table.separator,
         first_line: header.map_or(first_line, |header| header.row.line),
         has_title: table.header > 0,
+        possible_header: table
+            .names_above_numbers()
+            .filter(|_| options.header_line.is_none()),
     })
 }
 
@@ -228,10 +234,24 @@ impl Candidate {
         let header = &self.rows[self.header];
         let is_padded =
             title.row.fields.len() > 2 && title.row.fields.len() == header.row.fields.len();
-        let is_sentence = title.has_phrase() && !header.row.is_spaced && !header.has_number();
+        let is_prose = self.rows[..self.header]
+            .iter()
+            .all(|row| row.has_phrase() || row.has_number());
+        let is_sentence =
+            title.has_phrase() && is_prose && !header.row.is_spaced && !header.has_number();
         let table_rows = self.rows.len() - self.header;
         let is_table = 2 * self.score() > table_rows && (table_rows > 1 || is_padded);
         is_table && (header.follows_blank || is_padded || is_sentence)
+    }
+
+    /// The line of the first data row, if it has only words and all later rows have numbers.
+    fn names_above_numbers(&self) -> Option<u64> {
+        let [header, first, rest @ ..] = &self.rows[self.header..] else {
+            return None;
+        };
+        let has_names = !first.has_number() && first.value_count() == header.value_count();
+        let has_numbers = !rest.is_empty() && rest.iter().all(SampleRow::has_number);
+        (has_names && has_numbers).then_some(first.row.line)
     }
 
     /// A row after an early blank row that could be the header, below a title of the same width.
@@ -259,11 +279,18 @@ fn best_candidate(mut candidates: Vec<Candidate>) -> io::Result<Candidate> {
     let Some(SampleRow { row: header, .. }) = best.rows.get(best.header) else {
         return Ok(best);
     };
+    // Commas also occur in text and numbers, so a higher score does not outweigh another separator
+    // in or above the header.
+    let contradicts_comma = |other: &Candidate| {
+        best.separator == b','
+            && other.score() > 0
+            && other.rows[other.header].row.line <= header.line
+    };
     let rival = match best.score() {
         0 => header.fields.as_slice().contains('|').then_some(b'|'),
         score => candidates
             .iter()
-            .find(|other| other.score() == score)
+            .find(|other| other.score() == score || contradicts_comma(other))
             .map(|other| other.separator),
     };
     if let Some(rival) = rival {

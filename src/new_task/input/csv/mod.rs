@@ -69,6 +69,11 @@ impl CsvReader {
                 header.names()
             ));
         }
+        if let Some(line) = layout.possible_header {
+            warnings.push(format!(
+                "line {line} could be the header, but is sent as a task (--csv-header)"
+            ));
+        }
         Ok(Self {
             rows,
             header,
@@ -127,6 +132,8 @@ impl CsvReader {
         };
         let doubt = if self.header.is_longer_than(&self.row) {
             "has fewer fields than the header; missing values are sent as empty"
+        } else if self.header.is_repeated_by(&self.row) {
+            "repeats the header, but is sent as a task"
         } else if ["total", "totals", "subtotal", "grand total"]
             .iter()
             .any(is_total)

@@ -140,6 +140,13 @@ fn malformed_and_ambiguous_files_name_the_line_and_the_cause() {
         (b"Photos, May\n\nfile,width\na,1\n", "this line or line 3"),
         (b"My photos\n\nfile\na\n", "this line or line 3"),
         (b"Photos\n\nfile\na\n", "this line or line 3"),
+        (b"a,b\n1,2\n\xef\xbb\xbfa,b\n", "line 3: a byte order mark"),
+        (b"a;b, cm\nx;1,5\ny;2,5;z\n", "could be `,` or `;`"),
+        (
+            b"my file\ttags\tnote\na\tx,y\nb\tz,w\n",
+            "could be `,` or `\\t`",
+        ),
+        (b"Mail to\na\nb;c\nd;e\n", "line 3: the header could be"),
         (b"1,2\n3,4\n", "line 1: expected column names"),
         (b"{\"a\":\"1\"}\n", "send it with --file"),
         (b"", "line 1: the input ends before its header"),
@@ -208,4 +215,17 @@ fn fuzz_csv_gives_objects_or_names_a_line() {
         }
         Ok(())
     });
+}
+
+#[test]
+fn a_header_among_the_rows_causes_a_warning() {
+    for (text, warning) in [
+        ("file\na\nfile\nb\n", "line 3 repeats the header"),
+        ("By,Anna\nfile,width\na,1\n", "line 2 could be the header"),
+        ("file,width\na,\nb,1\n", ""),
+    ] {
+        let parsed = parse(text).unwrap();
+        assert!(parsed.warnings.contains(warning), "{parsed:?}");
+        assert_eq!(parsed.warnings.is_empty(), warning.is_empty(), "{parsed:?}");
+    }
 }
