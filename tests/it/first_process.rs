@@ -127,3 +127,18 @@ fn neither_process_shows_the_password() {
         );
     }
 }
+
+#[test]
+fn pid_1_forwards_usr1_which_adds_a_slot() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "first-usr1");
+    env::new_task(broker, &admin.queue, &["--each", "1", "2"]).expect(0);
+    let arguments = [&on(&admin, broker)[..], &["--", "sleep", "600"]].concat();
+    let Some(mut worker) = spawn_as_pid_1(&arguments) else {
+        return;
+    };
+    worker.event_of("received", "1");
+    let first_process = Pid::from_raw(i32::try_from(child(worker.id())).unwrap()).unwrap();
+    kill_process(first_process, Signal::USR1).unwrap();
+    worker.event_of("received", "2");
+}
