@@ -99,3 +99,13 @@ fn the_watchdog_holds_no_secrets_and_spares_what_a_finished_task_left() {
         fs::metadata(survived.as_str()).ok()
     });
 }
+
+#[test]
+fn children_die_with_a_killed_command() {
+    let script = "read -r _; sleep 90 & echo pid $! >&2; kill -9 $$";
+    for options in [&["--retries=0"][..], &["--retries=0", "--lines"]] {
+        let admin = with_tasks("killed-command", &["x"]);
+        let mut worker = worker_with(env::shared(), &admin.queue, options, &sh(script));
+        wait_for_exit(&printed_pid(&mut worker));
+    }
+}

@@ -6,7 +6,7 @@ use super::watchdog::{Entry, Registration};
 use crate::task::Task;
 use crate::worker::core::ExitStatus;
 use crate::worker::slots::lock;
-use rustix::process::{Pid, Signal};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use std::sync::{Arc, Mutex, Weak};
 
 /// The current task and command of a slot.
@@ -121,10 +121,10 @@ impl Control {
         }
     }
 
-    /// Reaps a command that has exited. Its background processes survive unless it was signalled.
+    /// Reaps a command that has exited. Its background processes survive unless it was signalled or has crashed.
     pub fn reap(&self, leader: Pid) -> ExitStatus {
         let mut state = lock(&self.state);
-        if state.is_terminating {
+        if state.is_terminating || has_crashed(leader) {
             state.signal(Signal::KILL);
         }
         state.is_terminating = false;
@@ -138,4 +138,13 @@ impl Control {
             Err(error) => ExitStatus::NotStarted(format!("it could not be waited for: {error}")),
         }
     }
+}
+
+/// Whether an unreaped command died of a signal such as KILL or SEGV, so that its children would run
+/// beside the next attempt. After a service manager's stop signal, they may be saving their work.
+fn has_crashed(leader: Pid) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let status = waitid(WaitId::Pid(leader), options).ok().flatten();
+    let signal = status.and_then(|status| status.terminating_signal());
+    signal.is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
 }
