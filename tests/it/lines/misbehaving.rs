@@ -190,3 +190,13 @@ fn a_removed_slot_closes_its_program() {
     worker.message("saved 2");
     assert_eq!(worker.stopped().expect(0).events("done").len(), 2);
 }
+
+#[test]
+fn work_in_another_session_is_not_a_skipped_reply() {
+    if !env::has_program("setsid") {
+        return;
+    }
+    let script = "cat | setsid sh -c 'while read -r x; do sleep $x; echo $x; done'";
+    let (ended, _) = run_quietly(&["0", "2"], &["--lines"], &["sh", "-c", script]);
+    assert_eq!(ended.expect(0).stdout, "0\n2\n");
+}

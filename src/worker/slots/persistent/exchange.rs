@@ -106,7 +106,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
         if self.decoder.is_positional() && program.replies() == 0 {
             // A banner is only certain to be recognised before the request is written.
-            program.wait_until_idle(self);
+            program.wait_until_loaded(self);
             program.read_for(Duration::ZERO, self);
             if self.decoder.has_reply() {
                 return Err(Problem::Stray(Stray::Early));

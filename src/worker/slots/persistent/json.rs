@@ -7,6 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 #[derive(Serialize)]
 struct Request<'a> {
@@ -62,27 +63,53 @@ pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
     if !line.trim_ascii_start().starts_with(b"{") {
         return None;
     }
-    let response: Response<'_> = serde_json::from_slice(line).ok()?;
+    let response: Response<'_> = match serde_json::from_slice(line.trim_ascii_end()) {
+        Ok(response) => response,
+        // The command considers the task answered, so ignoring the line would block the slot.
+        Err(error) if error.is_syntax() && resembles_reply(id, line) => {
+            return Some(malformed(error));
+        }
+        Err(_) => return None,
+    };
     if response.id != id {
         return None;
     }
-    if let Some(error) = response.error {
-        return Some(Reply::refusal(text(error).as_bytes()));
-    }
-    let Some(encoded) = response.output_base64 else {
-        return Some(Reply::Output(text(response.output?).into_bytes()));
+    let reply = if let Some(error) = response.error {
+        text(error).map(|reason| Reply::refusal(reason.as_bytes()))
+    } else if let Some(encoded) = response.output_base64 {
+        text(encoded).map(|encoded| match BASE64_STANDARD.decode(encoded) {
+            Ok(bytes) => Reply::Output(bytes),
+            Err(error) => Reply::Error(format!("COMMAND sent invalid output_base64: {error}")),
+        })
+    } else {
+        text(response.output?).map(|output| Reply::Output(output.into_bytes()))
     };
-    Some(match BASE64_STANDARD.decode(text(encoded)) {
-        Ok(bytes) => Reply::Output(bytes),
-        Err(error) => Reply::Error(format!("COMMAND sent invalid output_base64: {error}")),
-    })
+    Some(reply.unwrap_or_else(malformed))
 }
 
-/// The content of a string, nothing for `null`, and the JSON text of any other value.
-fn text(value: &RawValue) -> String {
-    match serde_json::from_str::<Option<String>>(value.get()) {
-        Ok(text) => text.unwrap_or_default(),
-        Err(_) => value.get().to_owned(),
+/// Whether a line that is not valid JSON has the ID and one of a reply's keys.
+fn resembles_reply(id: &str, line: &[u8]) -> bool {
+    let line = String::from_utf8_lossy(line);
+    let has_key = |key| line.contains(&format!("\"{key}\":"));
+    line.contains(&format!("\"{id}\""))
+        && ["output", "output_base64", "error"]
+            .into_iter()
+            .any(has_key)
+}
+
+fn malformed(cause: impl Display) -> Reply {
+    Reply::Error(format!(
+        "COMMAND sent a reply that is not valid JSON: {cause}"
+    ))
+}
+
+/// The content of a string, nothing for `null`, and the JSON text of any other value. Fails if a
+/// string has an unpaired surrogate.
+fn text(value: &RawValue) -> serde_json::Result<String> {
+    match value.get() {
+        "null" => Ok(String::new()),
+        json if json.starts_with('"') => serde_json::from_str(json),
+        json => Ok(json.to_owned()),
     }
 }
 
@@ -114,5 +141,27 @@ mod tests {
         }
         let invalid = reply("a", br#"{"id":"a","output_base64":"?"}"#);
         assert!(matches!(invalid, Some(Reply::Error(_))));
+    }
+
+    #[test]
+    fn a_malformed_reply_fails_its_task() {
+        for line in [
+            &br#"{"id":"a","output":"x\udcff"}"#[..],
+            br#"{"id": "a", "output": NaN}"#,
+            br#"{"error":"no "x"","id":"a"}"#,
+            b"{\"id\":\"a\",\"output\":\"\xff\"}",
+        ] {
+            let reply = reply("a", line);
+            assert!(matches!(reply, Some(Reply::Error(_))), "{reply:?}");
+        }
+        for log in [
+            r#"{"id":"a","loss":NaN}"#,
+            r#"{"id":"a","level":"error","loss":NaN}"#,
+            r#"{"id":"b","output":NaN}"#,
+            r#"{"id":"a","output":"shortened..."#,
+            "{'id': 'a', 'output': 'x'}",
+        ] {
+            assert_eq!(reply("a", log.as_bytes()), None, "{log}");
+        }
     }
 }

@@ -110,8 +110,18 @@ impl Program {
 
     /// Collects output while the program is busy. Returns its state if a timeout expires first.
     pub fn wait_until_idle(&mut self, sink: &mut impl Sink) -> State {
+        self.wait_until(|state| state == State::Idle, sink)
+    }
+
+    /// Collects output while the program starts. Any read ends the wait, or a program that reopens
+    /// stdin would be delayed at every start.
+    pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
+        self.wait_until(|state| state == State::Idle || state.is_reading(), sink);
+    }
+
+    fn wait_until(&mut self, is_ready: fn(State) -> bool, sink: &mut impl Sink) -> State {
         for _ in 0..YIELDS {
-            if self.sample() == State::Idle {
+            if is_ready(self.sample()) {
                 return State::Idle;
             }
             thread::yield_now();
@@ -121,7 +131,7 @@ impl Program {
         let mut changed_at = started;
         while started.elapsed() < SETTLE_TIMEOUT {
             let state = self.sample();
-            if state == State::Idle || self.child.has_exited() {
+            if is_ready(state) || self.child.has_exited() {
                 return State::Idle;
             }
             if state != previous {

@@ -19,7 +19,8 @@ const NOT_READING: &str = "COMMAND has not read its first task after 8s. Unless 
 
 const NOT_REPLYING: &str = "COMMAND has read its first task and does not answer. Unless it is still \
     working, it has skipped the reply or buffers it. Flush each reply: print(…, flush=True) or python3 -u, \
-    fflush() in awk, jq -c --unbuffered, stdbuf -oL COMMAND; mawk, Debian's awk, also needs -W interactive";
+    fflush() in awk, jq -c --unbuffered, stdbuf -oL COMMAND; mawk, Debian's awk, also needs -W interactive. \
+    With --json-lines, a reply needs a line of its own, `id`, and `output` or `error`";
 
 const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for a task than for any before it; if it has \
     skipped the reply, only --timeout frees its slot";

@@ -11,10 +11,15 @@ use std::rc::Rc;
 /// How many processes of a command are observed: enough for a program under two wrappers.
 const MAX_PROCESSES: usize = 3;
 
-/// The system calls in which most programs wait for input.
-const INPUT_CALLS: &[c_long] = &[
+/// The system calls that wait for a task if their first argument is stdin. On another descriptor, a
+/// program more likely waits for a subprocess or the network.
+const READ_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_read,
+];
+
+/// The system calls in which an event loop waits for input.
+const POLL_CALLS: &[c_long] = &[
     #[cfg(target_os = "linux")]
     nix::libc::SYS_epoll_pwait,
 ];
@@ -36,6 +41,13 @@ pub enum State {
     /// Blocked in this system call, which is not known as a way to wait for input.
     Blocked(c_long),
     Idle,
+}
+
+impl State {
+    /// Whether the command is blocked in a read of another descriptor than stdin.
+    pub fn is_reading(self) -> bool {
+        matches!(self, Self::Blocked(call) if READ_CALLS.contains(&call))
+    }
 }
 
 /// Samples the state of a command and its nearest descendants.
@@ -119,13 +131,37 @@ impl Probe {
                 State::Idle
             });
         }
-        // A `syscall` file begins with `running` or with the number of the call.
-        let word = std::str::from_utf8(&start).ok()?.split(' ').next()?;
-        Some(match word.parse() {
-            Ok(call) if INPUT_CALLS.contains(&call) => State::Idle,
+        // A `syscall` file begins with `running` or with the number of the call and its arguments.
+        let mut words = std::str::from_utf8(&start).ok()?.split(' ');
+        let call = words.next()?;
+        let is_on_stdin = words.next() == Some("0x0");
+        Some(match call.parse() {
+            Ok(call) if is_on_stdin && READ_CALLS.contains(&call) => State::Idle,
+            Ok(call) if POLL_CALLS.contains(&call) => State::Idle,
             Ok(call) if self.is_wrapper && WRAPPER_CALLS.contains(&call) => State::Idle,
             Ok(call) => State::Blocked(call),
             Err(_) => State::Running,
         })
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use nix::libc::SYS_read;
+    use std::io::Write as _;
+
+    #[test]
+    fn only_a_read_of_stdin_is_idle() {
+        for (fd, expected) in [(0, State::Idle), (3, State::Blocked(SYS_read))] {
+            let mut file = tempfile::tempfile().unwrap();
+            writeln!(file, "{SYS_read} {fd:#x} 0x7ffd5c1f0a10 0x80 0x0 0x0 0x0").unwrap();
+            let probe = Probe {
+                file,
+                is_wrapper: false,
+            };
+            assert!(probe.sample() == Some(expected), "descriptor {fd}");
+        }
     }
 }

@@ -21,7 +21,12 @@ impl InputWait {
         let reads_stdin = processes
             .iter()
             .any(|process| process.pipe == Some(stdin_inode));
-        reads_stdin.then_some(Self(processes))
+        // A child in another session, as under `setsid` or `su -c`, may be working on the task.
+        let members: HashSet<Pid> = processes.iter().map(|process| process.pid).collect();
+        let is_complete = processes
+            .iter()
+            .all(|process| process.children.is_subset(&members));
+        (reads_stdin && is_complete).then_some(Self(processes))
     }
 }
 
@@ -29,6 +34,7 @@ impl InputWait {
 #[derive(PartialEq, Eq)]
 struct BlockedProcess {
     pid: Pid,
+    children: HashSet<Pid>,
     /// The inode of the pipe that the process reads.
     pipe: Option<u64>,
     context_switches: u64,
@@ -36,7 +42,7 @@ struct BlockedProcess {
 
 impl BlockedProcess {
     fn observe(pid: Pid) -> Option<Self> {
-        let read = |name| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
+        let read = |name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
         let status = read("status")?;
         let field = |name| {
             status
@@ -58,8 +64,14 @@ impl BlockedProcess {
             _ => return None,
         };
         let context_switches = field("voluntary_ctxt_switches:")?.parse().ok()?;
+        let children = read(&format!("task/{pid}/children")).unwrap_or_default();
+        let children = children
+            .split_whitespace()
+            .filter_map(|child| Pid::from_raw(child.parse().ok()?))
+            .collect();
         Some(Self {
             pid,
+            children,
             pipe,
             context_switches,
         })
