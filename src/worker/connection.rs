@@ -55,7 +55,7 @@ impl<'a> QueueConnection<'a> {
     }
 
     /// Describes the declared queue to the core.
-    pub fn opened(&self, known: KnownQueue) -> Input {
+    pub fn opened(&self, known: &KnownQueue) -> Input {
         Input::Opened {
             has_unknown_arguments: known.has_unknown_arguments,
             requeue_is_free: self.is_quorum()
@@ -154,8 +154,7 @@ impl Subscription<'_, '_> {
     pub fn count(&mut self, delay_queues: &[String]) -> Result<Counts, Fault> {
         let mut delayed = 0_u32;
         for queue in delay_queues {
-            let found = inspect(self.owner.connection, queue)?;
-            delayed = delayed.saturating_add(found.map_or(0, |found| found.ready));
+            delayed = delayed.saturating_add(self.count_delayed(queue)?);
         }
         // On the consumer's channel, the reply arrives after all earlier deliveries.
         let found = self
@@ -171,6 +170,18 @@ impl Subscription<'_, '_> {
             consumers,
             includes_cancelled: self.owner.is_quorum(),
         })
+    }
+
+    /// Counts a delay queue without opening a channel, which `max-channels` may not allow. If the
+    /// queue was deleted, the consumer's channel closes and the idle worker reconnects.
+    fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
+        match self.consumer.channel().inspect(queue) {
+            Ok(found) => Ok(found.ready),
+            Err(fault) if fault.kind == Kind::Queue => {
+                Err(Fault::new(Kind::Lost, fault.to_string()))
+            }
+            Err(fault) => Err(fault),
+        }
     }
 
     /// Finds out why the broker cancelled the consumer.

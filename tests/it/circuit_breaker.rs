@@ -37,11 +37,11 @@ fn a_broken_host_leaves_the_job_to_a_busy_peer() {
         send(&admin);
         healthy.event("received");
         let options = ["--metrics", "127.0.0.1:0"];
-        let mut broken = worker_with(broker, queue, &options, &needing(&mount));
-        let address = served_at(&mut broken);
+        let mut failing = worker_with(broker, queue, &options, &needing(&mount));
+        let address = served_at(&mut failing);
 
         assert_eq!(
-            broken.event("circuit_opened")["error"],
+            failing.event("circuit_opened")["error"],
             "exit code 1: no mount"
         );
         becomes(
@@ -60,10 +60,10 @@ fn a_broken_host_leaves_the_job_to_a_busy_peer() {
         healthy.stopped().expect(0);
         mount.open();
         admin.publish(&["probe"]);
-        broken.event("circuit_closed");
+        failing.event("circuit_closed");
         becomes(&address, 200, "ready");
         assert!(
-            broken
+            failing
                 .stopped()
                 .expect(0)
                 .events("dead_lettered")

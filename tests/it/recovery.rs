@@ -137,13 +137,15 @@ fn a_worker_fails_over_to_another_node() {
     env::new_task(broker, &admin.queue, &["1"]).expect(0);
     worker.event("retried");
     // The worker has one connection for consuming and one for publishing retries.
-    assert_eq!(nodes.each_ref().map(Proxy::connections), [2, 0]);
+    nodes[0].wait_for_open(2);
+    assert_eq!(nodes[1].connections(), 0);
     nodes[0].cut();
     let node = worker.event("reconnected")["broker"].to_string();
     assert!(urls.ends_with(node.trim_matches('"')), "{node} of {urls}");
     env::new_task(broker, &admin.queue, &["2"]).expect(0);
     worker.event("retried");
-    assert_eq!(nodes.each_ref().map(Proxy::connections), [2, 2]);
+    nodes[0].wait_for_open(0);
+    nodes[1].wait_for_open(2);
     worker.stopped().expect(0);
     admin.delete_queue(&format!("{}.delay.3600000", admin.queue));
 }

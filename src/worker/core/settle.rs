@@ -92,7 +92,7 @@ impl Worker {
             }
             PublishOutcome::Refused(fault) => match disposition {
                 Disposition::CountRedelivery | Disposition::Release => {
-                    self.on_copy_refused(held, &fault)
+                    self.on_copy_refused(held, &fault);
                 }
                 _ => self.on_failed_task_refused(held, &fault),
             },

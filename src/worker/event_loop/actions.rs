@@ -76,7 +76,7 @@ impl EventLoop<'_> {
                 }
             }
             (Action::Acknowledge(tokens), Some(subscription)) => {
-                self.acknowledge(&tokens, subscription)?
+                self.acknowledge(&tokens, subscription)?;
             }
             (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
             (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,

@@ -120,7 +120,7 @@ impl EventLoop<'_> {
             self.reporter
                 .note(&format!("created queue `{queue}`, which did not exist"));
         }
-        self.input(connection.opened(known));
+        self.input(connection.opened(&known));
         Ok(channel)
     }
 

@@ -35,12 +35,14 @@ impl EventLoop<'_> {
     /// Warns before simulated work empties a long queue, and gives a person time to interrupt.
     fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let queue = &self.config.queue.name;
-        let waiting = match inspect(connection, queue.as_str()) {
-            Ok(found) => found.map_or(0, |found| found.ready),
-            // A user may be allowed to consume from a queue but not to inspect it.
-            Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => 0,
+        let channel = connection.channel()?;
+        let waiting = match channel.inspect(queue.as_str()) {
+            Ok(found) => found.ready,
+            // The queue is missing, or the user may consume from it but not inspect it.
+            Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => return Ok(()),
             Err(fault) => return Err(fault),
         };
+        connection.spare = Some(channel);
         if waiting <= MAX_TUTORIAL_TASKS {
             return Ok(());
         }

@@ -83,6 +83,15 @@ impl Proxy {
         self.state.connections.lock().unwrap().len()
     }
 
+    /// Waits until exactly `count` connections are open, which ignores short-lived ones.
+    pub fn wait_for_open(&self, count: usize) {
+        super::wait_until(&format!("{count} open connections"), || {
+            let connections = self.state.connections.lock().unwrap();
+            let open = connections.iter().filter_map(Weak::upgrade).count();
+            if open == count { Ok(()) } else { Err(open) }
+        });
+    }
+
     /// Cuts all connections. New ones are still accepted.
     pub fn cut(&self) {
         let connections = self.state.connections.lock().unwrap();

@@ -71,7 +71,7 @@ fn a_crash_between_confirm_and_ack_duplicates_the_task() {
     // Blocks the first connection, which is the consumer's, so that the ack never arrives.
     proxy.hold(0);
     worker.event("retried");
-    assert_eq!(proxy.connections(), 2);
+    proxy.wait_for_open(2);
     worker.kill();
     admin.wait_for_ready(1);
     let delayed = format!("{}.delay.3600000", admin.queue);

@@ -54,7 +54,7 @@ fn lesson_6_ack_never_accumulates_tasks_and_all_are_redelivered() {
     ]);
     let row = listed
         .lines()
-        .find(|line| line.starts_with(&admin.queue))
+        .find(|line| line.split_whitespace().next() == Some(&admin.queue))
         .unwrap();
     assert_eq!(row.split_whitespace().collect::<Vec<_>>()[1..], ["0", "3"]);
     worker.stopped().expect(0);
