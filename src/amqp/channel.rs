@@ -40,14 +40,14 @@ impl Channel {
             watchdog,
             epoch: NEXT_EPOCH.fetch_add(1, Ordering::Relaxed),
             unsettled: RefCell::default(),
-            ack_mode: Cell::new(AckMode::ByUs),
+            ack_mode: Cell::new(AckMode::Manual),
             is_background: false,
         }
     }
 
     /// Marks this as a background channel. Its requests get a long timeout and ignore cancellation,
     /// so that a slow one does not abort the shared connection.
-    pub fn aside(mut self) -> Self {
+    pub fn into_background(mut self) -> Self {
         self.is_background = true;
         self
     }
@@ -74,7 +74,7 @@ impl Channel {
                 tag,
             },
         };
-        if self.ack_mode.get() == AckMode::ByUs {
+        if self.ack_mode.get() == AckMode::Manual {
             self.unsettled.borrow_mut().insert(tag, delivery);
         }
         received
@@ -167,7 +167,7 @@ impl Channel {
     }
 
     /// Closes the channel and returns the broker's reason if the broker had already closed it.
-    pub fn why_closed(mut self) -> Option<Fault> {
+    pub fn close_reason(mut self) -> Option<Fault> {
         let client = self.client.take()?;
         let _guard = self.watchdog.guard(CLOSE_TIMEOUT);
         client.close().err().map(Fault::from)

@@ -20,7 +20,7 @@ pub enum Confirm {
 
 /// A broker event that concerns publishing on a channel.
 #[derive(Debug, PartialEq, Eq)]
-pub enum PublishNews {
+pub enum PublishEvent {
     /// The broker confirmed one or more messages.
     Settled {
         /// The message's sequence number on its channel, starting at 1.
@@ -28,7 +28,7 @@ pub enum PublishNews {
         /// Whether the confirm also covers all earlier messages.
         multiple: bool,
         /// Ack or nack.
-        verdict: Confirm,
+        confirm: Confirm,
     },
     /// A message was unroutable. This event precedes the message's confirm, which is still an ack.
     Returned {
@@ -48,11 +48,11 @@ pub enum PublishNews {
 /// The event that ended [`Confirms::wait`].
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "values are short-lived")]
-pub enum Waited<T> {
+pub enum ConfirmsEvent<T> {
     /// A confirm, a returned message or a change in blocking.
-    News(PublishNews),
-    /// A delivery to the reply consumer (see [`Confirms::listen_to`]).
-    Answer(Delivery),
+    Event(PublishEvent),
+    /// A delivery to the reply consumer (see [`Confirms::receive_replies_from`]).
+    Reply(Delivery),
     /// The broker cancelled the reply consumer because its queue was deleted or is moving.
     ConsumerCancelled,
     /// An item from the caller's inbox, or `None` if the inbox is disconnected.
@@ -109,7 +109,7 @@ impl Connection {
     /// exist.
     ///
     /// # Errors
-    /// [`Kind::NotTaken`] if the broker does not accept the message within `timeout`.
+    /// [`Kind::NotAccepted`] if the broker does not accept the message within `timeout`.
     pub fn publish(
         &mut self,
         queue: &str,
@@ -139,28 +139,32 @@ impl Connection {
         let mut alarm = None;
         let is_lost = loop {
             match confirms.wait(&never::<()>(), &never(), deadline) {
-                Waited::News(PublishNews::Settled { verdict, .. }) => {
-                    if verdict == Confirm::Ack {
+                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
+                    if confirm == Confirm::Ack {
                         return Ok(is_routed);
                     }
                     break false;
                 }
-                Waited::News(PublishNews::Returned { .. }) => is_routed = false,
-                Waited::News(PublishNews::Blocked(reason)) => alarm = Some(reason),
-                Waited::News(PublishNews::Unblocked) => alarm = None,
-                Waited::Closed => break true,
+                ConfirmsEvent::Event(PublishEvent::Returned { .. }) => is_routed = false,
+                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => alarm = Some(reason),
+                ConfirmsEvent::Event(PublishEvent::Unblocked) => alarm = None,
+                ConfirmsEvent::Closed => break true,
                 _ => break false,
             }
         };
         drop(confirms);
         if let Some(reason) = alarm {
             // A blocked connection cannot close its channel.
-            self.give_up();
+            self.abort();
             let text = format!("the broker accepts no messages for now ({reason})");
-            return Err(Fault::new(Kind::NotTaken, text));
+            return Err(Fault::new(Kind::NotAccepted, text));
         }
-        let close_reason = channel.why_closed().filter(|_| is_lost);
-        let kind = if is_lost { Kind::Lost } else { Kind::NotTaken };
+        let close_reason = channel.close_reason().filter(|_| is_lost);
+        let kind = if is_lost {
+            Kind::Lost
+        } else {
+            Kind::NotAccepted
+        };
         let text = format!(
             "the broker did not confirm a message to queue `{}`",
             escape(queue.as_bytes())
@@ -172,7 +176,7 @@ impl Connection {
 impl Confirms<'_> {
     /// Also waits for deliveries to `consuming`, which must be on this channel and outlive the
     /// waits.
-    pub fn listen_to(&mut self, consuming: &Consuming<'_>) {
+    pub fn receive_replies_from(&mut self, consuming: &Consuming<'_>) {
         self.replies = consuming.messages.clone();
     }
 
@@ -182,13 +186,13 @@ impl Confirms<'_> {
         inbox: &Receiver<T>,
         when_cancelled: &WhenCancelled,
         deadline: Instant,
-    ) -> Waited<T> {
+    ) -> ConfirmsEvent<T> {
         loop {
-            if let Some(event) = self.try_news() {
-                return Waited::News(event);
+            if let Some(event) = self.try_event() {
+                return ConfirmsEvent::Event(event);
             }
             if std::mem::take(&mut self.is_cancelled) {
-                return Waited::ConsumerCancelled;
+                return ConfirmsEvent::ConsumerCancelled;
             }
             let timeout = deadline.saturating_duration_since(Instant::now());
             let is_closed = select! {
@@ -197,26 +201,28 @@ impl Confirms<'_> {
                     self.held_confirm.is_none()
                 }
                 recv(self.blocked) -> event => match event {
-                    Ok(event) => return Waited::News(blocking_event(event)),
+                    Ok(event) => return ConfirmsEvent::Event(blocking_event(event)),
                     Err(_) => true,
                 },
                 recv(self.replies) -> message => match self.convert_reply(message.ok()) {
-                    Some(delivery) => return Waited::Answer(delivery),
+                    Some(delivery) => return ConfirmsEvent::Reply(delivery),
                     None => !self.is_cancelled,
                 },
-                recv(inbox) -> item => return Waited::Inbox(item.ok()),
-                recv(when_cancelled) -> _ => return Waited::Cancelled,
-                default(timeout) => return Waited::Timeout,
+                recv(inbox) -> item => return ConfirmsEvent::Inbox(item.ok()),
+                recv(when_cancelled) -> _ => return ConfirmsEvent::Cancelled,
+                default(timeout) => return ConfirmsEvent::Timeout,
             };
             if is_closed {
                 // Confirms that arrived before the close are still valid.
-                return self.try_news().map_or(Waited::Closed, Waited::News);
+                return self
+                    .try_event()
+                    .map_or(ConfirmsEvent::Closed, ConfirmsEvent::Event);
             }
         }
     }
 
     /// Returns a pending broker event without blocking.
-    pub fn try_news(&mut self) -> Option<PublishNews> {
+    pub fn try_event(&mut self) -> Option<PublishEvent> {
         if let Ok(event) = self.blocked.try_recv() {
             return Some(blocking_event(event));
         }
@@ -227,25 +233,25 @@ impl Confirms<'_> {
             .take()
             .or_else(|| self.receiver.try_recv().ok());
         if let Ok(returned) = self.returns.try_recv() {
-            return Some(PublishNews::Returned {
+            return Some(PublishEvent::Returned {
                 id: returned.properties.message_id().clone(),
                 reason: escape(returned.reply_text.as_bytes()),
                 queue: returned.routing_key,
             });
         }
-        let (payload, verdict) = match self.held_confirm.take()? {
+        let (payload, confirm) = match self.held_confirm.take()? {
             amiquip::Confirm::Ack(payload) => (payload, Confirm::Ack),
             amiquip::Confirm::Nack(payload) => (payload, Confirm::Nack),
         };
-        Some(PublishNews::Settled {
+        Some(PublishEvent::Settled {
             tag: payload.delivery_tag,
             multiple: payload.multiple,
-            verdict,
+            confirm,
         })
     }
 
     /// Returns a pending delivery to the reply consumer without blocking.
-    pub fn try_answer(&mut self) -> Option<Delivery> {
+    pub fn try_reply(&mut self) -> Option<Delivery> {
         let message = self.replies.try_recv().ok()?;
         self.convert_reply(Some(message))
     }
@@ -266,16 +272,16 @@ impl Confirms<'_> {
     /// reply consumer.
     pub fn take_cause(&mut self) -> Option<Fault> {
         // The reason may be queued after unread deliveries.
-        while self.try_answer().is_some() {}
+        while self.try_reply().is_some() {}
         self.cause.take()
     }
 }
 
-fn blocking_event(event: ConnectionBlockedNotification) -> PublishNews {
+fn blocking_event(event: ConnectionBlockedNotification) -> PublishEvent {
     match event {
         ConnectionBlockedNotification::Blocked(reason) => {
-            PublishNews::Blocked(escape(reason.as_bytes()))
+            PublishEvent::Blocked(escape(reason.as_bytes()))
         }
-        ConnectionBlockedNotification::Unblocked => PublishNews::Unblocked,
+        ConnectionBlockedNotification::Unblocked => PublishEvent::Unblocked,
     }
 }

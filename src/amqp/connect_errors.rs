@@ -2,7 +2,7 @@
 
 use super::errors::{closed, describe};
 use super::wire::{Violation, WireState};
-use crate::base::{Endpoint, Fault, Kind, LogIn, Reply, escape, refusal};
+use crate::base::{AuthMechanism, Endpoint, Fault, Kind, Reply, escape, refusal};
 use amiquip::Error;
 use std::io;
 use std::net::SocketAddr;
@@ -48,10 +48,10 @@ pub(super) fn handshake_failed(
 }
 
 fn unsupported_mechanism(endpoint: &Endpoint, available: &str) -> Fault {
-    let reason = match endpoint.log_in {
-        LogIn::Password => "does not take passwords (PLAIN)",
+    let reason = match endpoint.auth_mechanism {
+        AuthMechanism::Password => "does not take passwords (PLAIN)",
         // RabbitMQ offers EXTERNAL only to clients that presented a trusted certificate.
-        LogIn::Certificate => {
+        AuthMechanism::Certificate => {
             "does not offer log-in by certificate (EXTERNAL): that takes amqps:// with --cert, and \
              on the broker the plugin rabbitmq_auth_mechanism_ssl, EXTERNAL among its \
              `auth_mechanisms`, and `ssl_options.verify = verify_peer`"

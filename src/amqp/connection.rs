@@ -27,7 +27,7 @@ pub struct Connection {
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
     /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
-    pub looks_for_queue: bool,
+    pub checks_queue: bool,
 }
 
 impl Connection {
@@ -41,7 +41,7 @@ impl Connection {
             watchdog: Arc::clone(&self.watchdog),
             address: self.address.clone(),
             spare: None,
-            looks_for_queue: false,
+            checks_queue: false,
         }
     }
 
@@ -77,7 +77,7 @@ impl Connection {
             channel.is_background = false;
             return Ok(channel);
         }
-        self.looks_for_queue = false;
+        self.checks_queue = false;
         let guard = self.watchdog.guard(RPC_TIMEOUT);
         let opened = match self.client().as_mut() {
             Some(client) => client.open_channel(None),
@@ -86,7 +86,7 @@ impl Connection {
         drop(guard);
         match opened.map(|channel| Channel::new(channel, Arc::clone(&self.watchdog))) {
             Ok(channel) if self.is_owner => Ok(channel),
-            Ok(channel) => Ok(channel.aside()),
+            Ok(channel) => Ok(channel.into_background()),
             Err(error) => Err(self.diagnose(error.into())),
         }
     }
@@ -150,7 +150,7 @@ impl Connection {
     }
 
     /// Shuts down the socket immediately, without waiting for pending operations.
-    pub fn give_up(&self) {
+    pub fn abort(&self) {
         self.watchdog.abort();
     }
 

@@ -92,7 +92,7 @@ impl Connector {
                 // The delay protects a broker that accepts connections and then drops them.
                 let _ = self.options.when_cancelled.recv_timeout(jittered(delay));
             }
-            let connected = self.begin(avoid.as_deref(), Ok, |fault| {
+            let connected = self.connect_with(avoid.as_deref(), Ok, |fault| {
                 let _ = sender.send(Connecting::Retrying(fault.clone()));
             });
             let _ = sender.send(connected.map_or_else(Connecting::Failed, Connecting::Done));
@@ -109,7 +109,7 @@ impl Connector {
     ///
     /// # Errors
     /// Returns a permanent fault immediately, and otherwise the fault of the last attempt.
-    pub fn begin<T>(
+    pub fn connect_with<T>(
         &self,
         avoid: Option<&str>,
         mut operation: impl FnMut(Connection) -> Result<T, Fault>,

@@ -42,7 +42,7 @@ pub struct ConsumeOptions {
     /// The limit on unacknowledged deliveries.
     pub prefetch: Prefetch,
     /// Manual or automatic acknowledgement.
-    pub settlement: AckMode,
+    pub ack_mode: AckMode,
     /// The acknowledgement timeout (`x-consumer-timeout`). From RabbitMQ 4.3, quorum queues honour
     /// it and classic queues refuse it with 406. Older brokers ignore it.
     pub timeout: Option<Duration>,
@@ -53,7 +53,7 @@ impl ConsumeOptions {
     pub fn new(prefetch: Prefetch) -> Self {
         Self {
             prefetch,
-            settlement: AckMode::ByUs,
+            ack_mode: AckMode::Manual,
             timeout: None,
         }
     }
@@ -132,19 +132,19 @@ impl Channel {
             Prefetch::Unlimited => 0,
             Prefetch::AtMost(count) => count.get(),
         };
-        let settlement = options.settlement;
+        let ack_mode = options.ack_mode;
         let options = ConsumerOptions {
-            no_ack: settlement == AckMode::ByTheBroker,
+            no_ack: ack_mode == AckMode::Automatic,
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
         // Quorum queues do not support a `global` prefetch.
         self.request(|channel| channel.qos(0, count, false))?;
-        self.ack_mode.set(settlement);
+        self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
-        let max_unsettled = match (count, settlement) {
+        let max_unsettled = match (count, ack_mode) {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
-            (0, _) | (_, AckMode::ByTheBroker) => usize::MAX,
+            (0, _) | (_, AckMode::Automatic) => usize::MAX,
             // Deliveries to earlier consumers on this channel do not count towards the prefetch.
             // The extra one is the receiver's final message, which is not a delivery.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,

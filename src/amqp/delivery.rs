@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckMode {
     /// The client acknowledges each delivery.
-    ByUs,
+    Manual,
     /// The broker discards each message as it sends it (`no_ack`).
-    ByTheBroker,
+    Automatic,
 }
 
 /// A message delivered by the broker.

@@ -7,7 +7,7 @@
 //! 2. `ConfirmSmoother` turns nacks into acks: `publisher::core` tracks delivery tags itself.
 //! 3. `close` and every drop hang while the broker blocks the connection: `watchdog` guards each
 //!    call, and [`Connection`] shuts down the socket before it is dropped.
-//! 4. The I/O thread panics if client and server close simultaneously: [`quiet_client`] hides the
+//! 4. The I/O thread panics if client and server close simultaneously: [`silence_client_panics`] hides the
 //!    panic, `panic = "abort"` is never set, and an error from [`Connection::close`] is not a
 //!    failure once everything is confirmed.
 //! 5. Short strings over 255 bytes corrupt the stream: tasks and [`check_name`] reject them.
@@ -40,7 +40,7 @@ mod watchdog;
 mod wire;
 
 pub use channel::Channel;
-pub use confirms::{Confirm, Confirms, PublishNews, Waited};
+pub use confirms::{Confirm, Confirms, ConfirmsEvent, PublishEvent};
 pub use connection::{BrokerVersion, Connection};
 pub use connector::Connecting;
 pub use consuming::{ConsumeOptions, ConsumerEvent, Consuming, Prefetch};
@@ -65,7 +65,7 @@ const BACKGROUND_RPC_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Suppresses the panic message of amiquip's I/O thread.
-pub fn quiet_client() {
+pub fn silence_client_panics() {
     // The thread panics when client and server close simultaneously (measured: 59 of 10,000). The
     // caller receives an error, and the panic message is of no use to a user.
     let default = std::panic::take_hook();

@@ -12,5 +12,5 @@ pub fn check_name(name: &str) -> Result<(), Fault> {
         escape(name.as_bytes()),
         name.len()
     );
-    Err(Fault::new(Kind::SetUp, text))
+    Err(Fault::new(Kind::Config, text))
 }

@@ -5,7 +5,9 @@ use super::connection::Connection;
 use super::tls::{Peer, Session, Tls, TlsStream};
 use super::watchdog::Watchdog;
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
-use crate::base::{Endpoint, Fault, LogIn, Scheme, WhenCancelled, is_cancelled, within};
+use crate::base::{
+    AuthMechanism, Endpoint, Fault, Scheme, WhenCancelled, is_cancelled, run_with_timeout,
+};
 use amiquip::{Auth, ConnectionBlockedNotification, ConnectionOptions, ConnectionTuning};
 use crossbeam_channel::Receiver;
 use std::io;
@@ -49,7 +51,7 @@ const LOOPBACK_TIMEOUT: Duration = Duration::from_millis(20);
 ///
 /// # Errors
 /// `Kind::Unreachable` if a retry may help, `Kind::Refused` for bad credentials or vhosts,
-/// `Kind::SetUp` for invalid settings, and `Kind::Interrupted` on cancellation.
+/// `Kind::Config` for invalid settings, and `Kind::Interrupted` on cancellation.
 pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fault> {
     let attempt = Attempt {
         endpoint,
@@ -114,7 +116,7 @@ impl Attempt<'_> {
     ) -> Result<T, Fault> {
         let endpoint = self.endpoint.clone();
         let when_cancelled = &self.options.when_cancelled;
-        let result = within(self.remaining(), when_cancelled, move || work(&endpoint));
+        let result = run_with_timeout(self.remaining(), when_cancelled, move || work(&endpoint));
         result.unwrap_or_else(|| Err(self.timed_out(problem)))
     }
 
@@ -149,7 +151,7 @@ impl Attempt<'_> {
             watchdog,
             address: self.endpoint.address(),
             spare: None,
-            looks_for_queue: self.options.expected_queue.is_some(),
+            checks_queue: self.options.expected_queue.is_some(),
         })
     }
 
@@ -210,12 +212,12 @@ impl Attempt<'_> {
         let seconds = heartbeat.as_secs() + u64::from(heartbeat.subsec_nanos() > 0);
         // 0 would disable heartbeats, and a vanished peer would never be detected.
         let seconds = u16::try_from(seconds.max(1)).unwrap_or(u16::MAX);
-        let auth = match self.endpoint.log_in {
-            LogIn::Password => Auth::Plain {
+        let auth = match self.endpoint.auth_mechanism {
+            AuthMechanism::Password => Auth::Plain {
                 username: self.endpoint.user.clone(),
                 password: self.endpoint.password.reveal().to_owned(),
             },
-            LogIn::Certificate => Auth::External,
+            AuthMechanism::Certificate => Auth::External,
         };
         ConnectionOptions::default()
             .auth(auth)

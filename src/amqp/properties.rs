@@ -99,7 +99,7 @@ impl Properties {
     /// Returns persistent properties for republishing the message. Omits the expiration (the task
     /// was consumed in time), the broker's own headers, `CC` (which would route extra copies) and
     /// `user_id` (which the broker accepts only from that user).
-    pub fn for_another_publish(&self) -> Self {
+    pub fn for_republish(&self) -> Self {
         let old = &self.0;
         let mut new = AmqpProperties::default().with_delivery_mode(PERSISTENT);
         macro_rules! keep {
@@ -157,13 +157,13 @@ impl Properties {
     }
 
     /// Returns the initial properties of a reply: only this message's `correlation_id`.
-    pub fn answer(&self) -> Self {
+    pub fn for_reply(&self) -> Self {
         let id = self.0.correlation_id().clone();
         id.map_or_else(Self::default, |id| Self::default().with_correlation_id(id))
     }
 
     /// Sets the persistent delivery mode, so that the message survives a broker restart.
-    pub fn made_persistent(self) -> Self {
+    pub fn with_persistence(self) -> Self {
         Self(self.0.with_delivery_mode(PERSISTENT))
     }
 

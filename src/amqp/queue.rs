@@ -86,7 +86,7 @@ impl Channel {
     }
 
     /// Declares a durable queue without waiting. A refusal closes the channel, so the next blocking
-    /// call fails and [`Channel::why_closed`] returns the reason.
+    /// call fails and [`Channel::close_reason`] returns the reason.
     pub fn declare_nowait(&self, queue: &str, arguments: &QueueArguments) -> Result<(), Fault> {
         check_name(queue)?;
         let client = self.client()?;

@@ -8,7 +8,7 @@ pub use query::UrlOptions;
 
 use super::fault::{Fault, Kind};
 use super::password::Password;
-use super::text::is_harmful;
+use super::text::is_terminal_control;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use query::Query;
 use std::borrow::Cow;
@@ -31,7 +31,7 @@ pub enum Scheme {
 
 /// The SASL authentication mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LogIn {
+pub enum AuthMechanism {
     /// PLAIN: user name and password.
     Password,
     /// EXTERNAL: the TLS client certificate.
@@ -44,7 +44,7 @@ pub struct Endpoint {
     /// Plain TCP or TLS.
     pub scheme: Scheme,
     /// The authentication mechanism.
-    pub log_in: LogIn,
+    pub auth_mechanism: AuthMechanism,
     /// Host name or IP address, without brackets.
     pub host: String,
     /// TCP port.
@@ -69,7 +69,7 @@ impl Endpoint {
     /// percent-encoded. The query may contain RabbitMQ's URI parameters.
     ///
     /// # Errors
-    /// [`Kind::SetUp`]. The message never quotes the URL, which may contain a password.
+    /// [`Kind::Config`]. The message never quotes the URL, which may contain a password.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         if has_stray_comma(text) {
             return Err(invalid_url(
@@ -118,7 +118,7 @@ impl Endpoint {
             .unwrap_or_default();
         Ok(Self {
             scheme,
-            log_in: query.log_in.unwrap_or(LogIn::Password),
+            auth_mechanism: query.auth_mechanism.unwrap_or(AuthMechanism::Password),
             host: host(&url)?,
             port: url.port().unwrap_or(port),
             vhost: vhost(url.path())?,
@@ -152,7 +152,7 @@ impl fmt::Display for Endpoint {
             Scheme::Tcp => "amqp://",
             Scheme::Tls => "amqps://",
         })?;
-        if self.log_in == LogIn::Password {
+        if self.auth_mechanism == AuthMechanism::Password {
             write!(f, "{}@", utf8_percent_encode(&self.user, RESERVED))?;
         }
         f.write_str(&self.address())?;
@@ -175,7 +175,7 @@ fn host(url: &Url) -> Result<String, Fault> {
     match decode(host.trim_matches(['[', ']']), "host")? {
         host if host.is_empty() => Ok("localhost".to_owned()),
         // The host is printed in messages and events, and no valid name has such characters.
-        host if host.contains(is_harmful) => {
+        host if host.contains(is_terminal_control) => {
             Err(invalid_url("its host contains control characters"))
         }
         host => Ok(host),
@@ -270,7 +270,7 @@ fn syntax_hint(text: &str, error: url::ParseError) -> String {
 
 fn invalid_url(reason: &str) -> Fault {
     Fault::new(
-        Kind::SetUp,
+        Kind::Config,
         format!("the broker's URL cannot be used: {reason}"),
     )
 }

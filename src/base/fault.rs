@@ -18,13 +18,13 @@ pub enum Kind {
     /// The queue is missing, cannot be declared, or exists with different properties.
     Queue,
     /// The broker did not accept a task.
-    NotTaken,
+    NotAccepted,
     /// A configured URL, file or command is invalid.
-    SetUp,
+    Config,
     /// A file, stdin or stdout could not be read or written.
     InputOutput,
     /// The reader closed stdout, as `head` does. No error message is printed.
-    ReaderGone,
+    StdoutClosed,
     /// Any other error.
     Other,
     /// The user interrupted the command before the work was safe.
@@ -143,12 +143,12 @@ impl Fault {
             // `EX_CANTCREAT`
             Kind::Queue => ExitCode(73),
             // `EX_IOERR`
-            Kind::InputOutput | Kind::ReaderGone => ExitCode(74),
-            Kind::NotTaken => ExitCode::NOT_TAKEN,
+            Kind::InputOutput | Kind::StdoutClosed => ExitCode(74),
+            Kind::NotAccepted => ExitCode::NOT_ACCEPTED,
             // `EX_NOPERM`
             Kind::Refused => ExitCode(77),
             // `EX_CONFIG`
-            Kind::SetUp => ExitCode(78),
+            Kind::Config => ExitCode(78),
             Kind::Interrupted => ExitCode::INTERRUPTED,
             Kind::Other => ExitCode::FAILURE,
         }
@@ -173,7 +173,7 @@ impl ExitCode {
     /// A task failed, or an error has no more specific code.
     pub const FAILURE: Self = Self(1);
     /// The broker did not accept all tasks; a retry may help (`EX_TEMPFAIL`).
-    pub const NOT_TAKEN: Self = Self(75);
+    pub const NOT_ACCEPTED: Self = Self(75);
     /// Interrupted before all tasks were confirmed or finished (128 + SIGINT).
     pub const INTERRUPTED: Self = Self(130);
 }

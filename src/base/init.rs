@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 /// Whether this process is PID 1, as in a container without an init process.
-pub fn is_first_process() -> bool {
+pub fn is_pid_1() -> bool {
     getpid().is_init()
 }
 

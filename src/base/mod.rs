@@ -14,15 +14,15 @@ mod text;
 mod threads;
 mod time;
 
-pub use endpoint::{Endpoint, LogIn, Scheme, UrlOptions, split_urls, with_password};
+pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with_password};
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use file::read_bounded;
-pub use init::{is_first_process, supervise};
+pub use init::{is_pid_1, supervise};
 pub use password::Password;
-pub use signals::{EndsAt, on_signal};
-pub(crate) use text::is_harmful;
-pub use text::{MARK, conceal, counted, escape, quoted, without_mark};
+pub use signals::{SignalEscalation, on_signal};
+pub(crate) use text::is_terminal_control;
+pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{
-    Cancellation, WhenCancelled, cancellation, interruptible, is_cancelled, spawn, within,
+    Cancellation, WhenCancelled, cancellation, interruptible, is_cancelled, run_with_timeout, spawn,
 };
 pub use time::{Backoff, duration, duration_in, jittered, milliseconds, rounded};

@@ -2,7 +2,7 @@
 
 use super::fault::{Fault, Kind};
 use super::file::read_bounded;
-use super::text::without_mark;
+use super::text::strip_bom;
 use std::fmt;
 use std::path::Path;
 
@@ -23,10 +23,10 @@ impl Password {
     pub fn read(path: &Path) -> Result<Self, Fault> {
         let invalid = |reason: String| {
             let text = format!("cannot read the password file {}: {reason}", path.display());
-            Fault::new(Kind::SetUp, text)
+            Fault::new(Kind::Config, text)
         };
         let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| invalid(error.to_string()))?;
-        let text = without_mark(&bytes).map_err(invalid)?;
+        let text = strip_bom(&bytes).map_err(invalid)?;
         let text = std::str::from_utf8(text).map_err(|_| invalid("it is not UTF-8".into()))?;
         let password = match text.strip_suffix('\n') {
             Some(line) => line.strip_suffix('\r').unwrap_or(line),

@@ -1,6 +1,6 @@
 //! Classifies the broker's error replies and turns them into messages for users. No I/O.
 
-use crate::base::endpoint::{Endpoint, LogIn};
+use crate::base::endpoint::{AuthMechanism, Endpoint};
 use crate::base::fault::{Fault, Kind, Reply};
 use crate::base::text::escape;
 
@@ -39,12 +39,12 @@ impl Mismatch {
 
 /// Whether `reply` reports that `queue` does not exist.
 pub fn is_missing(reply: &Reply, queue: &str) -> bool {
-    reply.code == 404 && reply.text.contains("no queue '") && is_about(reply, queue)
+    reply.code == 404 && reply.text.contains("no queue '") && names_queue(reply, queue)
 }
 
 /// Whether `reply` names `queue`. If the broker truncated the text to 255 bytes, which it marks
 /// with `...`, a prefix of the name is enough.
-pub fn is_about(reply: &Reply, queue: &str) -> bool {
+pub fn names_queue(reply: &Reply, queue: &str) -> bool {
     let Some((_, name)) = reply.text.split_once("queue '") else {
         return false;
     };
@@ -103,7 +103,7 @@ pub fn explain(reply: Reply) -> Fault {
             ),
         ),
         406 if before_names.contains("larger than") => (
-            Kind::NotTaken,
+            Kind::NotAccepted,
             format!(
                 "the body is larger than the broker takes ({reason}); send a reference to the data \
                  instead, or raise `max_message_size` in rabbitmq.conf"
@@ -177,7 +177,7 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
             "the broker at {address} refused the log-in of user `guest`, whom RabbitMQ lets in from \
              its own machine alone; create another user with `rabbitmqctl add_user` ({reason})"
         ),
-        403 if endpoint.log_in == LogIn::Certificate => format!(
+        403 if endpoint.auth_mechanism == AuthMechanism::Certificate => format!(
             "the broker at {address} refused the log-in by certificate: --cert must name one, and \
              there must be a user of the name that the broker's `ssl_cert_login_from` takes from it \
              ({reason})"

@@ -10,14 +10,14 @@ use std::time::{Duration, Instant};
 
 /// The signal counts, starting at 1, at which a shutdown escalates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct EndsAt {
+pub struct SignalEscalation {
     /// The count at which all blocking calls are cancelled.
     cancel: u8,
     /// The count at which the process exits unconditionally, in case something hangs.
     exit: u8,
 }
 
-impl EndsAt {
+impl SignalEscalation {
     /// The first signal cancels everything.
     pub const FIRST: Self = Self { cancel: 1, exit: 2 };
     /// The first signal stops publishing; the second stops saving the unsent tasks.
@@ -37,7 +37,7 @@ const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 /// returned receiver disconnects at the signal that cancels blocking calls. SIGHUP remains ignored
 /// if it was ignored at startup, as under `nohup`.
 pub fn on_signal(
-    escalation: EndsAt,
+    escalation: SignalEscalation,
     notify: impl Fn() + Send + 'static,
 ) -> Result<WhenCancelled, Fault> {
     let (cancellation, when_cancelled) = cancellation();
@@ -61,7 +61,7 @@ pub fn on_signal(
 
 /// Counts signals of any type and escalates.
 struct Handler {
-    escalation: EndsAt,
+    escalation: SignalEscalation,
     notify: Box<dyn Fn() + Send>,
     cancellation: Option<Cancellation>,
     count: u8,

@@ -25,7 +25,7 @@ pub fn escape(bytes: &[u8]) -> String {
 }
 
 /// Redacts `text` by applying each `(secret, replacement)` pair.
-pub fn conceal(text: String, secrets: &[(String, String)]) -> String {
+pub fn redact(text: String, secrets: &[(String, String)]) -> String {
     let replace =
         |text: String, (secret, replacement): &(String, String)| text.replace(secret, replacement);
     secrets.iter().fold(text, replace)
@@ -39,7 +39,7 @@ fn push_escaped(out: &mut String, c: char) {
         '\0'..='\x7f' if c.is_control() => {
             let _ = write!(out, "\\x{:02x}", u32::from(c));
         }
-        _ if is_harmful(c) => {
+        _ if is_terminal_control(c) => {
             let _ = write!(out, "\\u{{{:x}}}", u32::from(c));
         }
         _ => out.push(c),
@@ -47,7 +47,7 @@ fn push_escaped(out: &mut String, c: char) {
 }
 
 /// Whether a terminal would interpret `c` instead of displaying it.
-pub(crate) fn is_harmful(c: char) -> bool {
+pub(crate) fn is_terminal_control(c: char) -> bool {
     c.is_control() || is_layout_control(c)
 }
 
@@ -86,17 +86,17 @@ pub fn counted(count: u64, noun: &str) -> String {
 }
 
 /// The UTF-8 byte order mark (U+FEFF), which some editors write at the start of a file.
-pub const MARK: &[u8] = b"\xef\xbb\xbf";
+pub const BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Strips a leading UTF-8 byte order mark.
 ///
 /// # Errors
 /// Fails with conversion advice if `text` starts with a UTF-16 byte order mark.
-pub fn without_mark(text: &[u8]) -> Result<&[u8], String> {
+pub fn strip_bom(text: &[u8]) -> Result<&[u8], String> {
     if text.starts_with(b"\xff\xfe") || text.starts_with(b"\xfe\xff") {
         return Err("it is UTF-16; convert it with `iconv -f UTF-16 -t UTF-8 FILE`".to_owned());
     }
-    Ok(text.strip_prefix(MARK).unwrap_or(text))
+    Ok(text.strip_prefix(BOM).unwrap_or(text))
 }
 
 #[cfg(test)]
@@ -158,11 +158,11 @@ mod tests {
 
     #[test]
     fn strips_utf8_bom_and_rejects_utf16() {
-        assert_eq!(without_mark("\u{feff}ä".as_bytes()), Ok("ä".as_bytes()));
-        assert_eq!(without_mark(b"a"), Ok(&b"a"[..]));
-        assert_eq!(without_mark(b""), Ok(&b""[..]));
+        assert_eq!(strip_bom("\u{feff}ä".as_bytes()), Ok("ä".as_bytes()));
+        assert_eq!(strip_bom(b"a"), Ok(&b"a"[..]));
+        assert_eq!(strip_bom(b""), Ok(&b""[..]));
         for text in [b"\xff\xfea\0", b"\xfe\xff\0a"] {
-            assert!(without_mark(text).unwrap_err().contains("iconv"));
+            assert!(strip_bom(text).unwrap_err().contains("iconv"));
         }
     }
 }

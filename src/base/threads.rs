@@ -34,7 +34,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Fau
 
 /// Runs `work`, which may block indefinitely, on a new thread. Returns `None` on timeout. The
 /// thread is abandoned on timeout or cancellation.
-pub fn within<T: Send + 'static>(
+pub fn run_with_timeout<T: Send + 'static>(
     timeout: Duration,
     when_cancelled: &WhenCancelled,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
@@ -55,11 +55,11 @@ pub fn within<T: Send + 'static>(
     }
 }
 
-/// Runs `work` like [`within`], but without a timeout.
+/// Runs `work` like [`run_with_timeout`], but without a timeout.
 pub fn interruptible<T: Send + 'static>(
     when_cancelled: &WhenCancelled,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
-    let done = within(Duration::MAX, when_cancelled, work);
+    let done = run_with_timeout(Duration::MAX, when_cancelled, work);
     done.unwrap_or_else(|| Err(Fault::new(Kind::Interrupted, "interrupted")))
 }

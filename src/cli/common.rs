@@ -200,7 +200,7 @@ impl Common {
             None => {
                 let text = "a task's command does not know the broker's URL; start its worker with \
                             --pass-url, or give --url";
-                Err(Fault::new(Kind::SetUp, text))
+                Err(Fault::new(Kind::Config, text))
             }
         }
     }
@@ -234,7 +234,7 @@ impl Common {
                 "{option} is for TLS, but the broker's URL is amqp://, which would not be \
                  encrypted; write amqps://, or leave {option} out"
             );
-            return Err(Fault::new(Kind::SetUp, text));
+            return Err(Fault::new(Kind::Config, text));
         }
         if let Some(path) = &self.password_file {
             let path = path.clone();

@@ -5,7 +5,7 @@ use super::completions::completions;
 use super::definition::{CommandLine, command};
 use super::manual::manual;
 use crate::base::{ExitCode, Fault, Kind};
-use crate::output::not_written;
+use crate::output::stdout_fault;
 use anyhow::Result;
 use clap::ValueEnum as _;
 use clap_complete::Shell;
@@ -16,7 +16,7 @@ use std::path::Path;
 /// Writes one generated file to stdout.
 pub(super) fn print<C: CommandLine>(what: Generate) -> Result<ExitCode> {
     let written = text::<C>(what).and_then(|text| io::stdout().write_all(text.as_bytes()));
-    written.map_err(|error| not_written(&error))?;
+    written.map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }
 

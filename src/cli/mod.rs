@@ -17,8 +17,8 @@ pub use common::Common;
 pub(crate) use common::positive;
 pub use definition::CommandLine;
 
-use crate::amqp::quiet_client;
-use crate::base::{ExitCode, Fault, Kind, is_first_process, supervise};
+use crate::amqp::silence_client_panics;
+use crate::base::{ExitCode, Fault, Kind, is_pid_1, supervise};
 use crate::output::Report;
 use anyhow::Result;
 use arguments::secrets;
@@ -30,14 +30,14 @@ pub fn main<P: CommandLine>(
 ) -> ProcessExitCode {
     let arguments = arguments::take();
     let (args, note) = parse::parse::<P>(&arguments);
-    if args.runs_commands() && is_first_process() {
+    if args.runs_commands() && is_pid_1() {
         // If the child cannot be started, this process does the work unsupervised.
         if let Ok(code) = supervise(&arguments) {
             return code.into();
         }
     }
     let common = args.common();
-    quiet_client();
+    silence_client_panics();
     let mut report = common.report(secrets(&arguments));
     if let Some(note) = note {
         report.note(&note);
@@ -49,7 +49,7 @@ pub fn main<P: CommandLine>(
     };
     let code = result.unwrap_or_else(|error| {
         let fault = error.downcast_ref::<Fault>();
-        if fault.is_none_or(|fault| fault.kind != Kind::ReaderGone) {
+        if fault.is_none_or(|fault| fault.kind != Kind::StdoutClosed) {
             report.error(&error);
         }
         fault.map_or(ExitCode::FAILURE, Fault::exit_code)

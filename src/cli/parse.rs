@@ -2,7 +2,7 @@
 
 use super::arguments::secrets;
 use super::definition::{CommandLine, command, command_for_help};
-use crate::base::{conceal, escape};
+use crate::base::{escape, redact};
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::parser::ValueSource;
@@ -37,7 +37,7 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
         let is_plain = text.lines().all(|line| escape(line.as_bytes()) == line);
         let secrets = secrets(arguments);
         if error.use_stderr() && (!is_plain || !secrets.is_empty()) {
-            let text = conceal(text, &secrets);
+            let text = redact(text, &secrets);
             let lines = text.lines().map(|line| escape(line.as_bytes()) + "\n");
             let _ = io::stderr().write_all(lines.collect::<String>().as_bytes());
             process::exit(error.exit_code());

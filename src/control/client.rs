@@ -6,8 +6,8 @@ use super::names;
 use super::status::WorkerStatus;
 use crate::amqp::connector::Connector;
 use crate::amqp::{
-    AckMode, Channel, Confirms, Connection, ConsumeOptions, DIRECT_REPLY_TO, Prefetch, Properties,
-    PublishNews, Waited, check_name,
+    AckMode, Channel, Confirms, ConfirmsEvent, Connection, ConsumeOptions, DIRECT_REPLY_TO,
+    Prefetch, Properties, PublishEvent, check_name,
 };
 use crate::base::{Fault, Kind, WhenCancelled, is_cancelled};
 use crate::queues::QueueName;
@@ -84,7 +84,7 @@ impl Client {
     pub fn connection(&mut self) -> Result<&mut Connection, Fault> {
         let connection = match self.connection.take().filter(Connection::is_alive) {
             Some(connection) => connection,
-            None => self.connector.begin(None, Ok, |_| {})?,
+            None => self.connector.connect_with(None, Ok, |_| {})?,
         };
         Ok(self.connection.insert(connection))
     }
@@ -227,17 +227,17 @@ impl Broadcast<'_> {
     fn run_on_new_channel(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
         let channel = connection.channel()?;
         let mut options = ConsumeOptions::new(Prefetch::Unlimited);
-        options.settlement = AckMode::ByTheBroker;
+        options.ack_mode = AckMode::Automatic;
         let consumer = channel.consume(connection, DIRECT_REPLY_TO, options)?;
         let mut confirms = channel.confirms(connection)?;
-        confirms.listen_to(&consumer);
+        confirms.receive_replies_from(&consumer);
         loop {
             self.publish(&channel)?;
             if let Some(ending) = self.collect(&mut confirms)? {
                 if matches!(ending, Ending::Alarm(_)) {
                     self.headcount.set_routed(false);
                     // A blocked connection can neither cancel its consumer nor close its channel.
-                    connection.give_up();
+                    connection.abort();
                 }
                 return Ok(ending);
             }
@@ -282,7 +282,7 @@ impl Broadcast<'_> {
         let mut deadline = Instant::now() + PUBLISH_TIMEOUT;
         while !(is_confirmed && self.is_complete()) {
             match confirms.wait(&never::<()>(), self.interrupt, deadline) {
-                Waited::Answer(delivery) => {
+                ConfirmsEvent::Reply(delivery) => {
                     let Some(reply) = Reply::decode(&delivery.body) else {
                         continue;
                     };
@@ -294,18 +294,20 @@ impl Broadcast<'_> {
                     }
                     deadline = self.last_reply + REPEAT_INTERVAL;
                 }
-                Waited::News(PublishNews::Settled { .. }) => {
+                ConfirmsEvent::Event(PublishEvent::Settled { .. }) => {
                     is_confirmed = true;
                     deadline = Instant::now() + REPEAT_INTERVAL;
                 }
-                Waited::News(PublishNews::Blocked(reason)) => {
+                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
                     return Ok(Some(Ending::Alarm(reason)));
                 }
-                Waited::News(PublishNews::Returned { .. }) => self.headcount.set_routed(false),
-                Waited::News(_) | Waited::Inbox(_) => {}
-                Waited::Timeout => return Ok(None),
-                Waited::Cancelled => return Err(interrupted()),
-                Waited::Closed | Waited::ConsumerCancelled => {
+                ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
+                    self.headcount.set_routed(false)
+                }
+                ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
+                ConfirmsEvent::Timeout => return Ok(None),
+                ConfirmsEvent::Cancelled => return Err(interrupted()),
+                ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
                     let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
                     return Err(confirms.take_cause().unwrap_or_else(lost));
                 }

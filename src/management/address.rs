@@ -19,7 +19,7 @@ impl Address {
     /// Parses an `http://` or `https://` URL, with or without user, password and path.
     ///
     /// # Errors
-    /// [`Kind::SetUp`]. The message never quotes the URL, which may hold a password.
+    /// [`Kind::Config`]. The message never quotes the URL, which may hold a password.
     pub fn parse(text: &str) -> Result<Self, Fault> {
         let lower = text.to_ascii_lowercase();
         if !lower.starts_with("http://") && !lower.starts_with("https://") {
@@ -86,7 +86,7 @@ fn decode(part: &str) -> Result<String, Fault> {
 
 fn invalid_url(reason: &str) -> Fault {
     let text = format!("the URL of the management API cannot be used: {reason}");
-    Fault::new(Kind::SetUp, text)
+    Fault::new(Kind::Config, text)
 }
 
 #[cfg(test)]
@@ -142,7 +142,7 @@ mod tests {
             "http://me:hunter2%ff@h",
         ] {
             let fault = Address::parse(text).unwrap_err();
-            assert_eq!(fault.kind, Kind::SetUp, "{text}");
+            assert_eq!(fault.kind, Kind::Config, "{text}");
             assert!(!fault.to_string().contains("unter2"), "{fault}");
         }
     }

@@ -10,7 +10,9 @@ mod tls;
 pub use address::Address;
 
 use crate::amqp::OpenOptions;
-use crate::base::{Endpoint, Fault, Kind, LogIn, Password, WhenCancelled, escape, within};
+use crate::base::{
+    AuthMechanism, Endpoint, Fault, Kind, Password, WhenCancelled, escape, run_with_timeout,
+};
 use crate::queues::QueueName;
 use client::{Client, TIMED_OUT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -45,19 +47,19 @@ impl Management {
     /// credentials of `endpoint` unless `address` has its own.
     ///
     /// # Errors
-    /// [`Kind::SetUp`] if there are no credentials.
+    /// [`Kind::Config`] if there are no credentials.
     pub fn new(
         address: &Address,
         endpoint: &Endpoint,
         options: &OpenOptions,
     ) -> Result<Self, Fault> {
-        let user = match (&address.user, endpoint.log_in) {
+        let user = match (&address.user, endpoint.auth_mechanism) {
             (Some(user), _) => user.clone(),
-            (None, LogIn::Password) => endpoint.user.clone(),
-            (None, LogIn::Certificate) => {
+            (None, AuthMechanism::Password) => endpoint.user.clone(),
+            (None, AuthMechanism::Certificate) => {
                 let text = "the management API needs a user and a password, and the broker's URL \
                             logs in by certificate; write them into the URL of --management";
-                return Err(Fault::new(Kind::SetUp, text));
+                return Err(Fault::new(Kind::Config, text));
             }
         };
         let password: &Password = address.password.as_ref().unwrap_or(&endpoint.password);
@@ -72,10 +74,10 @@ impl Management {
     ///
     /// # Errors
     /// [`Kind::Interrupted`] on cancellation; otherwise the reason why a request failed.
-    pub fn ask(&self, queue: &QueueName) -> Result<QueueStats, Fault> {
+    pub fn queue_stats(&self, queue: &QueueName) -> Result<QueueStats, Fault> {
         let api = self.clone();
         let queue = queue.clone();
-        let stats = within(TIMEOUT, &self.when_cancelled, move || {
+        let stats = run_with_timeout(TIMEOUT, &self.when_cancelled, move || {
             let deadline = Instant::now() + TIMEOUT;
             Ok(QueueStats {
                 unacknowledged: api.unacknowledged(&queue, deadline)?,

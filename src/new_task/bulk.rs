@@ -11,7 +11,9 @@ use super::results::Printer;
 use super::send::{self, Components};
 use super::sent_log::SentLog;
 use super::unsent::Unsent;
-use crate::base::{EndsAt, ExitCode, Fault, Kind, WhenCancelled, interruptible, on_signal};
+use crate::base::{
+    ExitCode, Fault, Kind, SignalEscalation, WhenCancelled, interruptible, on_signal,
+};
 use crate::output::Report;
 use crossbeam_channel::{Receiver, select};
 use std::time::Instant;
@@ -50,7 +52,7 @@ fn send_list(
 ) -> Result<ExitCode, Fault> {
     let started = Instant::now();
     let (signal, signals) = crossbeam_channel::unbounded();
-    let when_cancelled = on_signal(EndsAt::BULK, move || {
+    let when_cancelled = on_signal(SignalEscalation::BULK, move || {
         let _ = signal.send(());
     })?;
     let connector = make_connector(when_cancelled.clone())?;
@@ -124,7 +126,7 @@ fn exit_code(counts: SendCounts, results: ResultCounts, halt: Option<Halt>) -> E
     if let Some(halt) = halt.filter(is_clean) {
         halt.exit_code(results)
     } else if counts.failed > 0 || counts.not_sent > 0 || counts.unanswered > 0 {
-        ExitCode::NOT_TAKEN
+        ExitCode::NOT_ACCEPTED
     } else if results.failed > 0 {
         ExitCode::FAILURE
     } else {

@@ -92,7 +92,7 @@ impl ResultsConfig {
     pub fn queue(&self, work: &WorkQueue, name: &ResultsName) -> Result<ResultsQueue, Fault> {
         let Some(queue) = name.queue(&work.name) else {
             let text = format!("the name of the results `{name}` is too long");
-            return Err(Fault::new(Kind::SetUp, text));
+            return Err(Fault::new(Kind::Config, text));
         };
         Ok(ResultsQueue {
             results: name.clone(),

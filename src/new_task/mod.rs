@@ -39,7 +39,7 @@ pub fn run(args: &NewTaskArgs, report: &mut Report) -> anyhow::Result<ExitCode> 
         report.warn(&warning);
     }
     let config = args.config();
-    let connection_name = format!("new_task {}", report.who());
+    let connection_name = format!("new_task {}", report.worker_id());
     let connector = |when_cancelled| args.connector(connection_name.clone(), when_cancelled);
     let code = match &config.mode {
         Mode::Single(body) => single::run(&config, body, &connector, report),

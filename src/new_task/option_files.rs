@@ -18,14 +18,14 @@ struct FileId {
     new_name: Option<OsString>,
 }
 
-/// Fails with [`Kind::SetUp`] if a `written` file is also named by another option.
+/// Fails with [`Kind::Config`] if a `written` file is also named by another option.
 pub fn check_distinct(read: &[FileOption<'_>], written: &[FileOption<'_>]) -> Result<(), Fault> {
     let identify = |(option, path): &FileOption<'_>| Some((*option, id(path.as_deref()?)?));
     let mut others: Vec<_> = read.iter().filter_map(identify).collect();
     for (option, id) in written.iter().filter_map(identify) {
         if let Some((other, _)) = others.iter().find(|(_, other)| *other == id) {
             let text = format!("{option} names the file of {other}; use another one");
-            return Err(Fault::new(Kind::SetUp, text));
+            return Err(Fault::new(Kind::Config, text));
         }
         others.push((option, id));
     }

@@ -97,7 +97,7 @@ impl<'a> Reporter<'a> {
 
     /// Reports a task that will not be confirmed.
     pub fn failed(&mut self, task: &Task, fault: &Fault) {
-        self.report.silent("failed", || {
+        self.report.json_event("failed", || {
             let mut fields = task_fields(task);
             fields["error"] = json!(fault.to_string());
             fields
@@ -123,7 +123,7 @@ impl<'a> Reporter<'a> {
         }
         for id in ids {
             let fields = || json!({ "id": id, "outcome": "unanswered" });
-            self.report.silent("result", fields);
+            self.report.json_event("result", fields);
         }
         self.report.flush();
     }
@@ -175,10 +175,10 @@ impl<'a> Reporter<'a> {
     /// Reports a problem that the publisher is still retrying.
     pub fn notice(&self, notice: Notice) {
         match notice {
-            Notice::Lost { fault, again } => self.warn(&match again {
+            Notice::Lost { fault, republished } => self.warn(&match republished {
                 0 => fault.to_string(),
                 1 => format!("{fault}; resending the task"),
-                _ => format!("{fault}; resending {again} unconfirmed tasks"),
+                _ => format!("{fault}; resending {republished} unconfirmed tasks"),
             }),
             Notice::Refused {
                 queue,
@@ -272,7 +272,7 @@ impl<'a> Reporter<'a> {
 
     fn summary(&mut self, line: &str, fields: Fields) {
         self.report.line_on_stderr(line);
-        self.report.silent("summary", || fields);
+        self.report.json_event("summary", || fields);
         self.report.flush();
     }
 

@@ -6,7 +6,7 @@
 use super::bounded_line::{self, LineEnd, MAX_LINE};
 use super::input::Chunk;
 use super::option_files::write_error;
-use crate::base::{Fault, Kind, MARK, WhenCancelled, interruptible, without_mark};
+use crate::base::{BOM, Fault, Kind, WhenCancelled, interruptible, strip_bom};
 use crate::output::Report;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::{Errno, retry_on_intr};
@@ -132,7 +132,7 @@ fn lock_and_load(mut file: &File) -> io::Result<SentBodies> {
         // An editor may have added carriage returns and a byte order mark.
         let mut entry = line.strip_suffix(b"\r").unwrap_or(&line);
         if number == 1 {
-            entry = without_mark(entry).map_err(io::Error::other)?;
+            entry = strip_bom(entry).map_err(io::Error::other)?;
         }
         bodies.fingerprints.try_reserve(1)?;
         bodies.insert(entry);
@@ -146,7 +146,7 @@ fn lock_and_load(mut file: &File) -> io::Result<SentBodies> {
 /// Escapes a body so that it fits on one line and differs from every other body's entry.
 fn encode(body: &[u8]) -> Vec<u8> {
     let mut entry = Vec::with_capacity(body.len() + 1);
-    if body.starts_with(MARK) || without_mark(body).is_err() {
+    if body.starts_with(BOM) || strip_bom(body).is_err() {
         // The start of this body must not be taken for the file's byte order mark.
         entry.push(b'\\');
     }

@@ -7,7 +7,9 @@ use super::recorder::Recorder;
 use super::reporter::Reporter;
 use super::results::Printer;
 use super::send::{self, Components};
-use crate::base::{EndsAt, ExitCode, Fault, Kind, WhenCancelled, interruptible, on_signal};
+use crate::base::{
+    ExitCode, Fault, Kind, SignalEscalation, WhenCancelled, interruptible, on_signal,
+};
 use crate::output::Report;
 use std::os::unix::ffi::OsStrExt as _;
 
@@ -18,7 +20,7 @@ pub fn run(
     make_connector: MakeConnector<'_>,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
-    let when_cancelled = on_signal(EndsAt::FIRST, || {})?;
+    let when_cancelled = on_signal(SignalEscalation::FIRST, || {})?;
     let body = body(source, &when_cancelled, report)?;
     let connector = make_connector(when_cancelled)?;
     let mut parts = Components {
@@ -45,7 +47,7 @@ pub fn run(
         return Err(Fault::new(fault.kind, text));
     }
     if counts.unanswered > 0 {
-        return Ok(ExitCode::NOT_TAKEN);
+        return Ok(ExitCode::NOT_ACCEPTED);
     }
     Ok(status.map_or(ExitCode::DONE, ExitCode))
 }

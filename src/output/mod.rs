@@ -3,9 +3,9 @@
 pub mod progress;
 mod report;
 
-pub use report::{Color, Fields, LogFormat, Report, Verbosity, not_written};
+pub use report::{Color, Fields, LogFormat, Report, Verbosity, stdout_fault};
 
-use crate::base::is_harmful;
+use crate::base::is_terminal_control;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ pub fn to_line(value: &Value) -> String {
     let text = value.to_string();
     let mut line = String::with_capacity(text.len() + 1);
     let mut copied = 0;
-    for (index, c) in text.char_indices().filter(|(_, c)| is_harmful(*c)) {
+    for (index, c) in text.char_indices().filter(|(_, c)| is_terminal_control(*c)) {
         line.push_str(&text[copied..index]);
         for unit in c.encode_utf16(&mut [0; 2]) {
             let _ = write!(line, "\\u{unit:04x}");
@@ -65,7 +65,7 @@ mod tests {
             let value = json!({ "text": text });
             let line = to_line(&value);
             let json = line.trim_end_matches('\n');
-            prop_assert!(!json.chars().any(is_harmful));
+            prop_assert!(!json.chars().any(is_terminal_control));
             prop_assert_eq!(serde_json::from_str::<Value>(json).unwrap(), value);
             Ok(())
         });

@@ -1,7 +1,7 @@
 //! Prints events to stdout as text or JSON, and diagnostics to stderr.
 
 use super::to_line;
-use crate::base::{Fault, Kind, conceal, escape};
+use crate::base::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
 use console::Term;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -54,7 +54,7 @@ pub struct Report {
     /// Whether stdout is a terminal. Cached because every task needs it.
     is_terminal: bool,
     host: String,
-    who: String,
+    worker_id: String,
     /// The `(secret, replacement)` pairs to redact in diagnostics.
     secrets: Vec<(String, String)>,
     pending: Vec<u8>,
@@ -76,7 +76,7 @@ impl Report {
             color,
             is_line_open: false,
             is_terminal: io::stdout().is_terminal(),
-            who: format!("{host}:{}", std::process::id()),
+            worker_id: format!("{host}:{}", std::process::id()),
             host,
             secrets,
             pending: Vec::new(),
@@ -90,8 +90,8 @@ impl Report {
     }
 
     /// `host:pid` of this process, as in JSON events.
-    pub fn who(&self) -> &str {
-        &self.who
+    pub fn worker_id(&self) -> &str {
+        &self.worker_id
     }
 
     /// Buffers an event, using `line` for the text format or `fields` for JSON.
@@ -103,7 +103,7 @@ impl Report {
     ) {
         if self.is_json() {
             let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-            let mut event = json!({ "time": time, "event": name, "worker": self.who });
+            let mut event = json!({ "time": time, "event": name, "worker": self.worker_id });
             if let (Value::Object(event), Value::Object(fields)) = (&mut event, fields()) {
                 event.extend(fields);
             }
@@ -116,13 +116,13 @@ impl Report {
     }
 
     /// Buffers an event that appears only in the JSON format.
-    pub fn silent(&mut self, name: &str, fields: impl FnOnce() -> Fields) {
+    pub fn json_event(&mut self, name: &str, fields: impl FnOnce() -> Fields) {
         self.event(name, || None, fields);
     }
 
     /// Records that another process has written output. The next event starts on a new line if that
     /// output was unterminated, or may have been because stdout is a terminal.
-    pub fn others_wrote(&mut self, is_line_open: bool) {
+    pub fn record_foreign_output(&mut self, is_line_open: bool) {
         self.is_line_open = is_line_open || self.is_terminal;
     }
 
@@ -132,7 +132,7 @@ impl Report {
     }
 
     /// The highlight style for stdout, which is plain if colours are off.
-    pub fn stands_out(&self) -> Style {
+    pub fn highlight_style(&self) -> Style {
         style_of(self.color, AnsiColor::Red, self.is_terminal)
     }
 
@@ -172,7 +172,7 @@ impl Report {
     }
 
     /// Records a failure if stdout is a pipe whose reader has gone.
-    pub fn look_at_stdout(&mut self) {
+    pub fn check_stdout(&mut self) {
         let stdout = io::stdout();
         // `poll` reports `POLLERR` even if no events are requested.
         let mut fds = [PollFd::new(&stdout, PollFlags::empty())];
@@ -184,7 +184,7 @@ impl Report {
 
     /// Records an error from writing to stdout.
     pub fn output_failed(&mut self, error: &io::Error) {
-        self.failure.get_or_insert(not_written(error));
+        self.failure.get_or_insert(stdout_fault(error));
     }
 
     /// Whether any events are buffered.
@@ -236,16 +236,16 @@ impl Report {
         let style = style_of(self.color, color, io::stderr().is_terminal());
         // Callers escape the untrusted text that they quote. Escaping is idempotent, and repeating
         // it here covers file names and any omission.
-        let text = escape(conceal(text.to_owned(), &self.secrets).as_bytes());
+        let text = escape(redact(text.to_owned(), &self.secrets).as_bytes());
         // A failure to write to stderr cannot be reported.
         let _ = writeln!(io::stderr(), "{style}{label}:{style:#} {text}");
     }
 }
 
 /// Converts an error from writing to stdout to a fault.
-pub fn not_written(error: &io::Error) -> Fault {
+pub fn stdout_fault(error: &io::Error) -> Fault {
     let kind = match error.kind() {
-        io::ErrorKind::BrokenPipe => Kind::ReaderGone,
+        io::ErrorKind::BrokenPipe => Kind::StdoutClosed,
         _ => Kind::InputOutput,
     };
     Fault::new(kind, format!("cannot write to stdout: {error}"))

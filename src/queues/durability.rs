@@ -17,7 +17,7 @@ const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2500);
 
 /// Whether a killed broker of this `version` may lose a newly declared queue.
-pub fn may_forget(version: BrokerVersion) -> bool {
+pub fn may_lose_new_queue(version: BrokerVersion) -> bool {
     version < FIRST_WITHOUT_MNESIA
 }
 

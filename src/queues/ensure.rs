@@ -2,7 +2,9 @@
 
 use super::destination::Destination;
 use super::queue_type::QueueType;
-use super::request::{Ask, Asker, Care, Stop, What, is_new, mismatch, refusal};
+use super::request::{
+    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
+};
 use super::work_queue::{Declare, KnownQueue, WorkQueue};
 
 impl Destination {
@@ -12,21 +14,21 @@ impl Destination {
         &self,
         work: &WorkQueue,
         queue_type: QueueType,
-        care: Care,
-        request: &mut Asker<'_>,
+        care: Thoroughness,
+        request: &mut Requester<'_>,
     ) -> Result<KnownQueue, Stop> {
         let name = self.queue(&work.name);
         match (self, work.declare) {
             (Self::Work, Declare::Yes) => work.ensure(care, request),
             (Self::Delay(_), Declare::Yes) => {
-                let is_young = is_new(request, &name)?;
-                let is_declared = is_young || care == Care::Thorough;
+                let is_newly_declared = is_new(request, &name)?;
+                let is_declared = is_newly_declared || care == Thoroughness::Thorough;
                 if is_declared {
                     let arguments = self.arguments(work, queue_type);
-                    request(Ask::new(&name, What::Declare(arguments)))?;
+                    request(DeclareRequest::new(&name, DeclareMode::Declare(arguments)))?;
                 }
                 Ok(KnownQueue {
-                    is_young,
+                    is_newly_declared,
                     is_declared,
                     ..KnownQueue::default()
                 })
@@ -40,12 +42,12 @@ impl Destination {
                 for of_type in [queue_type, other_type] {
                     let arguments = self.arguments(work, of_type);
                     let what = match of_type {
-                        QueueType::Classic if is_new => What::Make(arguments),
-                        _ => What::Declare(arguments),
+                        QueueType::Classic if is_new => DeclareMode::Make(arguments),
+                        _ => DeclareMode::Declare(arguments),
                     };
                     let Some(refused) = refusal(request, &name, what)? else {
                         return Ok(KnownQueue {
-                            is_young: is_new && of_type == QueueType::Quorum,
+                            is_newly_declared: is_new && of_type == QueueType::Quorum,
                             ..KnownQueue::unverified()
                         });
                     };
@@ -56,11 +58,11 @@ impl Destination {
                     }
                 }
                 // The queue has arguments that someone else chose: use it unchanged.
-                request(Ask::new(&name, What::Look))?;
+                request(DeclareRequest::new(&name, DeclareMode::Look))?;
                 Ok(KnownQueue::unverified())
             }
             (Self::Results(_) | Self::Reply(_), _) | (_, Declare::No) => {
-                request(Ask::new(&name, What::Look))?;
+                request(DeclareRequest::new(&name, DeclareMode::Look))?;
                 Ok(KnownQueue::unverified())
             }
         }

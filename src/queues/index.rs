@@ -5,7 +5,7 @@
 //! index: a failed write is ignored, and the indexes are deleted when `max-queues` is reached.
 
 use super::name::QueueName;
-use super::request::{Ask, What, inspect_briefly};
+use super::request::{DeclareMode, DeclareRequest, inspect_briefly};
 use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
@@ -13,7 +13,7 @@ use crate::amqp::{
     QueueArguments,
 };
 use crate::base::refusal::is_missing;
-use crate::base::{Fault, Kind, Limit, within};
+use crate::base::{Fault, Kind, Limit, run_with_timeout};
 use crossbeam_channel::never;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -68,7 +68,7 @@ impl Index {
         }
         let busy = || {
             Fault::new(
-                Kind::NotTaken,
+                Kind::NotAccepted,
                 format!("queue `{queue}` is busy; try again"),
             )
         };
@@ -120,7 +120,7 @@ impl IndexWriter {
     pub fn record(&self, index: Index, entry: &str) {
         let writer = self.clone();
         let entry = entry.to_owned();
-        within(TIMEOUT, &self.connector.options.when_cancelled, move || {
+        run_with_timeout(TIMEOUT, &self.connector.options.when_cancelled, move || {
             writer.append(index, &entry);
             Ok(())
         });
@@ -137,13 +137,13 @@ impl IndexWriter {
         });
     }
 
-    /// Sends `request` like [`Ask::put`], and maintains the indexes.
+    /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
     ///
     /// A delay queue is recorded when it is found missing, before it is created, so that no crash
     /// leaves it unlisted. A request that `max-queues` refuses is repeated without the indexes.
     pub fn put(
         &self,
-        request: &Ask,
+        request: &DeclareRequest,
         channel: Channel,
         version: BrokerVersion,
     ) -> (Result<(), Fault>, Option<Channel>) {
@@ -162,9 +162,10 @@ impl IndexWriter {
     }
 
     /// The delay in the queue's name, if `request` has found a delay queue missing.
-    fn missing_delay<'a>(&self, request: &'a Ask, fault: &Fault) -> Option<&'a str> {
+    fn missing_delay<'a>(&self, request: &'a DeclareRequest, fault: &Fault) -> Option<&'a str> {
         let suffix = request.queue.strip_prefix(self.work.name.as_str())?;
-        let is_missing = request.what == What::Look && is_missing(fault.reply()?, &request.queue);
+        let is_missing =
+            request.what == DeclareMode::Look && is_missing(fault.reply()?, &request.queue);
         suffix.strip_prefix(".delay.").filter(|_| is_missing)
     }
 
@@ -190,7 +191,7 @@ impl IndexWriter {
         if self.work.declare == Declare::No {
             return;
         }
-        if let Ok(mut connection) = self.connector.begin(None, Ok, |_| {}) {
+        if let Ok(mut connection) = self.connector.connect_with(None, Ok, |_| {}) {
             let _ = change(&mut connection);
             let _ = connection.close();
         }

@@ -13,10 +13,12 @@ mod work_queue;
 
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
-pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_forget};
+pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
 pub use index::{Index, IndexWriter};
 pub use name::{DEFAULT_QUEUE, QueueName};
 pub use queue_type::QueueType;
-pub use request::{Ask, Asker, Care, Stop, What, inspect, inspect_briefly};
+pub use request::{
+    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, inspect, inspect_briefly,
+};
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

@@ -1,29 +1,29 @@
 //! Declare requests to the broker.
 //!
-//! The procedures that declare queues do no I/O. They send each request through an [`Asker`]. If no
+//! The procedures that declare queues do no I/O. They send each request through an [`Requester`]. If no
 //! reply is available yet, it returns [`Stop::Unanswered`], and the caller reruns the procedure once
 //! the reply has arrived.
 
-use super::durability::{make_durable, may_forget};
+use super::durability::{make_durable, may_lose_new_queue};
 use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
 use crate::base::refusal::{Mismatch, is_missing};
-use crate::base::{Fault, Kind, escape, within};
+use crate::base::{Fault, Kind, escape, run_with_timeout};
 use crate::task::SHORT_STRING_MAX;
 use crossbeam_channel::never;
 use std::time::Duration;
 
 /// One declare request. A refusal closes the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask {
+pub struct DeclareRequest {
     /// The queue's name.
     pub queue: String,
     /// The kind of declaration.
-    pub what: What,
+    pub what: DeclareMode,
 }
 
 /// The kinds of declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum What {
+pub enum DeclareMode {
     /// A passive declare, which checks that the queue exists.
     Look,
     /// A declare with these arguments.
@@ -38,15 +38,15 @@ pub enum Stop {
     /// The queue cannot be used.
     Refused(Fault),
     /// The procedure needs the reply to this request.
-    Unanswered(Ask),
+    Unanswered(DeclareRequest),
 }
 
 /// Sends a request to the broker, or looks up its reply.
-pub type Asker<'a> = dyn FnMut(Ask) -> Result<(), Stop> + 'a;
+pub type Requester<'a> = dyn FnMut(DeclareRequest) -> Result<(), Stop> + 'a;
 
 /// How thoroughly a queue is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Care {
+pub enum Thoroughness {
     /// Check only that the queue exists. Declaring it may still fail.
     Quick,
     /// Check that the queue can be declared, and find out its type.
@@ -57,7 +57,7 @@ impl From<Stop> for Fault {
     fn from(stop: Stop) -> Self {
         match stop {
             Stop::Refused(fault) => fault,
-            Stop::Unanswered(Ask { queue, .. }) => {
+            Stop::Unanswered(DeclareRequest { queue, .. }) => {
                 let text = format!("the broker says nothing about queue `{queue}`");
                 Self::new(Kind::Lost, text)
             }
@@ -65,8 +65,8 @@ impl From<Stop> for Fault {
     }
 }
 
-impl Ask {
-    pub(super) fn new(queue: &str, what: What) -> Self {
+impl DeclareRequest {
+    pub(super) fn new(queue: &str, what: DeclareMode) -> Self {
         let queue = queue.to_owned();
         Self { queue, what }
     }
@@ -78,14 +78,14 @@ impl Ask {
         version: BrokerVersion,
     ) -> (Result<(), Fault>, Option<Channel>) {
         let requested = match &self.what {
-            What::Look => channel.inspect(&self.queue),
-            What::Declare(arguments) | What::Make(arguments) => {
+            DeclareMode::Look => channel.inspect(&self.queue),
+            DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
                 channel.declare(&self.queue, arguments)
             }
         };
         match (requested, &self.what) {
             (Err(fault), _) => (Err(fault), None),
-            (Ok(_), What::Make(_)) if may_forget(version) => {
+            (Ok(_), DeclareMode::Make(_)) if may_lose_new_queue(version) => {
                 match make_durable(channel, &self.queue) {
                     Ok(channel) => (Ok(()), channel),
                     Err(fault) => (Err(fault), None),
@@ -98,11 +98,11 @@ impl Ask {
 
 /// Sends a request and returns the broker's refusal, if any.
 pub(super) fn refusal(
-    request: &mut Asker<'_>,
+    request: &mut Requester<'_>,
     queue: &str,
-    what: What,
+    what: DeclareMode,
 ) -> Result<Option<Fault>, Stop> {
-    match request(Ask::new(queue, what)) {
+    match request(DeclareRequest::new(queue, what)) {
         Ok(()) => Ok(None),
         Err(Stop::Refused(fault)) => Ok(Some(fault)),
         Err(stop) => Err(stop),
@@ -110,8 +110,8 @@ pub(super) fn refusal(
 }
 
 /// Whether the queue is missing.
-pub(super) fn is_new(request: &mut Asker<'_>, queue: &str) -> Result<bool, Stop> {
-    match refusal(request, queue, What::Look)? {
+pub(super) fn is_new(request: &mut Requester<'_>, queue: &str) -> Result<bool, Stop> {
+    match refusal(request, queue, DeclareMode::Look)? {
         None => Ok(false),
         Some(fault) if reports_missing(&fault, queue) => Ok(true),
         Some(fault) => Err(Stop::Refused(fault)),
@@ -140,7 +140,7 @@ pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<De
     const TIMEOUT: Duration = Duration::from_secs(1);
     let mut shared = connection.share();
     let name = queue.to_owned();
-    within(TIMEOUT, &never(), move || inspect(&mut shared, &name)).unwrap_or_else(|| {
+    run_with_timeout(TIMEOUT, &never(), move || inspect(&mut shared, &name)).unwrap_or_else(|| {
         let text = format!(
             "queue `{}` does not respond; its node may be down",
             escape(queue.as_bytes())

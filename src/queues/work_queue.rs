@@ -2,7 +2,9 @@
 
 use super::name::QueueName;
 use super::queue_type::QueueType;
-use super::request::{Ask, Asker, Care, Stop, What, is_new, mismatch, refusal};
+use super::request::{
+    DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
+};
 use crate::amqp::{BrokerVersion, Channel, Connection, QueueArguments};
 use crate::base::{Fault, Kind};
 
@@ -51,15 +53,19 @@ impl WorkQueue {
     /// Declares the queue. An existing queue of another type is adopted unless the user required a
     /// type: RabbitMQ's tutorials declare theirs without a type until March 2026 and as `quorum`
     /// since, and both must work.
-    pub(super) fn ensure(&self, care: Care, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    pub(super) fn ensure(
+        &self,
+        care: Thoroughness,
+        request: &mut Requester<'_>,
+    ) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
         let is_new = is_new(request, name)?;
-        if !is_new && care == Care::Quick {
+        if !is_new && care == Thoroughness::Quick {
             return Ok(KnownQueue::default());
         }
         let what = match self.queue_type {
-            None | Some(QueueType::Classic) if is_new => What::Make(self.arguments()),
-            _ => What::Declare(self.arguments()),
+            None | Some(QueueType::Classic) if is_new => DeclareMode::Make(self.arguments()),
+            _ => DeclareMode::Declare(self.arguments()),
         };
         let known = match refusal(request, name, what)? {
             None => self.detect_type(request)?,
@@ -75,7 +81,7 @@ impl WorkQueue {
         };
         Ok(KnownQueue {
             was_created: is_new,
-            is_young: is_new && known.queue_type != Some(QueueType::Classic),
+            is_newly_declared: is_new && known.queue_type != Some(QueueType::Classic),
             ..known
         })
     }
@@ -84,13 +90,14 @@ impl WorkQueue {
     ///
     /// A declaration without a type means the vhost's default type, which is unknown. Redeclaring
     /// the queue as classic either succeeds or names the actual type.
-    fn detect_type(&self, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    fn detect_type(&self, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
         if let Some(stated) = self.queue_type {
             return Ok(KnownQueue::of(stated));
         }
         let classic = QueueType::Classic;
         let arguments = self.arguments().with_text("x-queue-type", classic.name());
-        let Some(fault) = refusal(request, self.name.as_str(), What::Declare(arguments))? else {
+        let Some(fault) = refusal(request, self.name.as_str(), DeclareMode::Declare(arguments))?
+        else {
             return Ok(KnownQueue::of(classic));
         };
         let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
@@ -101,7 +108,7 @@ impl WorkQueue {
         queue_type.map(KnownQueue::of).ok_or(Stop::Refused(fault))
     }
 
-    fn adopt(&self, current: &str, request: &mut Asker<'_>) -> Result<KnownQueue, Stop> {
+    fn adopt(&self, current: &str, request: &mut Requester<'_>) -> Result<KnownQueue, Stop> {
         let name = self.name.as_str();
         if current == "stream" {
             let text = format!(
@@ -118,7 +125,7 @@ impl WorkQueue {
         };
         // Redeclaring with the actual type reveals whether the queue is durable.
         let arguments = self.arguments().with_text("x-queue-type", current);
-        let Some(fault) = refusal(request, name, What::Declare(arguments))? else {
+        let Some(fault) = refusal(request, name, DeclareMode::Declare(arguments))? else {
             return Ok(adopted);
         };
         let differs = mismatch(&fault).map(|found| found.argument);
@@ -126,7 +133,7 @@ impl WorkQueue {
             return Err(Stop::Refused(fault));
         }
         // The queue has further arguments, such as a delivery limit: use it unchanged.
-        request(Ask::new(name, What::Look))?;
+        request(DeclareRequest::new(name, DeclareMode::Look))?;
         Ok(KnownQueue {
             has_unknown_arguments: true,
             ..adopted
@@ -139,7 +146,7 @@ impl WorkQueue {
         let mut known = KnownQueue::unverified();
         if self.declare == Declare::Yes {
             let version = connection.version();
-            let ensured = self.ensure(Care::Thorough, &mut |request| {
+            let ensured = self.ensure(Thoroughness::Thorough, &mut |request| {
                 let open = match channel.take() {
                     Some(open) => open,
                     None => connection.channel().map_err(Stop::Refused)?,
@@ -191,7 +198,7 @@ pub struct KnownQueue {
     /// The work queue did not exist before this declaration.
     pub was_created: bool,
     /// The queue is newly declared, and a broker kill may still lose it.
-    pub is_young: bool,
+    pub is_newly_declared: bool,
     /// The queue needs no further declaration.
     pub is_declared: bool,
 }

@@ -43,7 +43,7 @@ impl TaskBody {
     }
 
     /// Reads the body from a result's headers; `None` if an older worker sent the result.
-    pub fn told_by(result: &Properties) -> Option<Self> {
+    pub fn from_result(result: &Properties) -> Option<Self> {
         let text = result.header(BODY).map(String::into_bytes);
         let bytes = text.or_else(|| BASE64_STANDARD.decode(result.header(BODY_BASE64)?).ok())?;
         let size = result.header(SIZE).and_then(|size| size.parse().ok());
@@ -66,7 +66,7 @@ impl TaskBody {
 
 impl Task {
     /// Adds the task's body and size to the properties of its result.
-    pub fn repeated_in(&self, result: Properties) -> Properties {
+    pub fn copy_body_to(&self, result: Properties) -> Properties {
         let body = prefix(&self.body);
         let result = result.with_header(SIZE, self.body.len().to_string());
         match std::str::from_utf8(body) {
@@ -101,8 +101,8 @@ mod tests {
             body: body.to_vec().into(),
             properties: Properties::persistent(),
         };
-        let result = task.repeated_in(Properties::default());
-        TaskBody::told_by(&result).unwrap()
+        let result = task.copy_body_to(Properties::default());
+        TaskBody::from_result(&result).unwrap()
     }
 
     #[test]
@@ -113,7 +113,7 @@ mod tests {
             assert_eq!(task.bytes, body);
             assert_eq!(task, TaskBody::repeated(body));
         }
-        assert_eq!(TaskBody::told_by(&Properties::default()), None);
+        assert_eq!(TaskBody::from_result(&Properties::default()), None);
     }
 
     #[test]
@@ -138,8 +138,8 @@ mod tests {
         let result = Properties::default()
             .with_header(BODY, "four".to_owned())
             .with_header(SIZE, "-1".to_owned());
-        assert!(TaskBody::told_by(&result).unwrap().is_whole());
+        assert!(TaskBody::from_result(&result).unwrap().is_whole());
         let result = Properties::default().with_header(BODY_BASE64, "?".to_owned());
-        assert_eq!(TaskBody::told_by(&result), None);
+        assert_eq!(TaskBody::from_result(&result), None);
     }
 }

@@ -38,7 +38,7 @@ impl Task {
     }
 
     /// Whether `new_task` generated the ID, which is therefore unique.
-    pub fn has_own_id(&self) -> bool {
+    pub fn has_generated_id(&self) -> bool {
         let id = Uuid::try_parse(self.id());
         id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
     }
@@ -56,7 +56,7 @@ impl Task {
     /// The batch ID, if `new_task` generated the task's ID.
     pub fn batch(&self) -> Option<&str> {
         let id = self.id();
-        self.has_own_id().then(|| id.rsplit('-').next())?
+        self.has_generated_id().then(|| id.rsplit('-').next())?
     }
 
     /// When the task was sent: to the millisecond with a generated ID, otherwise to the second.

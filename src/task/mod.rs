@@ -12,7 +12,7 @@ pub use display::line;
 pub use header::{Header, SHORT_STRING_MAX, ShortString};
 pub use message::Task;
 pub use template::{TaskOptions, Template};
-pub use trace::{TRACE_CONTEXT, is_sound_trace, trace_headers};
+pub use trace::{TRACE_CONTEXT, is_valid_trace_value, trace_headers};
 
 #[cfg(test)]
 mod tests;

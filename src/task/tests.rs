@@ -34,16 +34,19 @@ fn ids_of_one_run_end_alike_and_are_in_order() {
 #[test]
 fn only_ids_of_ours_are_trusted() {
     let ours = Template::new(&TaskOptions::default()).task(Vec::new());
-    assert!(ours.has_own_id());
+    assert!(ours.has_generated_id());
     let with = |id: &str, properties: Properties| Task {
         body: Vec::new().into(),
         properties: properties.with_id(id.to_owned()),
     };
     let random = "f47ac10b-58cc-4372-a567-0e02b2c3d479";
     for id in ["job-7", random, ""] {
-        assert!(!with(id, ours.properties.clone()).has_own_id(), "{id}");
+        assert!(
+            !with(id, ours.properties.clone()).has_generated_id(),
+            "{id}"
+        );
     }
-    assert!(!with(ours.id(), Properties::persistent()).has_own_id());
+    assert!(!with(ours.id(), Properties::persistent()).has_generated_id());
 }
 
 #[test]

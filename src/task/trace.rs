@@ -13,7 +13,7 @@ pub const TRACE_CONTEXT: [(&str, &str); 3] = [
 const VALUE_MAX: usize = 8192;
 
 /// Whether `value` is acceptable in a trace context field.
-pub fn is_sound_trace(value: &str) -> bool {
+pub fn is_valid_trace_value(value: &str) -> bool {
     (1..=VALUE_MAX).contains(&value.len()) && !value.contains(char::is_control)
 }
 
@@ -32,7 +32,7 @@ pub fn trace_headers(given: &[Header], variable: impl Fn(&str) -> Option<String>
         .filter(|(header, _)| !(is_given(header) || is_another_trace && *header == "tracestate"));
     let found = wanted.filter_map(|(header, name)| {
         let value = variable(name)?;
-        is_sound_trace(&value).then(|| Header {
+        is_valid_trace_value(&value).then(|| Header {
             name: header.to_owned(),
             value,
         })

@@ -78,7 +78,7 @@ impl<'a> QueueConnection<'a> {
     ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
         let mut options = ConsumeOptions::new(prefetch);
         if ack == Ack::Auto {
-            options.settlement = AckMode::ByTheBroker;
+            options.ack_mode = AckMode::Automatic;
         } else {
             let assumed_type = self.queue_type.unwrap_or(QueueType::Quorum);
             options.timeout = consumer_timeout(assumed_type, self.connection.version());

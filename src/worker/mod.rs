@@ -34,8 +34,8 @@ mod simulator;
 mod slots;
 mod startup;
 
-use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal, quoted};
-use crate::output::{Report, not_written};
+use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, quoted};
+use crate::output::{Report, stdout_fault};
 pub use args::WorkerArgs;
 use slots::TaskCommand;
 pub use slots::run_if_watchdog;
@@ -51,8 +51,9 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         return dry_run(command, body.as_encoded_bytes(), report);
     }
     if let Some(action) = args.admin_action() {
-        let interrupt = on_signal(EndsAt::FIRST, || {})?;
-        let config = args.admin_config(&action, format!("worker {}", report.who()), interrupt)?;
+        let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
+        let config =
+            args.admin_config(&action, format!("worker {}", report.worker_id()), interrupt)?;
         return Ok(admin::run(action, &config, report)?);
     }
     startup::run(args, command, report)
@@ -66,6 +67,6 @@ fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Resul
     if command.reads_body() {
         report.note("the task's body is on its stdin");
     }
-    writeln!(io::stdout(), "{}", words.join(" ")).map_err(|error| not_written(&error))?;
+    writeln!(io::stdout(), "{}", words.join(" ")).map_err(|error| stdout_fault(&error))?;
     Ok(ExitCode::DONE)
 }

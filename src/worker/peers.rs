@@ -3,7 +3,7 @@
 use super::core::{Input, PeerHealth, is_healthy};
 use super::inbox::Outbox;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::base::{Fault, spawn, within};
+use crate::base::{Fault, run_with_timeout, spawn};
 use crate::control::{Client, Request};
 use crate::queues::QueueName;
 use std::ops::ControlFlow;
@@ -43,7 +43,7 @@ impl Peers {
         let started = spawn("peer check", move || {
             let outbox = peers.outbox.clone();
             let interrupt = peers.connector.options.when_cancelled.clone();
-            let health = within(CHECK_TIMEOUT, &interrupt, move || peers.survey());
+            let health = run_with_timeout(CHECK_TIMEOUT, &interrupt, move || peers.survey());
             outbox.input(Input::Peers(
                 health.and_then(Result::ok).unwrap_or_default(),
             ));

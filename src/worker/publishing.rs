@@ -8,7 +8,7 @@ use super::core::{Outgoing, PublishOutcome};
 use super::inbox::{Incoming, Outbox};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, refusal, spawn};
-use crate::publisher::core::{Config, Core, Input, Notice, Scope, Sent, Size, Upkeep};
+use crate::publisher::core::{Config, Core, DeclaredBy, Input, Notice, Scope, Sent, Size};
 use crate::publisher::{
     Client, ConfirmHandler, ConnectionEvent, Driver, MessageSource, WINDOW_BYTES,
     core as publishing,
@@ -59,7 +59,7 @@ impl Publishing {
         }
     }
 
-    /// Buffers a message until [`Publishing::pass_on`]. `queue_type`, the work queue's type if
+    /// Buffers a message until [`Publishing::flush`]. `queue_type`, the work queue's type if
     /// known, is only used by the first call.
     ///
     /// Fails if the thread cannot be started.
@@ -86,7 +86,7 @@ impl Publishing {
     }
 
     /// Sends the buffered requests to the thread.
-    pub(super) fn pass_on(&mut self) {
+    pub(super) fn flush(&mut self) {
         if let (Some(requests), false) = (&self.requests, self.buffered.is_empty()) {
             // The thread ends only when this sender is dropped, or the user wants to stop at once.
             let _ = requests.send(std::mem::take(&mut self.buffered));
@@ -106,7 +106,7 @@ impl Publishing {
         let connector = self.connector.clone();
         let config = Config {
             work: self.queue.clone(),
-            upkeep: Upkeep::Others,
+            declared_by: DeclaredBy::Consumer,
             queue_type: queue_type.unwrap_or(QueueType::Classic),
             window: Size {
                 messages: WINDOW,
@@ -232,7 +232,10 @@ impl ConfirmHandler<Task> for Relay {
     fn on_notice(&mut self, notice: Notice) {
         self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
         self.outbox.warn(match notice {
-            Notice::Lost { fault, again: 1.. } if self.losses == LOSSES_BEFORE_WARNING => {
+            Notice::Lost {
+                fault,
+                republished: 1..,
+            } if self.losses == LOSSES_BEFORE_WARNING => {
                 format!("{SUBJECT} are waiting: {fault}; retrying")
             }
             Notice::Refused { queue, refusal, .. } => {

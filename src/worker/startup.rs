@@ -9,7 +9,7 @@ use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
 use super::slots::{Slots, TaskCommand};
 use crate::amqp::connector::RetryFor;
-use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal, spawn};
+use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, spawn};
 use crate::output::Report;
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
@@ -22,10 +22,12 @@ pub fn run(
 ) -> anyhow::Result<ExitCode> {
     let (outbox, inbox) = Outbox::new();
     let signals = outbox.clone();
-    let interrupt = on_signal(EndsAt::WORKER, move || signals.input(Input::Signal))?;
+    let interrupt = on_signal(SignalEscalation::WORKER, move || {
+        signals.input(Input::Signal)
+    })?;
     forward_slot_signals(outbox.clone())?;
 
-    let name = format!("worker {}", report.who());
+    let name = format!("worker {}", report.worker_id());
     let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
     let connector = args.common.connector(name, retry_for, interrupt, None)?;
     let queue = args.common.work_queue();

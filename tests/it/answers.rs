@@ -50,10 +50,10 @@ fn truncated_output_is_a_failure() {
     let admin = Admin::new(broker, "cut");
     let script = env::sh("head -c 15728641 /dev/zero | tr '\\0' x");
     let _worker = env::worker_with(broker, &admin.queue, &[], &script);
-    let ended = env::asking(broker, &admin.queue, &["--quiet", "x"]).ended();
+    let ended = env::send_and_wait(broker, &admin.queue, &["--quiet", "x"]).ended();
     let ended = ended.expect(1).says("is cut: it was too large");
     assert_eq!(ended.stdout.trim_end().len(), 15_728_640);
-    let ended = env::asking(broker, &admin.queue, &["--log-format", "json", "x"]).ended();
+    let ended = env::send_and_wait(broker, &admin.queue, &["--log-format", "json", "x"]).ended();
     assert_eq!(ended.expect(1).events("result")[0]["truncated"], true);
 }
 
@@ -64,9 +64,9 @@ fn a_result_arrives_despite_a_small_frame_max() {
     let admin = Admin::new(&broker, "frames");
     let _worker = env::worker(&broker, &admin.queue, &["--", "wc", "-c"]);
     let [short, long] = [1000, 10_000].map(|size| env::Scratch::file("body", vec![b'x'; size]));
-    let request = env::asking(&broker, &admin.queue, &["--body-file", short.as_str()]);
+    let request = env::send_and_wait(&broker, &admin.queue, &["--body-file", short.as_str()]);
     assert_eq!(request.ended().expect(0).stdout, "1000\n");
-    let request = env::asking(&broker, &admin.queue, &["--body-file", long.as_str()]);
+    let request = env::send_and_wait(&broker, &admin.queue, &["--body-file", long.as_str()]);
     request.ended().expect(1).says("is cut: it was too large");
     // A task with oversized headers is refused without losing the connection.
     let header = format!("x={}", "x".repeat(9000));

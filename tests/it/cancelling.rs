@@ -66,11 +66,11 @@ fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
     let options = ["-j", "2", "--kill-after", "1s"];
     let stubborn = env::sh("read task; trap '' TERM; while [ $task = x ]; do sleep 0.1; done");
     let mut running_worker = env::worker_with(broker, queue, &options, &stubborn);
-    let asking = env::asking(broker, queue, &["x", "--log-format", "json"]);
+    let send_and_wait = env::send_and_wait(broker, queue, &["x", "--log-format", "json"]);
     let received = running_worker.event("received");
     let started = Instant::now();
     worker(broker, queue, &["--cancel", &id(&received)]).expect(0);
-    let result = &asking.ended().expect(1).events("result")[0];
+    let result = &send_and_wait.ended().expect(1).events("result")[0];
     assert_eq!(result["outcome"], "cancelled");
     assert!(
         started.elapsed() >= Duration::from_secs(1),

@@ -1,6 +1,6 @@
 //! Workers whose tasks all fail.
 
-use crate::env::watch::{self, becomes, served_at};
+use crate::env::watch::{self, metrics_address, wait_for_readiness};
 use crate::env::{self, Admin, Gate, Kind, Running, sh, worker_with};
 
 const TASKS: usize = 30;
@@ -38,13 +38,13 @@ fn a_broken_host_leaves_the_job_to_a_busy_peer() {
         healthy.event("received");
         let options = ["--metrics", "127.0.0.1:0"];
         let mut failing = worker_with(broker, queue, &options, &needing(&mount));
-        let address = served_at(&mut failing);
+        let address = metrics_address(&mut failing);
 
         assert_eq!(
             failing.event("circuit_opened")["error"],
             "exit code 1: no mount"
         );
-        becomes(
+        wait_for_readiness(
             &address,
             503,
             "backing off; last error: exit code 1: no mount",
@@ -61,7 +61,7 @@ fn a_broken_host_leaves_the_job_to_a_busy_peer() {
         mount.open();
         admin.publish(&["probe"]);
         failing.event("circuit_closed");
-        becomes(&address, 200, "ready");
+        wait_for_readiness(&address, 200, "ready");
         assert!(
             failing
                 .stopped()

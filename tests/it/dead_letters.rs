@@ -90,7 +90,7 @@ fn a_listing_requeues_many_letters_in_order() {
 fn listing_counts_towards_no_delivery_limit() {
     let version = env::shared().version();
     if version < Version(4, 3, 0) {
-        env::left_out(version, "every requeue counts before 4.3");
+        env::report_skipped(version, "every requeue counts before 4.3");
         return;
     }
     let admin = with_many_dead_letters("quorum", 2);

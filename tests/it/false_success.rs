@@ -82,11 +82,11 @@ fn a_worker_stopped_during_an_alarm_says_which_done_tasks_run_again() {
         &["--results", "run", "--each", "a", "b", "c", "d"],
     )
     .expect(0);
-    broker.set_short_of_memory(true);
+    broker.set_memory_alarm(true);
     let mut worker = worker_with(&broker, &admin.queue, &[], &words(&["true"]));
     worker.event_of("done", "d");
     let worker = worker.stopped();
-    broker.set_short_of_memory(false);
+    broker.set_memory_alarm(false);
     let requeued = admin.unsettled(&broker);
     worker.says(&format!("{requeued} of 4 done will run again"));
 }

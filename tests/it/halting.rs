@@ -1,6 +1,6 @@
 //! Stopping early with `--halt`, and limiting outstanding tasks with `--ahead`.
 
-use crate::env::{self, Admin, Gate, Scratch, asking, sh, words, worker_with};
+use crate::env::{self, Admin, Gate, Scratch, send_and_wait, sh, words, worker_with};
 use std::io::Write as _;
 
 #[test]
@@ -13,7 +13,7 @@ fn soon_stops_sending_and_waits_for_outstanding_results() {
     let rest = Scratch::path("rest");
     let arguments = ["-f", file.as_str(), "-k", "--halt", "soon,fail=1"];
     let more = ["--ahead", "3", "--unsent", rest.as_str()];
-    let ended = asking(broker, &admin.queue, &[&arguments[..], &more].concat()).ended();
+    let ended = send_and_wait(broker, &admin.queue, &[&arguments[..], &more].concat()).ended();
     let ended = ended
         .expect(1)
         .says("1 task failed (--halt); sending no more tasks, waiting for ")
@@ -41,7 +41,7 @@ fn now_waits_for_no_result() {
     let rest = Scratch::path("rest");
     let arguments = ["-f", file.as_str(), "--halt", "now,fail=1"];
     let more = ["--ahead", "4", "--unsent", rest.as_str()];
-    let ended = asking(broker, &admin.queue, &[&arguments[..], &more].concat())
+    let ended = send_and_wait(broker, &admin.queue, &[&arguments[..], &more].concat())
         .ended()
         .expect(1)
         .says("1 task failed (--halt); sending no more tasks, not waiting for results")

@@ -12,11 +12,11 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
     let admin = Admin::new(broker, "busy");
     let options = [&ALWAYS_BUSY[..], &["--metrics", "127.0.0.1:0"]].concat();
     let mut busy = worker_with(broker, &admin.queue, &options, &sh("exit 1"));
-    let address = watch::served_at(&mut busy);
+    let address = watch::metrics_address(&mut busy);
     let reported = busy.message("taking no tasks until that is over");
     let reason = "of memory is available (--min-memory 921600G)";
     assert!(reported.contains(reason), "{reported}");
-    watch::becomes(&address, 503, "the host is busy");
+    watch::wait_for_readiness(&address, 503, "the host is busy");
     watch::counts(&address, &admin.queue, "paused", "", 1.0);
     for number in 1..=5 {
         env::new_task(broker, &admin.queue, &[&number.to_string()]).expect(0);

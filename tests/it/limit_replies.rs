@@ -21,7 +21,7 @@ fn limit_at(url: &str) -> Option<Limit> {
     let connector = common
         .connector("test".to_owned(), no_retry, when_cancelled, None)
         .unwrap();
-    let opened = connector.begin(
+    let opened = connector.connect_with(
         None,
         |mut connection| connection.channel().map(drop),
         |_| {},

@@ -1,6 +1,6 @@
 //! The default, automatic prefetch of short tasks.
 
-use crate::env::{self, Admin, Broker, Gate, Kind, LongWay, Running};
+use crate::env::{self, Admin, Broker, Gate, Kind, LatencyProxy, Running};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ fn filled_queue(broker: &Broker, kind: Kind, count: usize) -> Admin {
 
 /// Starts a worker on a high-latency connection. Task number `long` waits for `gate`.
 fn worker(broker: &Broker, admin: &Admin, options: &[&str], long: usize, gate: &Gate) -> Running {
-    let proxy = LongWay::to(broker, LATENCY);
+    let proxy = LatencyProxy::to(broker, LATENCY);
     let mut command = env::on("worker", &proxy.url, &admin.queue);
     command.args(["--log-format", "json"]);
     let path = gate.path();
@@ -94,7 +94,7 @@ fn a_new_worker_gets_tasks_prefetched_behind_a_long_task() {
 fn a_single_active_consumer_is_not_replaced() {
     const FEW: usize = 40;
     let broker = env::shared();
-    let admin = filled_queue(broker, Kind::OneActive, FEW);
+    let admin = filled_queue(broker, Kind::SingleActiveConsumer, FEW);
     let gate = Gate::new();
     let options = [
         "--no-declare",

@@ -1,6 +1,6 @@
 //! Behaviour that depends on the queue type.
 
-use crate::env::{self, Admin, Broker, Kind, Version, left_out, unique};
+use crate::env::{self, Admin, Broker, Kind, Version, report_skipped, unique};
 use std::time::{Duration, Instant};
 
 /// A consumer timeout of 3 s, checked often enough to fire at most a second late.
@@ -17,7 +17,7 @@ const CONSUMER_TIMEOUTS: Version = Version(4, 3, 0);
 fn applies_since(broker: &Broker, since: Version, what: &str) -> bool {
     let found = broker.version();
     if found < since {
-        left_out(found, &format!("{what} since {since}"));
+        report_skipped(found, &format!("{what} since {since}"));
     }
     found >= since
 }
@@ -204,7 +204,7 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     admin.wait_for_ready(3);
     // An existing but empty delay queue costs at most one extra round trip.
     let count = |arguments: &[&str]| {
-        let proxy = env::LongWay::to(broker, Duration::from_millis(20));
+        let proxy = env::LatencyProxy::to(broker, Duration::from_millis(20));
         let mut command = env::on("new_task", &proxy.url, &admin.queue);
         command.args(arguments);
         env::spawn(command).ended().expect(0);

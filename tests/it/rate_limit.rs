@@ -23,7 +23,7 @@ fn workers_share_the_rate_and_retries_count() {
     let second_attempt = sh("test $TASK_ATTEMPT = 2");
     let _workers = [(); 3].map(|()| worker(&admin, &options, &second_attempt));
     let start = Instant::now();
-    env::asking(
+    env::send_and_wait(
         env::shared(),
         &admin.queue,
         &["--each", "a", "b", "c", "d", "e", "f"],

@@ -1,6 +1,6 @@
 //! Lost connections, restarted and frozen brokers.
 
-use crate::env::{self, Admin, Broker, Gate, Kind, Proxy, Version, left_out};
+use crate::env::{self, Admin, Broker, Gate, Kind, Proxy, Version, report_skipped};
 
 #[test]
 fn lesson_8_a_broker_crash_loses_nothing() {
@@ -88,7 +88,7 @@ fn a_task_keeps_running_after_the_consumer_timeout() {
         worker.event("reconnected");
     } else {
         let why = "it waits for classic queues' tasks for ever; for quorum queues see queue_types";
-        left_out(version, why);
+        report_skipped(version, why);
         worker.event("received");
     }
     gate.open();

@@ -1,6 +1,6 @@
 //! The number of network round trips per send, counted by a proxy that adds latency.
 
-use crate::env::{self, Admin, Kind, LongWay, Version};
+use crate::env::{self, Admin, Kind, LatencyProxy, Version};
 use std::time::{Duration, Instant};
 
 /// One round trip for TCP, three for the AMQP handshake, one for publish and confirm, and one to
@@ -16,7 +16,7 @@ fn a_single_send_makes_six_round_trips() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "trips", Kind::Plain);
     let latency = Duration::from_millis(20);
-    let proxy = LongWay::to(broker, latency);
+    let proxy = LatencyProxy::to(broker, latency);
     let mut command = env::on("new_task", &proxy.url, &admin.queue);
     command.args(["x"]);
     let started = Instant::now();
@@ -29,7 +29,7 @@ fn a_single_send_makes_six_round_trips() {
     assert!(took >= latency * 2 * (MIN_ROUND_TRIPS - 1), "{took:?}");
 
     let fresh = Admin::new(broker, "trips");
-    let proxy = LongWay::to(broker, Duration::from_millis(1));
+    let proxy = LatencyProxy::to(broker, Duration::from_millis(1));
     let mut command = env::on("new_task", &proxy.url, &fresh.queue);
     command.args(["x"]);
     env::spawn(command).ended().expect(0);

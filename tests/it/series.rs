@@ -89,7 +89,7 @@ fn a_delayed_retry_policy_delays_requeued_tasks() {
     let broker = env::shared();
     let version = broker.version();
     if version < Version(4, 3, 0) {
-        env::left_out(version, "there is no delayed retry before 4.3");
+        env::report_skipped(version, "there is no delayed retry before 4.3");
         return;
     }
     // The longer delay is a fallback for heavily loaded machines.

@@ -1,6 +1,6 @@
 //! Waiting for results with `new_task --wait`.
 
-use crate::env::{self, Admin, Broker, Gate, Kind, Scratch, asking, sh, words, worker_with};
+use crate::env::{self, Admin, Broker, Gate, Kind, Scratch, send_and_wait, sh, words, worker_with};
 use rustix::process::Signal;
 use std::io::Write as _;
 use std::process::Stdio;
@@ -13,15 +13,19 @@ fn the_sender_forwards_the_output_and_exit_code_of_the_task() {
                   test $n != TERM || kill -TERM $$; exit $n";
     let options = ["--on-failure", "dead-letter"];
     let _worker = worker_with(broker, &admin.queue, &options, &sh(script));
-    let ended = asking(broker, &admin.queue, &["0"]).ended().expect(0);
+    let ended = send_and_wait(broker, &admin.queue, &["0"])
+        .ended()
+        .expect(0);
     assert_eq!(ended.stdout, "got 0\nend\u{fffd}\n");
     assert!(ended.stderr.contains(" [x] Sent 0\n"), "{ended}");
     assert!(ended.stderr.contains("oops\n"), "{ended}");
-    let ended = asking(broker, &admin.queue, &["7"]).ended().expect(7);
+    let ended = send_and_wait(broker, &admin.queue, &["7"])
+        .ended()
+        .expect(7);
     assert!(ended.stdout.starts_with("got 7\n"), "{ended}");
     ended.says("was dead-lettered on").says("exit code 7");
     // A signal is reported as 128 plus its number, as in shells.
-    asking(broker, &admin.queue, &["TERM"])
+    send_and_wait(broker, &admin.queue, &["TERM"])
         .ended()
         .expect(128 + 15);
 }
@@ -34,11 +38,13 @@ fn one_failure_among_many_is_reported_and_fails_the_run() {
     let options = ["--on-failure", "dead-letter"];
     let _worker = worker_with(broker, &admin.queue, &options, &sh(script));
     let file = Scratch::file("list", "1\n2\n3\n");
-    let text = asking(broker, &admin.queue, &["-f", file.as_str(), "-k"]).ended();
+    let text = send_and_wait(broker, &admin.queue, &["-f", file.as_str(), "-k"]).ended();
     let text = text.expect(1).says("outcomes: done 2, failed 1");
     assert_eq!(text.stdout, "1\n2\n3\n");
     let arguments = ["-f", file.as_str(), "--log-format", "json"];
-    let json = asking(broker, &admin.queue, &arguments).ended().expect(1);
+    let json = send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(1);
     let results = json.events("result");
     assert_eq!(results.len(), 3);
     let failed = results
@@ -62,7 +68,7 @@ fn without_a_worker_the_wait_times_out_and_the_tasks_stay_queued() {
     ] {
         let admin = Admin::new(broker, "nobody");
         let arguments = [&["--wait-timeout", "300ms"], tasks].concat();
-        asking(broker, &admin.queue, &arguments)
+        send_and_wait(broker, &admin.queue, &arguments)
             .ended()
             .expect(75)
             .says("no result arrived for 300ms (--wait-timeout)")
@@ -80,7 +86,7 @@ fn without_a_results_queue_a_broken_connection_reports_lost_results() {
     let file = Scratch::file("list", "1\n2\n3\n");
     Admin::new(&broker, "x").declare_named(&queue);
     let waiting = ["-f", file.as_str(), "-k", "--no-declare"];
-    let mut waiting = asking(&broker, &queue, &waiting);
+    let mut waiting = send_and_wait(&broker, &queue, &waiting);
     worker.event("received");
     Admin::new(&broker, "x").wait_for_ready_in(&queue, 2);
     broker.close_connections("on purpose");
@@ -102,7 +108,7 @@ fn a_broken_connection_loses_no_result() {
     let gate = Gate::new();
     let mut worker = worker_with(&broker, &queue, &[], &gate.before("cat"));
     let file = Scratch::file("list", "1\n2\n3\n");
-    let mut waiting = asking(&broker, &queue, &["-f", file.as_str(), "-k"]);
+    let mut waiting = send_and_wait(&broker, &queue, &["-f", file.as_str(), "-k"]);
     worker.event("received");
     Admin::new(&broker, "x").wait_for_ready_in(&queue, 2);
     broker.close_connections("on purpose");
@@ -128,7 +134,7 @@ fn ordered_results_arrive_despite_gaps_larger_than_the_prefetch() {
     let numbers = env::numbered(150);
     let list = format!("a\n{numbers}b\n{numbers}");
     let file = Scratch::file("list", &list);
-    let mut waiting = asking(broker, &admin.queue, &["-f", file.as_str(), "-k"]);
+    let mut waiting = send_and_wait(broker, &admin.queue, &["-f", file.as_str(), "-k"]);
     worker.event_of("done", "150");
     gates[0].open();
     for expected in list.lines().take(151) {
@@ -144,7 +150,7 @@ fn keeping_order_limits_the_outstanding_tasks() {
     let broker = env::shared();
     let admin = Admin::new(broker, "window");
     let file = Scratch::file("list", env::numbered(10_500));
-    let waiting = asking(broker, &admin.queue, &["-f", file.as_str(), "-k"]);
+    let waiting = send_and_wait(broker, &admin.queue, &["-f", file.as_str(), "-k"]);
     admin.wait_for_ready(10_000);
     waiting.signal(Signal::INT);
     // The confirmed count varies, because some confirms may still be in flight.
@@ -156,7 +162,7 @@ fn a_deleted_results_queue_is_reported() {
     let broker = env::shared();
     let admin = Admin::new(broker, "deleted");
     admin.declare();
-    let mut waiting = asking(broker, &admin.queue, &["x"]);
+    let mut waiting = send_and_wait(broker, &admin.queue, &["x"]);
     waiting.message(" [x] Sent x");
     let (_, properties) = admin.get().unwrap();
     admin.delete_queue(&properties.reply_to().clone().unwrap());
@@ -189,7 +195,7 @@ fn a_full_work_queue_loses_no_result() {
     let admin = Admin::with_queue(broker, "full-wait", Kind::Full(2));
     let file = Scratch::file("list", env::numbered(12));
     let arguments = ["-f", file.as_str(), "-k", "--no-declare"];
-    let mut waiting = asking(broker, &admin.queue, &arguments);
+    let mut waiting = send_and_wait(broker, &admin.queue, &arguments);
     waiting.message("is full or unavailable");
     let options = [
         "--no-declare",

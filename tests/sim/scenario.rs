@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::Properties;
 use work_queue::publisher::core::Destination;
-use work_queue::queues::{Care, QueueType};
+use work_queue::queues::{QueueType, Thoroughness};
 use work_queue::task::Task;
 use work_queue::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 
@@ -240,7 +240,11 @@ fn sender(
         care: {
             // This unused draw preserves the schedules of the regression seeds.
             random.next();
-            *random.pick(&[Care::Quick, Care::Quick, Care::Thorough])
+            *random.pick(&[
+                Thoroughness::Quick,
+                Thoroughness::Quick,
+                Thoroughness::Thorough,
+            ])
         },
         planned_tasks,
         pause: random.between(Duration::from_micros(1), Duration::from_secs(4)),

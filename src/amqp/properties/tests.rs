@@ -21,7 +21,7 @@ fn republishing_drops_routing_headers() {
         .fold(Properties::default(), |properties, (name, value)| {
             properties.with_header(name, value)
         });
-    let republished = properties.for_another_publish();
+    let republished = properties.for_republish();
     let names: Vec<_> = republished.headers().map(|(name, _)| name).collect();
     assert_eq!(names, ["kept"]);
 }

@@ -116,7 +116,10 @@ impl Peer {
     }
 
     fn untrusted(&self, reason: &str) -> Fault {
-        self.fault(Kind::SetUp, &format!("the broker is not trusted: {reason}"))
+        self.fault(
+            Kind::Config,
+            &format!("the broker is not trusted: {reason}"),
+        )
     }
 
     /// Explains a fatal alert from the server.
@@ -166,7 +169,7 @@ impl Peer {
 
     fn incompatible(&self, reason: &str) -> Fault {
         self.fault(
-            Kind::SetUp,
+            Kind::Config,
             &format!("the broker has no version or cipher of TLS in common with this client, which speaks TLS 1.2 and 1.3 ({reason})"),
         )
     }

@@ -65,7 +65,7 @@ impl Tls {
         // The default is TLS 1.2 and 1.3.
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
-            .map_err(|error| Fault::new(Kind::SetUp, format!("TLS cannot be used: {error}")))?
+            .map_err(|error| Fault::new(Kind::Config, format!("TLS cannot be used: {error}")))?
             .with_root_certificates(roots)
             .with_no_client_auth();
         // Resumption gains nothing: connections are few and long-lived, and a restarted broker has
@@ -113,7 +113,7 @@ impl Peer {
         let name = ServerName::try_from(self.host.clone()).map_err(|_| {
             let host = escape(self.host.as_bytes());
             let reason = format!("TLS needs a host name or an IP address, and `{host}` is neither");
-            self.fault(Kind::SetUp, &reason)
+            self.fault(Kind::Config, &reason)
         })?;
         let fallback = &self.tls.fallback;
         let LoadedFiles {

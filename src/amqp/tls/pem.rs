@@ -1,6 +1,6 @@
 //! Loads CA certificates, client certificates and private keys.
 
-use crate::base::{Fault, Kind, read_bounded, without_mark};
+use crate::base::{Fault, Kind, read_bounded, strip_bom};
 use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
@@ -35,7 +35,7 @@ pub(super) fn system_roots() -> Result<RootCertStore, Fault> {
     let reason = found.errors.first().map(|error| format!(" ({error})"));
     let reason = reason.unwrap_or_default();
     Err(Fault::new(
-        Kind::SetUp,
+        Kind::Config,
         format!(
             "no CA certificates are found on this system{reason}; name a file with --cacert, or \
              install the package ca-certificates"
@@ -96,7 +96,7 @@ impl<'a> PemFile<'a> {
         };
         let content =
             read_bounded(path, MAX_FILE_KIB).map_err(|error| file.invalid(&error.to_string()))?;
-        let text = without_mark(&content).map_err(|reason| file.invalid(&reason))?;
+        let text = strip_bom(&content).map_err(|reason| file.invalid(&reason))?;
         file.content = normalize(text);
         if file.content.is_empty() {
             return Err(file.invalid("it is empty"));
@@ -137,7 +137,7 @@ impl<'a> PemFile<'a> {
             self.option,
             self.path.display()
         );
-        Fault::new(Kind::SetUp, text)
+        Fault::new(Kind::Config, text)
     }
 }
 

@@ -56,7 +56,7 @@ fn fuzz_urls() {
                     (format!("{endpoint} {endpoint:?}"), is_secret)
                 }
                 Err(fault) => {
-                    prop_assert_eq!(fault.kind, Kind::SetUp);
+                    prop_assert_eq!(fault.kind, Kind::Config);
                     (fault.to_string(), true)
                 }
             };

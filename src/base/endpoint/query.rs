@@ -2,7 +2,7 @@
 //!
 //! Errors never quote a value or an unknown name, because either may be part of a password.
 
-use super::{Endpoint, LogIn, decode, invalid_url};
+use super::{AuthMechanism, Endpoint, decode, invalid_url};
 use crate::base::fault::Fault;
 use std::path::PathBuf;
 use std::str::FromStr;
@@ -86,7 +86,7 @@ fn fill<T: PartialEq>(
 /// The parsed query of one URL.
 #[derive(Default)]
 pub(super) struct Query {
-    pub(super) log_in: Option<LogIn>,
+    pub(super) auth_mechanism: Option<AuthMechanism>,
     pub(super) server_name: Option<String>,
     pub(super) options: UrlOptions,
 }
@@ -112,7 +112,9 @@ impl Query {
     fn set(&mut self, name: &str, value: &str) -> Result<(), Fault> {
         match name {
             // Repeated mechanisms are in order of preference.
-            "auth_mechanism" => self.log_in = self.log_in.or(Some(mechanism(value)?)),
+            "auth_mechanism" => {
+                self.auth_mechanism = self.auth_mechanism.or(Some(mechanism(value)?))
+            }
             // 0 keeps the default: without heartbeats, a dead broker would never be detected.
             "heartbeat" => {
                 let seconds: u16 = number(name, value, "seconds, at most 65535")?;
@@ -151,10 +153,10 @@ impl Query {
     }
 }
 
-fn mechanism(value: &str) -> Result<LogIn, Fault> {
+fn mechanism(value: &str) -> Result<AuthMechanism, Fault> {
     match value.to_ascii_lowercase().as_str() {
-        "plain" | "amqplain" => Ok(LogIn::Password),
-        "external" => Ok(LogIn::Certificate),
+        "plain" | "amqplain" => Ok(AuthMechanism::Password),
+        "external" => Ok(AuthMechanism::Certificate),
         _ => Err(invalid_url("`auth_mechanism` must be plain or external")),
     }
 }

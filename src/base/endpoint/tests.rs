@@ -7,7 +7,7 @@ fn parse(text: &str) -> Endpoint {
 
 fn parse_error(text: &str) -> String {
     let fault = Endpoint::parse(text).unwrap_err();
-    assert_eq!(fault.kind, Kind::SetUp);
+    assert_eq!(fault.kind, Kind::Config);
     fault.to_string()
 }
 
@@ -47,14 +47,14 @@ fn ipv6_brackets_appear_only_in_the_address() {
 fn url_selects_tls_and_auth_mechanism() {
     let endpoint = parse("amqps://me:secret@host/v?auth_mechanism=EXTERNAL");
     assert_eq!(endpoint.scheme, Scheme::Tls);
-    assert_eq!(endpoint.log_in, LogIn::Certificate);
+    assert_eq!(endpoint.auth_mechanism, AuthMechanism::Certificate);
     assert_eq!(endpoint.to_string(), "amqps://host:5671/v");
     let endpoint = parse("amqps://[::1]:1234");
-    assert_eq!(endpoint.log_in, LogIn::Password);
+    assert_eq!(endpoint.auth_mechanism, AuthMechanism::Password);
     assert_eq!(endpoint.to_string(), "amqps://guest@[::1]:1234");
     assert_eq!(
-        parse("amqp://h?auth_mechanism=plain").log_in,
-        LogIn::Password
+        parse("amqp://h?auth_mechanism=plain").auth_mechanism,
+        AuthMechanism::Password
     );
     for text in [
         "amqps://h?heartbaet=5",
@@ -189,7 +189,7 @@ fn parses_query_parameters() {
     };
     assert_eq!(endpoint.options, expected);
     assert_eq!(endpoint.server_name.as_deref(), Some("n"));
-    assert_eq!(endpoint.log_in, LogIn::Certificate);
+    assert_eq!(endpoint.auth_mechanism, AuthMechanism::Certificate);
     assert_eq!(
         parse("amqp://h?heartbeat=0&connection_timeout=0"),
         parse("amqp://h")

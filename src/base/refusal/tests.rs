@@ -78,7 +78,7 @@ fn only_temporary_handshake_errors_are_transient() {
 fn unavailable_queue_is_not_missing() {
     let is_transient = |text: &str| {
         let reply = reply(404, &format!("NOT_FOUND - {text}"));
-        assert!(is_about(&reply, "q"), "{text}");
+        assert!(names_queue(&reply, "q"), "{text}");
         assert_eq!(
             is_missing(&reply, "q"),
             !is_temporarily_unavailable(&reply),

@@ -5,7 +5,7 @@ use super::record::{Change, Record};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::control::names;
-use crate::queues::{NEW_QUEUE_SYNC_TIME, QueueName, inspect, make_durable, may_forget};
+use crate::queues::{NEW_QUEUE_SYNC_TIME, QueueName, inspect, make_durable, may_lose_new_queue};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ fn try_append(
         Change::Pause { .. } | Change::Resume => Duration::ZERO,
     };
     let final_at = Instant::now() + wait;
-    if may_forget(connection.version()) {
+    if may_lose_new_queue(connection.version()) {
         make_durable(connection.channel()?, &name)?;
     }
     Ok(Appended {

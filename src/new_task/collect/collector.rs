@@ -93,7 +93,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             let _ = connection.close();
             Ok(())
         };
-        let appended = journal::for_cleanup(connector).begin(None, append, |_| {});
+        let appended = journal::for_cleanup(connector).connect_with(None, append, |_| {});
         outcome.and(appended)
     }
 
@@ -102,7 +102,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         let this = RefCell::new(self);
         let retrying = |fault: &Fault| this.borrow().reporter.retrying(fault);
         let collect = |connection| this.borrow_mut().run_connection(connection, when_cancelled);
-        while let Some(lost) = connector.begin(None, collect, retrying)? {
+        while let Some(lost) = connector.connect_with(None, collect, retrying)? {
             retrying(&lost);
         }
         Ok(())
@@ -215,7 +215,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         let queue = &self.config.queue;
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
-            settlement: AckMode::ByUs,
+            ack_mode: AckMode::Manual,
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
         let consuming = channel.consume(connection, &queue.name, options);

@@ -8,7 +8,7 @@ use super::reporter::Reporter;
 use super::results::{Printer, State, journal};
 use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
-use crate::base::{EndsAt, ExitCode, Fault, Kind, on_signal};
+use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
 use crate::output::Report;
 use crate::queues::{ResultsName, ResultsQueue};
 use collector::{Collector, CollectorConfig};
@@ -20,7 +20,7 @@ pub fn run(
     make_connector: MakeConnector<'_>,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
-    let connector = make_connector(on_signal(EndsAt::FIRST, || {})?)?;
+    let connector = make_connector(on_signal(SignalEscalation::FIRST, || {})?)?;
     let queue = config.results.queue(&config.send.queue, name)?;
     let (_, state) = read_journal(&connector, &queue, report)?;
     let printer = Printer::open(&config.printer, report)?;
@@ -57,7 +57,7 @@ pub fn print_status(
     make_connector: MakeConnector<'_>,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
-    let connector = make_connector(on_signal(EndsAt::FIRST, || {})?)?;
+    let connector = make_connector(on_signal(SignalEscalation::FIRST, || {})?)?;
     let queue = config.results.queue(&config.send.queue, name)?;
     let (ready, state) = read_journal(&connector, &queue, report)?;
     status::print(ready, &state, name, report)
@@ -70,5 +70,5 @@ fn read_journal(
 ) -> Result<(u32, State), Fault> {
     let read = |mut connection: Connection| journal::read(&mut connection, queue);
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
-    connector.begin(None, read, retrying)
+    connector.connect_with(None, read, retrying)
 }

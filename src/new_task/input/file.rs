@@ -19,7 +19,7 @@ pub fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads a whole file as one body. Fails with [`Kind::NotTaken`] if it is too large.
+/// Reads a whole file as one body. Fails with [`Kind::NotAccepted`] if it is too large.
 pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();
     let read = open(path).and_then(|file| file.take(MAX_LINE as u64 + 1).read_to_end(&mut body));

@@ -1,7 +1,7 @@
 //! Splits a list into lines, or into NUL-terminated records.
 
 use super::record::{Chunk, READ_SIZE, Record, too_large};
-use crate::base::without_mark;
+use crate::base::strip_bom;
 use crate::new_task::bounded_line::{self, LineEnd, MAX_LINE};
 use memchr::{memchr, memchr2};
 use std::io::{self, BufRead as _, BufReader, Read};
@@ -100,7 +100,7 @@ impl<R: Read> LineReader<R> {
         if self.separator == b'\n' {
             end = b"\n";
             if std::mem::take(&mut self.at_start) {
-                let text = without_mark(&body).map_err(io::Error::other)?;
+                let text = strip_bom(&body).map_err(io::Error::other)?;
                 if text.len() < body.len() {
                     body = text.to_vec();
                     let text = "the list begins with a byte order mark (U+FEFF), which is left out";

@@ -166,7 +166,7 @@ fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
             if let Some(word) = words.iter().find(|word| word.contains(separator)) {
                 let text = format!("`{}` has several lines; add --null", escape(word));
-                return Err(io::Error::other(Fault::new(Kind::SetUp, text)));
+                return Err(io::Error::other(Fault::new(Kind::Config, text)));
             }
             let text = words.join(separator);
             let size = text.len() as u64;

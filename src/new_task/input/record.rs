@@ -37,5 +37,5 @@ pub fn too_large(subject: &str) -> Fault {
         "{subject} is larger than 512 MiB, the most that RabbitMQ can be configured to take; send a \
          reference to the data instead"
     );
-    Fault::new(Kind::NotTaken, text)
+    Fault::new(Kind::NotAccepted, text)
 }

@@ -5,7 +5,7 @@ mod format;
 use super::bounded_line::{self, LineEnd, MAX_LINE};
 use super::input::Chunk;
 use super::results::TaskResult;
-use crate::base::{Fault, Kind, MARK, without_mark};
+use crate::base::{BOM, Fault, Kind, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
 use format::{HEADER, command, format_line, parse_line};
@@ -56,7 +56,7 @@ impl LoggedTasks {
 
     /// Removes the records that need not be sent again.
     ///
-    /// Fails with [`Kind::SetUp`] if the log belongs to another list.
+    /// Fails with [`Kind::Config`] if the log belongs to another list.
     pub fn skip_logged(&self, chunk: &mut Chunk) -> io::Result<()> {
         let before = chunk.records.len();
         let mut other = None;
@@ -84,7 +84,7 @@ impl LoggedTasks {
 /// The error for a log that belongs to another list.
 pub fn list_mismatch(why: &str) -> io::Error {
     let text = format!("the log is of another list of tasks: {why} (--joblog); nothing was sent");
-    io::Error::other(Fault::new(Kind::SetUp, text))
+    io::Error::other(Fault::new(Kind::Config, text))
 }
 
 /// A job log that is open for appending.
@@ -127,7 +127,7 @@ impl JobLog {
     /// Opens or creates a log. With `resend`, the log is read and an incomplete last line removed.
     /// Otherwise it is emptied, as GNU parallel does.
     ///
-    /// Fails with [`Kind::SetUp`] if the file is not a job log.
+    /// Fails with [`Kind::Config`] if the file is not a job log.
     fn open_file(path: &Path, resend: Option<Resend>) -> Result<Self, Fault> {
         let file = OpenOptions::new().append(true).create(true).open(path);
         let found = file.and_then(|file| Ok((file.metadata()?, file)));
@@ -142,7 +142,7 @@ impl JobLog {
             let path = path.display();
             if error.kind() == io::ErrorKind::InvalidData {
                 let text = format!("cannot add to {path}: {error} (--joblog)");
-                return Fault::new(Kind::SetUp, text);
+                return Fault::new(Kind::Config, text);
             }
             let text = format!("cannot read the log {path}: {error}");
             Fault::new(Kind::InputOutput, text)
@@ -184,9 +184,9 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
     let mut end = 0;
     let mut line = Vec::new();
     // Read no more than a header, because another kind of file may have lines of any length.
-    let most = (MARK.len() + HEADER.len() + 1) as u64;
+    let most = (BOM.len() + HEADER.len() + 1) as u64;
     input.by_ref().take(most).read_until(b'\n', &mut line)?;
-    let text = without_mark(&line).map_err(invalid_log)?;
+    let text = strip_bom(&line).map_err(invalid_log)?;
     if text.trim_ascii_end() != HEADER.trim_ascii_end().as_bytes() || !line.ends_with(b"\n") {
         if HEADER.as_bytes().starts_with(&line) {
             return Ok((logged, end));

@@ -112,7 +112,7 @@ fn other_files_are_left_untouched() {
     ] {
         std::fs::write(&path, text).unwrap();
         let fault = JobLog::open_file(&path, Some(Resend::Nothing)).unwrap_err();
-        assert_eq!(fault.kind, Kind::SetUp);
+        assert_eq!(fault.kind, Kind::Config);
         assert!(fault.to_string().contains(why), "{fault}");
         assert_eq!(std::fs::read_to_string(&path).unwrap(), text);
     }

@@ -8,7 +8,8 @@ use crate::amqp::{
 use crate::base::{Fault, Kind, escape, is_cancelled};
 use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::queues::{
-    Ask, Declare, Index, IndexWriter, QueueType, ResultsQueue, What, WorkQueue, inspect,
+    Declare, DeclareMode, DeclareRequest, Index, IndexWriter, QueueType, ResultsQueue, WorkQueue,
+    inspect,
 };
 use crossbeam_channel::never;
 use std::thread;
@@ -147,11 +148,11 @@ fn declare_queues(
         existed = false;
         has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
         let what = match queue.queue_type {
-            QueueType::Quorum => What::Declare(queue.arguments()),
-            QueueType::Classic => What::Make(queue.arguments()),
+            QueueType::Quorum => DeclareMode::Declare(queue.arguments()),
+            QueueType::Classic => DeclareMode::Make(queue.arguments()),
         };
         let queue = queue.name;
-        let request = Ask { queue, what };
+        let request = DeclareRequest { queue, what };
         let channel = connection.channel()?;
         let (declared, _) = match index {
             Some(index) => index.put(&request, channel, connection.version()),
@@ -181,7 +182,7 @@ pub fn record(
         let _ = connection.close();
         Ok(existed)
     };
-    let existed = connector.begin(None, record, retrying)?;
+    let existed = connector.connect_with(None, record, retrying)?;
     if let Some(index) = index.filter(|_| !existed) {
         index.record(Index::Results, queue.results.as_str());
     }
@@ -203,7 +204,7 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
 
 /// Records which tasks a `--results` run has sent.
 ///
-/// Fails with [`Kind::NotTaken`] if results were lost or `--collect` will not terminate.
+/// Fails with [`Kind::NotAccepted`] if results were lost or `--collect` will not terminate.
 pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {
     let name = &queue.results;
     let text = match record(connector, queue, sent, None, |_| {}) {
@@ -217,5 +218,5 @@ pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> R
              `--collect {name}` will print their results and not end"
         ),
     };
-    Err(Fault::new(Kind::NotTaken, text))
+    Err(Fault::new(Kind::NotAccepted, text))
 }

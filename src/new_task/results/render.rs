@@ -29,7 +29,7 @@ impl ResultFormat {
             write_files(directory, result)?;
         }
         if report.is_json() {
-            report.silent("result", || self.fields(result));
+            report.json_event("result", || self.fields(result));
             report.flush();
         } else {
             if self.output_dir.is_none() {

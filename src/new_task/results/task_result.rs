@@ -51,7 +51,7 @@ impl TaskResult {
             key,
             number: key.number,
             id: header("task-id").unwrap_or_default(),
-            body: TaskBody::told_by(properties).map(Box::new),
+            body: TaskBody::from_result(properties).map(Box::new),
             stderr: header("task-stderr").unwrap_or_default(),
             outcome: header("task-outcome").unwrap_or_default(),
             exit_code: code("task-exit-code"),

@@ -26,7 +26,7 @@ pub fn wait_deadline(
         Some(limit) if last + limit <= now => {
             let limit = format_duration(limit);
             let text = format!("no result arrived for {limit} (--wait-timeout)");
-            Err(Fault::new(Kind::NotTaken, text))
+            Err(Fault::new(Kind::NotAccepted, text))
         }
         Some(limit) => Ok(Some(last + limit)),
         None => Ok(None),

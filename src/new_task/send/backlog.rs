@@ -89,7 +89,7 @@ impl Backlog {
         let text = format!(
             "{ready} tasks are waiting in queue `{queue}`, and --max-backlog is {max}; {waited}"
         );
-        Err(Fault::new(Kind::NotTaken, text))
+        Err(Fault::new(Kind::NotAccepted, text))
     }
 }
 

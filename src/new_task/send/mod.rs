@@ -13,9 +13,9 @@ use super::reporter::Reporter;
 use super::results::{ResultKey, journal};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind};
-use crate::publisher::core::{Action, Config, Core, PATIENCE, Sent, Size, Upkeep};
+use crate::publisher::core::{Action, Config, Core, DeclaredBy, STALL_TIMEOUT, Sent, Size};
 use crate::publisher::{ConfirmHandler as _, Driver, WINDOW_BYTES};
-use crate::queues::{Care, Declare, QueueType, ResultsName, ResultsQueue};
+use crate::queues::{Declare, QueueType, ResultsName, ResultsQueue, Thoroughness};
 use awaited::AwaitedResults;
 use sender::Sender;
 use std::time::{Duration, Instant};
@@ -176,17 +176,17 @@ fn core_config(config: &SendConfig, results: &ResultsConfig, connector: &Connect
         (false, _) => Duration::ZERO,
         // A new channel only helps after a queue's leader has died, which requires a cluster.
         (true, 0..=1) => Duration::MAX,
-        (true, _) => PATIENCE,
+        (true, _) => STALL_TIMEOUT,
     };
     // Finding out whether the queue supports priorities costs one or two round trips.
     let care = if config.has_priority {
-        Care::Thorough
+        Thoroughness::Thorough
     } else {
-        Care::Quick
+        Thoroughness::Quick
     };
     Config {
         work: config.queue.clone(),
-        upkeep: Upkeep::Ours(care),
+        declared_by: DeclaredBy::Publisher(care),
         // No dead letters are sent, so the type of their queue does not matter.
         queue_type: QueueType::Classic,
         window: Size {

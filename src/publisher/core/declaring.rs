@@ -2,12 +2,12 @@
 
 use super::Core;
 use super::connection::ConnectionPhase;
-use super::io::{Action, Content, Scope, Upkeep};
+use super::io::{Action, Content, DeclaredBy, Scope};
 use super::route::{QueueState, Route, WORK_ROUTE};
 use super::throttle::Refusal;
 use crate::base::Fault;
-use crate::base::refusal::{Mismatch, is_about, is_missing};
-use crate::queues::{Care, Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop};
+use crate::base::refusal::{Mismatch, is_missing, names_queue};
+use crate::queues::{Declare, Destination, KnownQueue, NEW_QUEUE_SYNC_TIME, Stop, Thoroughness};
 use std::ops::Range;
 use std::time::Instant;
 
@@ -16,7 +16,7 @@ impl<P: Content> Core<P> {
     pub(super) fn expects_work_queue(&self) -> bool {
         let work = &self.routes[WORK_ROUTE];
         self.config.work.declare == Declare::Yes
-            && self.care == Care::Quick
+            && self.care == Thoroughness::Quick
             && work.state == QueueState::Unknown
             && work.replies.is_empty()
             && self.is_needed(WORK_ROUTE)
@@ -25,8 +25,8 @@ impl<P: Content> Core<P> {
     /// The routes that depend on this route's queue. Delay queues depend on the work queue, without
     /// which their expired messages are dropped.
     fn dependents(&self, index: usize) -> Range<usize> {
-        match self.config.upkeep {
-            Upkeep::Ours(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
+        match self.config.declared_by {
+            DeclaredBy::Publisher(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
             _ => index..index + 1,
         }
     }
@@ -42,7 +42,7 @@ impl<P: Content> Core<P> {
     /// The next route whose queue must be declared.
     pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
         let routes = &self.routes.list;
-        let is_sequential = self.config.upkeep != Upkeep::Others;
+        let is_sequential = self.config.declared_by != DeclaredBy::Consumer;
         // A blocked connection gets no replies. The unblock event arrives through the open channel.
         let is_blocked = self.is_blocked() && self.connection.channel == ConnectionPhase::Open;
         if !self.connection.is_open()
@@ -68,21 +68,21 @@ impl<P: Content> Core<P> {
         let config = &self.config;
         let route = &mut self.routes[index];
         let mut replies = route.replies.iter().cloned();
-        let mut ask = |ask| match replies.next() {
+        let mut request = |request| match replies.next() {
             Some(reply) => reply.map_err(Stop::Refused),
-            None => Err(Stop::Unanswered(ask)),
+            None => Err(Stop::Unanswered(request)),
         };
         let result = route
             .actual
-            .ensure(&config.work, config.queue_type, care, &mut ask);
+            .ensure(&config.work, config.queue_type, care, &mut request);
         match result {
             Ok(known) => self.on_declared(index, &known, now),
             Err(Stop::Refused(fault)) => self.on_declare_failed(index, &fault, now),
-            Err(Stop::Unanswered(ask)) => {
+            Err(Stop::Unanswered(request)) => {
                 self.last_request += 1;
                 route.state = QueueState::Requested(self.last_request);
                 let number = self.last_request;
-                self.outbox.push_back(Action::Ask { number, ask });
+                self.outbox.push_back(Action::Request { number, request });
             }
         }
     }
@@ -111,7 +111,7 @@ impl<P: Content> Core<P> {
             if route.is_undeclared() {
                 route.throttle.on_confirm();
             }
-            if known.is_young {
+            if known.is_newly_declared {
                 // A quorum queue declared under a second before a broker kill restarts empty and
                 // leaderless (RabbitMQ 3.10 writes its member directory late). Existing queues are
                 // assumed to be old enough, although another client may just have created one.
@@ -119,7 +119,7 @@ impl<P: Content> Core<P> {
             }
         }
         if let Some(queue_type) = known.queue_type {
-            self.outbox.push_back(Action::Learnt(queue_type));
+            self.outbox.push_back(Action::QueueTypeDetected(queue_type));
         }
         if self.connection.channel == ConnectionPhase::Open {
             self.declare_found(index);
@@ -143,7 +143,7 @@ impl<P: Content> Core<P> {
     pub(super) fn reset_found_queues(&mut self, fault: &Fault) {
         let is_missing = self.is_work_queue_missing(fault);
         if !is_missing {
-            self.care = Care::Thorough;
+            self.care = Thoroughness::Thorough;
         }
         for route in &mut self.routes.list {
             if route.state == QueueState::Found {
@@ -195,7 +195,7 @@ impl<P: Content> Core<P> {
             .routes
             .take_if(|entry| dependents.contains(&entry.route));
         dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
-        if entries.is_empty() && self.config.upkeep != Upkeep::Others {
+        if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
             // No message can carry the failure, and none could ever be published.
             self.outbox.push_back(Action::GiveUp(fault.clone()));
         }
@@ -208,5 +208,5 @@ impl<P: Content> Core<P> {
 /// Whether `fault` reports that `queue` exists with different arguments.
 fn is_mismatch(fault: &Fault, queue: &str) -> bool {
     let reply = fault.reply();
-    reply.is_some_and(|reply| is_about(reply, queue) && Mismatch::parse(&reply.text).is_some())
+    reply.is_some_and(|reply| names_queue(reply, queue) && Mismatch::parse(&reply.text).is_some())
 }

@@ -2,11 +2,11 @@
 
 use super::connection::ConnectionPhase;
 use super::entry::{Entry, EntryState};
-use super::io::{Action, Content, Input, Message, Notice, Scope, Sent, Upkeep};
+use super::io::{Action, Content, DeclaredBy, Input, Message, Notice, Scope, Sent};
 use super::route::{QueueState, WORK_ROUTE, initial_state};
 use super::throttle::Refusal;
 use super::{Core, confirmed, refusals, withdrawn};
-use crate::amqp::{Confirm, PublishNews};
+use crate::amqp::{Confirm, PublishEvent};
 use crate::base::{Fault, Kind};
 use crate::queues::{Declare, Destination};
 use std::time::Instant;
@@ -20,8 +20,8 @@ impl<P: Content> Core<P> {
         match input {
             Input::Message(message) => self.on_message(message),
             Input::Withdraw(number) => self.withdraw(number),
-            Input::Answered(number) => self.on_result(number, now),
-            Input::Connected { looks } => self.on_connected(looks, now),
+            Input::ResultReceived(number) => self.on_result(number, now),
+            Input::Connected { checks_queue } => self.on_connected(checks_queue, now),
             Input::ConnectFailed(fault) => {
                 self.connection.on_lost(now);
                 // Without a retry limit, the next poll retries a transient failure.
@@ -30,8 +30,8 @@ impl<P: Content> Core<P> {
                 }
             }
             Input::ChannelOpened => self.on_channel_opened(now),
-            Input::Answer { number, answer } => self.on_declare_reply(number, answer, now),
-            Input::News(event) => self.on_publish_event(event, now),
+            Input::Reply { number, result } => self.on_declare_reply(number, result, now),
+            Input::Event(event) => self.on_publish_event(event, now),
             Input::ChannelClosed(fault) => self.on_channel_closed(&fault, now),
             Input::ConnectionLost(fault) => self.on_connection_lost(fault, now),
             Input::Written(bytes) => self.on_written(bytes, now),
@@ -39,28 +39,28 @@ impl<P: Content> Core<P> {
     }
 
     /// Sets the negotiated maximum frame size. Call this before passing [`Input::Connected`].
-    pub fn agreed(&mut self, frame_max: usize) {
+    pub fn set_frame_max(&mut self, frame_max: usize) {
         self.limits.set_frame_max(frame_max);
         self.refuse_too_large();
     }
 
-    fn on_publish_event(&mut self, event: PublishNews, now: Instant) {
+    fn on_publish_event(&mut self, event: PublishEvent, now: Instant) {
         match event {
-            PublishNews::Settled {
+            PublishEvent::Settled {
                 tag,
                 multiple,
-                verdict,
-            } => self.on_settled(tag, multiple, verdict, now),
-            PublishNews::Returned { queue, id, reason } => {
+                confirm,
+            } => self.on_settled(tag, multiple, confirm, now),
+            PublishEvent::Returned { queue, id, reason } => {
                 self.on_returned(&queue, id.as_deref(), &reason, now);
             }
-            PublishNews::Blocked(reason) => {
+            PublishEvent::Blocked(reason) => {
                 if self.connection.blocked.as_ref() != Some(&reason) {
                     self.notify(Notice::Blocked(reason.clone()));
                 }
                 self.connection.blocked = Some(reason);
             }
-            PublishNews::Unblocked => {
+            PublishEvent::Unblocked => {
                 self.notify(Notice::Unblocked);
                 self.connection.blocked = None;
                 self.connection.restart_stall_timer(now);
@@ -133,8 +133,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    fn on_connected(&mut self, looks: bool, now: Instant) {
-        if looks && self.expects_work_queue() {
+    fn on_connected(&mut self, checks_queue: bool, now: Instant) {
+        if checks_queue && self.expects_work_queue() {
             // Assume that the queue exists. Otherwise the broker closes the first channel with 404.
             self.routes[WORK_ROUTE].replies.push(Ok(()));
         }
@@ -164,7 +164,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    pub(super) fn on_settled(&mut self, tag: u64, multiple: bool, verdict: Confirm, now: Instant) {
+    pub(super) fn on_settled(&mut self, tag: u64, multiple: bool, confirm: Confirm, now: Instant) {
         let first_tag_before = self.in_flight.first_tag();
         let len_before = self.in_flight.len();
         let routes = &mut self.routes;
@@ -177,7 +177,7 @@ impl<P: Content> Core<P> {
             entry.suspicion = None;
             let route = &mut routes[entry.route];
             route.throttle.window.remove(entry.payload.body_len());
-            let is_accepted = match (verdict, entry.state) {
+            let is_accepted = match (confirm, entry.state) {
                 (_, EntryState::Withdrawn) => return,
                 (Confirm::Nack, EntryState::Withdrawing) => {
                     return outbox.push_back(withdrawn(entry.number, entry.sent));
@@ -191,7 +191,7 @@ impl<P: Content> Core<P> {
                 any_accepted = true;
                 route.on_confirm();
                 outbox.push_back(confirmed(entry, &route.queue));
-            } else if verdict == Confirm::Ack {
+            } else if confirm == Confirm::Ack {
                 unroutable.push(entry);
             } else {
                 route.throttle.on_refusal(Refusal::Nack, now);
@@ -222,14 +222,14 @@ impl<P: Content> Core<P> {
         let route = &self.routes[first.route];
         let is_permanent = first.route == WORK_ROUTE
             && work.declare == Declare::No
-            && self.config.upkeep != Upkeep::Others;
+            && self.config.declared_by != DeclaredBy::Consumer;
         let fault = route
             .throttle
             .refusal()
             .filter(|_| is_permanent)
             .map(|refusal| {
                 let text = refusals::describe(refusal, &route.queue, work.declare);
-                Fault::new(Kind::NotTaken, text)
+                Fault::new(Kind::NotAccepted, text)
             });
         let Some(fault) = fault else {
             let republish = entries.into_iter().map(|entry| Entry {

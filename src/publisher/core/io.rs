@@ -1,9 +1,9 @@
 //! The core's interface: [`Input`], [`Action`] and [`Config`].
 
 use super::throttle::{Refusal, Size};
-use crate::amqp::{PublishNews, QueueArguments};
+use crate::amqp::{PublishEvent, QueueArguments};
 use crate::base::Fault;
-use crate::queues::{Ask, Care, Destination, QueueType, WorkQueue};
+use crate::queues::{DeclareRequest, Destination, QueueType, Thoroughness, WorkQueue};
 use crate::task::Task;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,27 +17,27 @@ pub enum Input<P> {
     /// unless another outcome comes first.
     Withdraw(u64),
     /// The result of the task with this number arrived, which proves that the broker accepted it.
-    Answered(u64),
+    ResultReceived(u64),
     /// [`Action::Connect`] succeeded.
     Connected {
         /// Whether the first channel passively declares the queue named in [`Action::Connect`]. If
         /// the queue is missing, the broker closes the channel with 404 and discards its messages.
-        looks: bool,
+        checks_queue: bool,
     },
     /// [`Action::Connect`] failed permanently or timed out.
     ConnectFailed(Fault),
     /// [`Action::OpenChannel`] succeeded.
     ChannelOpened,
-    /// The reply to [`Action::Ask`]. A refusal closes the request's channel, so that must not be
+    /// The reply to [`Action::Request`]. A refusal closes the request's channel, so that must not be
     /// the publishing channel.
-    Answer {
+    Reply {
         /// The request's number.
         number: u64,
         /// Success, or the broker's refusal.
-        answer: Result<(), Fault>,
+        result: Result<(), Fault>,
     },
     /// A broker event on the current publishing channel.
-    News(PublishNews),
+    Event(PublishEvent),
     /// The broker closed the publishing channel; the connection is still open.
     ChannelClosed(Fault),
     /// The connection was lost. The fault includes the broker's reply, if there was one.
@@ -55,20 +55,20 @@ pub enum Action<'a, P> {
         /// The delay before connecting.
         pause: Duration,
         /// A queue for the first channel to declare passively.
-        look_for: Option<String>,
+        expected_queue: Option<String>,
     },
     /// Abort the connection. No input is expected in response.
     Disconnect,
     /// Open a new publishing channel in confirm mode, replacing the previous one. Report
     /// [`Input::ChannelOpened`], [`Input::ChannelClosed`] or [`Input::ConnectionLost`].
     OpenChannel,
-    /// Send a declare request on a separate channel. Report [`Input::Answer`] or
+    /// Send a declare request on a separate channel. Report [`Input::Reply`] or
     /// [`Input::ConnectionLost`].
-    Ask {
+    Request {
         /// The request's number.
         number: u64,
         /// The request to send.
-        ask: Ask,
+        request: DeclareRequest,
     },
     /// Declare a queue on the publishing channel without waiting. A refusal closes the channel, and
     /// the broker discards the messages published after the declaration.
@@ -90,9 +90,9 @@ pub enum Action<'a, P> {
     /// Deliver a message's final outcome.
     PublishOutcome(PublishOutcome<P>),
     /// Show a notice to the user.
-    Tell(Notice),
+    Notify(Notice),
     /// Record the detected type of the work queue.
-    Learnt(QueueType),
+    QueueTypeDetected(QueueType),
     /// A configured timeout expired, or publishing is impossible. The core keeps the messages
     /// without an outcome, so the caller can remove them or continue.
     GiveUp(Fault),
@@ -149,7 +149,7 @@ pub enum Notice {
         /// The cause of the loss.
         fault: Fault,
         /// The number of messages to republish.
-        again: usize,
+        republished: usize,
     },
     /// A destination temporarily refuses messages, which will be retried.
     Refused {
@@ -219,7 +219,7 @@ pub struct Config {
     /// The work queue.
     pub work: WorkQueue,
     /// Who declares the work queue.
-    pub upkeep: Upkeep,
+    pub declared_by: DeclaredBy,
     /// The work queue's type, which the dead-letter queue also gets.
     pub queue_type: QueueType,
     /// The limit on unconfirmed messages per destination.
@@ -235,10 +235,10 @@ pub struct Config {
 
 /// Who is responsible for declaring the work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Upkeep {
+pub enum DeclaredBy {
     /// This core connects immediately and declares the work queue. It does so for delayed messages
     /// too, which would otherwise be dropped when their delay expires.
-    Ours(Care),
+    Publisher(Thoroughness),
     /// Another connection keeps the queue declared. The core connects only when it has a message.
-    Others,
+    Consumer,
 }

@@ -72,7 +72,7 @@ fn header_too_large(len: usize, max: usize) -> Fault {
         "the task's headers are too large: with its other properties they take {len} bytes, and the \
          broker takes {max}; send large values in the body"
     );
-    Fault::new(Kind::NotTaken, text)
+    Fault::new(Kind::NotAccepted, text)
 }
 
 /// Parses the limit from RabbitMQ's `message size 200000000 is larger than configured max size
@@ -94,8 +94,8 @@ mod tests {
         let text = "PRECONDITION_FAILED - message size 200000000 is larger than configured max \
                     size 134217728";
         let text = text.to_owned();
-        let fault = Fault::new(Kind::NotTaken, "").with_reply(Reply { code: 406, text });
+        let fault = Fault::new(Kind::NotAccepted, "").with_reply(Reply { code: 406, text });
         assert_eq!(parse_body_limit(&fault), Some(134_217_728));
-        assert_eq!(parse_body_limit(&Fault::new(Kind::NotTaken, "")), None);
+        assert_eq!(parse_body_limit(&Fault::new(Kind::NotAccepted, "")), None);
     }
 }

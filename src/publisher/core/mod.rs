@@ -37,14 +37,14 @@ mod timeouts;
 
 pub use crate::queues::Destination;
 pub use io::{
-    Action, Config, Content, Input, Message, Notice, PublishOutcome, Scope, Sent, Upkeep,
+    Action, Config, Content, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent,
 };
 pub use refusals::describe;
 pub use throttle::{Refusal, Size};
-pub use timeouts::PATIENCE;
+pub use timeouts::STALL_TIMEOUT;
 
 use crate::base::Fault;
-use crate::queues::Care;
+use crate::queues::Thoroughness;
 use connection::ConnectionState;
 use entry::Entry;
 use in_flight::InFlight;
@@ -74,7 +74,7 @@ pub struct Core<P: 'static> {
     /// The time at which timeouts were last checked.
     checked_at: Option<Instant>,
     /// How thoroughly queues are checked before they are declared on the publishing channel.
-    care: Care,
+    care: Thoroughness,
     /// The number of the latest declare request.
     last_request: u64,
     /// Actions waiting to be returned by [`Core::poll`].
@@ -94,9 +94,9 @@ impl<P: Content> Core<P> {
             disconnected_since: Some(now),
             grace_until: None,
             checked_at: None,
-            care: match config.upkeep {
-                Upkeep::Ours(care) => care,
-                Upkeep::Others => Care::Thorough,
+            care: match config.declared_by {
+                DeclaredBy::Publisher(care) => care,
+                DeclaredBy::Consumer => Thoroughness::Thorough,
             },
             last_request: 0,
             outbox: VecDeque::new(),
@@ -193,7 +193,7 @@ impl<P: Content> Core<P> {
     }
 
     fn notify(&mut self, notice: Notice) {
-        self.outbox.push_back(Action::Tell(notice));
+        self.outbox.push_back(Action::Notify(notice));
     }
 }
 

@@ -3,7 +3,7 @@
 use super::Core;
 use super::connection::ConnectionPhase;
 use super::entry::Entry;
-use super::io::{Action, Content, Upkeep};
+use super::io::{Action, Content, DeclaredBy};
 use super::route::Route;
 use crate::queues::Destination;
 use std::time::Instant;
@@ -26,8 +26,11 @@ impl<P: Content> Core<P> {
             self.connection.phase = ConnectionPhase::Opening;
             let pause = self.connection.next_delay();
             let work = &self.config.work.name;
-            let look_for = self.expects_work_queue().then(|| work.as_str().to_owned());
-            return Action::Connect { pause, look_for };
+            let expected_queue = self.expects_work_queue().then(|| work.as_str().to_owned());
+            return Action::Connect {
+                pause,
+                expected_queue,
+            };
         }
         while let Some(index) = self.next_to_declare(now) {
             self.ensure(index, now);
@@ -46,7 +49,7 @@ impl<P: Content> Core<P> {
     }
 
     fn is_connection_wanted(&self) -> bool {
-        self.config.upkeep != Upkeep::Others || self.routes.count_waiting() > 0
+        self.config.declared_by != DeclaredBy::Consumer || self.routes.count_waiting() > 0
     }
 
     /// Whether to open a channel, because one is needed or the current one may be causing nacks.
@@ -64,7 +67,7 @@ impl<P: Content> Core<P> {
                 let is_wanted = |route: &Route<P>| !route.waiting.is_empty() && route.is_ready();
                 let mut routes = self.routes.list.iter();
                 let has_pending_request = routes.clone().any(Route::is_requested);
-                (self.config.upkeep != Upkeep::Others && !has_pending_request)
+                (self.config.declared_by != DeclaredBy::Consumer && !has_pending_request)
                     || self.is_isolating(now)
                     || routes.any(is_wanted)
             }

@@ -99,7 +99,7 @@ impl<P: Content> Core<P> {
         let is_isolated = self.in_flight.len() == 1
             && (self.is_suspect_in_flight() || blame(&fault) == Blame::Unrelated);
         let entries = self.take_in_flight(Sent::Perhaps);
-        let again = entries.len();
+        let republished = entries.len();
         self.routes
             .list
             .iter_mut()
@@ -107,12 +107,12 @@ impl<P: Content> Core<P> {
         self.find_cause(entries, is_isolated, &fault, now);
         self.notify(Notice::Lost {
             fault: fault.clone(),
-            again,
+            republished,
         });
         let limit = self.config.retry_for;
         if limit.is_some_and(|limit| failing_for > limit.max(Duration::from_millis(1))) {
             self.outbox.push_back(Action::GiveUp(fault));
-        } else if (again > 0 || self.is_refused())
+        } else if (republished > 0 || self.is_refused())
             && self.confirm_deadline().is_some_and(|at| at <= now)
         {
             self.give_up(now);

@@ -68,7 +68,7 @@ pub(super) fn confirm_timed_out(
             )
         }
     };
-    Fault::new(Kind::NotTaken, text)
+    Fault::new(Kind::NotAccepted, text)
 }
 
 /// The fault for an expired stall timeout.
@@ -82,11 +82,11 @@ pub(super) fn stalled(limit: Duration) -> Fault {
 
 /// The fault for a message that closed the channel or connection when published alone.
 pub(super) fn permanently_refused(fault: Fault) -> Fault {
-    if fault.kind == Kind::NotTaken {
+    if fault.kind == Kind::NotAccepted {
         return fault;
     }
     let text = format!("the broker does not accept this task: {fault}");
-    let refused = Fault::new(Kind::NotTaken, text);
+    let refused = Fault::new(Kind::NotAccepted, text);
     match fault.reply() {
         Some(reply) => refused.with_reply(reply.clone()),
         None => refused,

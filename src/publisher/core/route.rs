@@ -1,7 +1,7 @@
 //! Per-destination state: the waiting messages and the declaration of the queue.
 
 use super::entry::Entry;
-use super::io::{Config, Content, Upkeep};
+use super::io::{Config, Content, DeclaredBy};
 use super::suspicion::Suspicion;
 use super::throttle::{Refusal, Throttle};
 use crate::base::Fault;
@@ -283,7 +283,9 @@ fn route<P>(to: Destination, config: &Config) -> Route<P> {
 pub(super) fn initial_state(to: &Destination, config: &Config) -> QueueState {
     let needs_declare = match to {
         Destination::Reply(_) | Destination::Results(_) => false,
-        Destination::Work => config.upkeep != Upkeep::Others && config.work.declare == Declare::Yes,
+        Destination::Work => {
+            config.declared_by != DeclaredBy::Consumer && config.work.declare == Declare::Yes
+        }
         Destination::Delay(_) | Destination::Dead(_) => true,
     };
     if needs_declare {

@@ -9,9 +9,9 @@ mod timeouts;
 mod withdrawing;
 
 use super::*;
-use crate::amqp::{Confirm, PublishNews};
+use crate::amqp::{Confirm, PublishEvent};
 use crate::queues::NEW_QUEUE_SYNC_TIME;
-use crate::queues::{Care, Declare, QueueType, What, WorkQueue};
+use crate::queues::{Declare, DeclareMode, QueueType, Thoroughness, WorkQueue};
 use crate::task::Task;
 use fixtures::{
     DELAY_1S, closed, config, connection_closed, dead, lost, missing, quorum_mismatch, reply,
@@ -74,7 +74,7 @@ struct Harness {
     now: Instant,
     /// The deadline of the latest [`Action::Wait`].
     until: Option<Instant>,
-    looks: bool,
+    checks_queue: bool,
     /// The number and queue of each declare request.
     requests: Vec<(u64, String)>,
 }
@@ -86,7 +86,7 @@ impl Harness {
             core: Core::new(config, now),
             now,
             until: None,
-            looks: false,
+            checks_queue: false,
             requests: Vec::new(),
         }
     }
@@ -116,11 +116,11 @@ impl Harness {
         }))
     }
 
-    fn settle(&mut self, tag: u64, multiple: bool, verdict: Confirm) -> Vec<Step> {
-        self.handle(Input::News(PublishNews::Settled {
+    fn settle(&mut self, tag: u64, multiple: bool, confirm: Confirm) -> Vec<Step> {
+        self.handle(Input::Event(PublishEvent::Settled {
             tag,
             multiple,
-            verdict,
+            confirm,
         }))
     }
 
@@ -141,23 +141,26 @@ impl Harness {
                     self.until = until;
                     return history;
                 }
-                Action::Connect { pause, look_for } => {
-                    self.looks = look_for.is_some();
+                Action::Connect {
+                    pause,
+                    expected_queue,
+                } => {
+                    self.checks_queue = expected_queue.is_some();
                     Connect(pause)
                 }
                 Action::Disconnect => Disconnect,
                 Action::OpenChannel => OpenChannel,
-                Action::Ask { number, ask } => {
-                    self.requests.push((number, ask.queue.clone()));
-                    let form = match ask.what {
-                        What::Look => DeclareKind::Passive,
-                        What::Declare(_) => DeclareKind::Declare,
-                        What::Make(_) => DeclareKind::Create,
+                Action::Request { number, request } => {
+                    self.requests.push((number, request.queue.clone()));
+                    let form = match request.what {
+                        DeclareMode::Look => DeclareKind::Passive,
+                        DeclareMode::Declare(_) => DeclareKind::Declare,
+                        DeclareMode::Make(_) => DeclareKind::Create,
                     };
-                    Step::Declare(ask.queue, form)
+                    Step::Declare(request.queue, form)
                 }
                 Action::Declare { queue, .. } => Step::Declare(queue, DeclareKind::NoWait),
-                Action::Learnt(_) => continue,
+                Action::QueueTypeDetected(_) => continue,
                 Action::Publish { queue, number, .. } => Step::Publish(number, queue.to_owned()),
                 Action::PublishOutcome(PublishOutcome::Confirmed { number, queue, .. }) => {
                     Confirmed(number, queue.to_string())
@@ -168,7 +171,7 @@ impl Harness {
                 Action::PublishOutcome(PublishOutcome::Withdrawn { number, sent }) => {
                     Withdrawn(number, sent)
                 }
-                Action::Tell(notice) => Notify(match notice {
+                Action::Notify(notice) => Notify(match notice {
                     Notice::Lost { .. } => "lost",
                     Notice::Refused { .. } => "refused",
                     Notice::Blocked(_) => "blocked",
@@ -193,8 +196,8 @@ impl Harness {
             if replies.is_empty() {
                 return history;
             }
-            for answer in replies {
-                self.core.handle(answer, self.now);
+            for result in replies {
+                self.core.handle(result, self.now);
             }
             steps = self.run();
         }
@@ -202,7 +205,9 @@ impl Harness {
 
     fn answer(&self, steps: &Step) -> Option<Input<FakePayload>> {
         match steps {
-            Connect(_) => Some(Input::Connected { looks: self.looks }),
+            Connect(_) => Some(Input::Connected {
+                checks_queue: self.checks_queue,
+            }),
             OpenChannel => Some(Input::ChannelOpened),
             Step::Declare(_, DeclareKind::NoWait) => None,
             Step::Declare(queue, _) => Some(self.declare_reply(queue, Ok(()))),
@@ -211,13 +216,13 @@ impl Harness {
     }
 
     /// Builds the reply to the latest request about `queue`.
-    fn declare_reply(&self, queue: &str, answer: Result<(), Fault>) -> Input<FakePayload> {
+    fn declare_reply(&self, queue: &str, result: Result<(), Fault>) -> Input<FakePayload> {
         let mut requests = self.requests.iter().rev();
         let (number, _) = requests
             .find(|(_, name)| name == queue)
             .expect("no request for this queue");
         let number = *number;
-        Input::Answer { number, answer }
+        Input::Reply { number, result }
     }
 
     fn in_flight(&mut self) -> Vec<u64> {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 /// The initial stall timeout. If an unblocked broker does not confirm the oldest message within it,
 /// the publisher reconnects, preferably to another node. Confirms normally take milliseconds.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How often the stall timeout can double. Doubling keeps a slow broker from receiving the same
 /// messages repeatedly.
@@ -59,7 +59,7 @@ impl<P: Content> Core<P> {
                 continue;
             }
             if let Some(refusal) = route.throttle.take_due_notice(now) {
-                self.outbox.push_back(Action::Tell(Notice::Refused {
+                self.outbox.push_back(Action::Notify(Notice::Refused {
                     queue: route.queue.clone(),
                     waiting,
                     refusal,
@@ -105,7 +105,7 @@ impl<P: Content> Core<P> {
         let bytes: usize = routes.map(|route| route.throttle.window.used.bytes).sum();
         let buffered = u64::try_from(bytes.min(MAX_BUFFERED_BYTES)).unwrap_or(u64::MAX);
         let timeout =
-            PATIENCE + Duration::from_millis(buffered * 1000 / SLOW_LINK_BYTES_PER_SECOND);
+            STALL_TIMEOUT + Duration::from_millis(buffered * 1000 / SLOW_LINK_BYTES_PER_SECOND);
         Some(self.connection.stall_timer_start + timeout * 2_u32.pow(self.doublings(oldest.route)))
     }
 

@@ -2,7 +2,7 @@
 
 use super::results::{ResultConsumer, await_write};
 use super::{Driver, Exit, NextStep, interrupted};
-use crate::amqp::{Channel, Confirms, Connection, PublishNews, Waited};
+use crate::amqp::{Channel, Confirms, ConfirmsEvent, Connection, PublishEvent};
 use crate::base::{Fault, Kind};
 use crate::publisher::Client;
 use crate::publisher::core::Input;
@@ -30,7 +30,7 @@ impl<C: Client> Driver<'_, C> {
             Err(fault) => return Ok(Exit::Broken(fault)),
         };
         if let Some(consumer) = &consumer {
-            confirms.listen_to(&consumer.consuming);
+            confirms.receive_replies_from(&consumer.consuming);
         }
         self.core.handle(Input::ChannelOpened, Instant::now());
         let mut exit = self.publish_loop(connection, channel, &mut confirms, &mut consumer);
@@ -45,7 +45,7 @@ impl<C: Client> Driver<'_, C> {
         }
         if exit.is_err() && self.core.is_blocked() {
             // A blocked connection would never reply to closing the channel.
-            connection.give_up();
+            connection.abort();
         }
         drained?;
         if consumer.is_some() {
@@ -58,7 +58,7 @@ impl<C: Client> Driver<'_, C> {
             let has_reason = matches!(&exit, Ok(Exit::Broken(fault)) if fault.reply().is_some());
             if !has_reason && !matches!(exit, Ok(Exit::Done | Exit::Replaced)) {
                 // Otherwise, cancelling the consumer would wait for an unresponsive broker.
-                connection.give_up();
+                connection.abort();
             }
         }
         if matches!(exit, Ok(Exit::Done)) {
@@ -85,7 +85,7 @@ impl<C: Client> Driver<'_, C> {
                 consumer.take_if(|consumer| consumer.is_stuck(self.last_result_tag, held))
             {
                 match self.double_prefetch(connection, stuck)? {
-                    Some(more) => confirms.listen_to(&consumer.insert(more).consuming),
+                    Some(more) => confirms.receive_replies_from(&consumer.insert(more).consuming),
                     // Starting the consumer on a new channel reveals the cause.
                     None => return Ok(Exit::Replaced),
                 }
@@ -136,34 +136,34 @@ impl<C: Client> Driver<'_, C> {
         let nothing = never();
         let inbox = self.client.inbox().unwrap_or(&nothing);
         match confirms.wait(inbox, self.when_cancelled(), now + timeout) {
-            Waited::News(news) => self.handle_news(news),
-            Waited::Answer(delivery) => self.handle_result(delivery)?,
+            ConfirmsEvent::Event(news) => self.handle_news(news),
+            ConfirmsEvent::Reply(delivery) => self.handle_result(delivery)?,
             // Starting the consumer on a new channel reveals the cause.
-            Waited::ConsumerCancelled => return Ok(Some(Exit::Replaced)),
-            Waited::Inbox(item) => self.client.accept(item, &mut self.core, Instant::now()),
-            Waited::Closed => {
+            ConfirmsEvent::ConsumerCancelled => return Ok(Some(Exit::Replaced)),
+            ConfirmsEvent::Inbox(item) => self.client.accept(item, &mut self.core, Instant::now()),
+            ConfirmsEvent::Closed => {
                 let text = "the connection broke before the broker had confirmed";
                 return Ok(Some(Exit::Broken(Fault::new(Kind::Lost, text))));
             }
-            Waited::Cancelled => {
+            ConfirmsEvent::Cancelled => {
                 // Confirms that have already arrived still count.
                 self.drain_events(confirms)?;
                 return Err(interrupted("interrupted"));
             }
-            Waited::Timeout => {}
+            ConfirmsEvent::Timeout => {}
         }
         Ok(None)
     }
 
     fn drain_events(&mut self, confirms: &mut Confirms<'_>) -> Result<(), Fault> {
         for _ in 0..MAX_EVENTS_PER_TURN {
-            let Some(news) = confirms.try_news() else {
+            let Some(news) = confirms.try_event() else {
                 break;
             };
             self.handle_news(news);
         }
         for _ in 0..MAX_EVENTS_PER_TURN {
-            let Some(delivery) = confirms.try_answer() else {
+            let Some(delivery) = confirms.try_reply() else {
                 break;
             };
             self.handle_result(delivery)?;
@@ -171,7 +171,7 @@ impl<C: Client> Driver<'_, C> {
         Ok(())
     }
 
-    fn handle_news(&mut self, notice: PublishNews) {
-        self.core.handle(Input::News(notice), Instant::now());
+    fn handle_news(&mut self, notice: PublishEvent) {
+        self.core.handle(Input::Event(notice), Instant::now());
     }
 }

@@ -25,14 +25,18 @@ impl<C: Client> Driver<'_, C> {
                 {
                     return Ok(None);
                 }
-                NextStep::Connect { pause, look_for } => {
+                NextStep::Connect {
+                    pause,
+                    expected_queue,
+                } => {
                     let mut connector = self.connector.clone();
-                    connector.options.expected_queue = look_for.filter(|_| !self.has_seen_alarm);
+                    connector.options.expected_queue =
+                        expected_queue.filter(|_| !self.has_seen_alarm);
                     let has_no_deadline = self.client.tick(&mut self.core, now)?.is_none();
                     if self.client.inbox().is_none() && pause.is_zero() && has_no_deadline {
                         // Nothing else needs attention, so save the cost of starting a thread.
                         let retrying = |fault: &Fault| report_retry(self.client, fault);
-                        match connector.begin(self.last_address.as_deref(), Ok, retrying) {
+                        match connector.connect_with(self.last_address.as_deref(), Ok, retrying) {
                             Ok(connection) => return Ok(Some(self.connected(connection))),
                             Err(fault) => self.connect_failed(fault),
                         }
@@ -76,9 +80,10 @@ impl<C: Client> Driver<'_, C> {
         self.client.on_connection(ConnectionEvent::Connected {
             address: connection.address(),
         });
-        self.core.agreed(connection.frame_max());
-        let looks = connection.looks_for_queue;
-        self.core.handle(Input::Connected { looks }, Instant::now());
+        self.core.set_frame_max(connection.frame_max());
+        let checks_queue = connection.checks_queue;
+        self.core
+            .handle(Input::Connected { checks_queue }, Instant::now());
         connection
     }
 
@@ -122,7 +127,7 @@ impl<C: Client> Driver<'_, C> {
                     None
                 }
                 Exit::Abandoned | Exit::Blocked(_) => {
-                    connection.give_up();
+                    connection.abort();
                     return Ok(exit);
                 }
             };
@@ -209,7 +214,7 @@ fn with_close_reason(fault: Fault, channel: Channel) -> Fault {
     if fault.kind != Kind::Lost || fault.reply().is_some() {
         return fault;
     }
-    match channel.why_closed() {
+    match channel.close_reason() {
         Some(cause) if cause.reply().is_some() => cause,
         _ => fault,
     }

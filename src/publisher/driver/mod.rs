@@ -8,7 +8,7 @@ mod connection;
 mod requests;
 mod results;
 
-use super::core::{Action, Core, Input, Upkeep};
+use super::core::{Action, Core, DeclaredBy, Input};
 use super::{Client, ConnectionEvent, Content, ResultEvent};
 use crate::amqp::connector::Connector;
 use crate::amqp::{BrokerVersion, Channel, Connection};
@@ -34,7 +34,7 @@ enum NextStep {
     Wait(Option<Instant>),
     Connect {
         pause: Duration,
-        look_for: Option<String>,
+        expected_queue: Option<String>,
     },
     Disconnect,
     OpenChannel,
@@ -130,12 +130,12 @@ impl<'a, C: Client> Driver<'a, C> {
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
                 Exit::Blocked(fault) => {
-                    connection.give_up();
+                    connection.abort();
                     self.has_seen_alarm = true;
                     self.core
                         .handle(Input::ConnectionLost(fault), Instant::now());
                 }
-                Exit::Abandoned | Exit::Replaced => connection.give_up(),
+                Exit::Abandoned | Exit::Replaced => connection.abort(),
             }
             drop(connection);
             self.requests = Requests::new();
@@ -188,17 +188,26 @@ impl<'a, C: Client> Driver<'a, C> {
                     burst = None;
                     self.client.on_outcome(outcome)?;
                 }
-                Action::Tell(notice) => {
+                Action::Notify(notice) => {
                     burst = None;
                     self.client.on_notice(notice);
                 }
                 Action::GiveUp(fault) => self.client.on_give_up(fault, &mut self.core)?,
-                Action::Connect { pause, look_for } => {
-                    return Ok(NextStep::Connect { pause, look_for });
+                Action::Connect {
+                    pause,
+                    expected_queue,
+                } => {
+                    return Ok(NextStep::Connect {
+                        pause,
+                        expected_queue,
+                    });
                 }
                 Action::Disconnect => return Ok(NextStep::Disconnect),
                 Action::OpenChannel => return Ok(NextStep::OpenChannel),
-                Action::Ask { number, ask } => {
+                Action::Request {
+                    number,
+                    request: ask,
+                } => {
                     // Flush the published messages before blocking on the request.
                     drop(burst);
                     if let Some(connection) = connection {
@@ -215,7 +224,7 @@ impl<'a, C: Client> Driver<'a, C> {
                         return Ok(NextStep::Failed(fault));
                     }
                 }
-                Action::Learnt(queue_type) => {
+                Action::QueueTypeDetected(queue_type) => {
                     self.client.on_connection(ConnectionEvent::QueueDeclared {
                         queue_type,
                         version: self.version,
@@ -240,13 +249,7 @@ impl<'a, C: Client> Driver<'a, C> {
             } if fault.kind == Kind::Lost && !connection.is_alive() => {}
             Reply::Declare { number, result } => {
                 let result = result.map_err(|fault| self.declare_failed(fault));
-                self.core.handle(
-                    Input::Answer {
-                        number,
-                        answer: result,
-                    },
-                    now,
-                );
+                self.core.handle(Input::Reply { number, result }, now);
             }
         }
         Ok(())
@@ -256,7 +259,9 @@ impl<'a, C: Client> Driver<'a, C> {
     /// optional queues. `new_task` has none to release and fails at once.
     fn declare_failed(&mut self, mut fault: Fault) -> Fault {
         report_limit(self.client, &fault);
-        if fault.limit() == Some(Limit::Queues) && self.core.config().upkeep == Upkeep::Others {
+        if fault.limit() == Some(Limit::Queues)
+            && self.core.config().declared_by == DeclaredBy::Consumer
+        {
             self.queue_limit_refusals += 1;
             if self.queue_limit_refusals <= QUEUE_LIMIT_RETRIES {
                 fault.kind = Kind::Lost;

@@ -3,7 +3,7 @@
 
 use crate::amqp::{Channel, Connection, Declared};
 use crate::base::{Fault, spawn};
-use crate::queues::{Ask, IndexWriter};
+use crate::queues::{DeclareRequest, IndexWriter};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::time::{Duration, Instant};
 
@@ -64,7 +64,7 @@ impl Requests {
         &mut self,
         connection: &mut Connection,
         number: u64,
-        request: Ask,
+        request: DeclareRequest,
         index: IndexWriter,
     ) -> Option<Reply> {
         let version = connection.version();
@@ -86,7 +86,7 @@ impl Requests {
     /// close the connection.
     pub(super) fn poll(&mut self, connection: &mut Connection, queue: String) -> Option<Reply> {
         let started = self.start(connection, move |channel| {
-            let channel = channel.aside();
+            let channel = channel.into_background();
             let counts = channel.inspect(&queue);
             Completion {
                 channel: counts.is_ok().then_some(channel),

@@ -13,7 +13,7 @@ use crate::amqp::{
 use crate::base::{Fault, Kind, Limit, refusal};
 use crate::publisher::core::Input;
 use crate::publisher::{Client, ResultEvent, ResultSink, ResultSource};
-use crate::queues::{ResultsQueue, consumer_timeout, may_forget};
+use crate::queues::{ResultsQueue, consumer_timeout, may_lose_new_queue};
 use std::num::NonZeroU16;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::thread;
@@ -65,7 +65,7 @@ impl<C: Client> Driver<'_, C> {
             Some(ResultSource::DirectReply) => {
                 let options = ConsumeOptions {
                     prefetch: Prefetch::Unlimited,
-                    settlement: AckMode::ByTheBroker,
+                    ack_mode: AckMode::Automatic,
                     timeout: None,
                 };
                 return Ok(
@@ -98,7 +98,7 @@ impl<C: Client> Driver<'_, C> {
             return Ok(Exit::Replaced);
         }
         let reply = fault.reply();
-        let Some(reply) = reply.filter(|reply| refusal::is_about(reply, &queue.name)) else {
+        let Some(reply) = reply.filter(|reply| refusal::names_queue(reply, &queue.name)) else {
             return Ok(Exit::Broken(fault));
         };
         if refusal::is_missing(reply, &queue.name) {
@@ -128,7 +128,7 @@ impl<C: Client> Driver<'_, C> {
             return channel.inspect(&queue.name).map(|_| ());
         }
         channel.declare_nowait(&queue.name, &queue.arguments())?;
-        if may_forget(connection.version()) {
+        if may_lose_new_queue(connection.version()) {
             channel.declare_and_delete_exchange_nowait(&format!("{}.sync", queue.name))?;
         }
         Ok(())
@@ -143,7 +143,7 @@ impl<C: Client> Driver<'_, C> {
     ) -> Result<ResultConsumer<'c>, Fault> {
         let options = ConsumeOptions {
             prefetch: Prefetch::AtMost(prefetch),
-            settlement: AckMode::ByUs,
+            ack_mode: AckMode::Manual,
             timeout: consumer_timeout(queue.queue_type, connection.version()),
         };
         let consuming = channel.consume(connection, &queue.name, options)?;
@@ -203,7 +203,8 @@ impl<C: Client> Driver<'_, C> {
         };
         let receipt = sink.receive(delivery);
         if let Some(number) = receipt.number {
-            self.core.handle(Input::Answered(number), Instant::now());
+            self.core
+                .handle(Input::ResultReceived(number), Instant::now());
         }
         receipt.handled
     }

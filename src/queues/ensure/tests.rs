@@ -35,14 +35,19 @@ fn request(
     };
     let mut replies = replies.into_iter();
     let mut requested = Vec::new();
-    let ensured = to.ensure(&work, QueueType::Classic, Care::Thorough, &mut |request| {
-        requested.push(match request.what {
-            What::Look => "look",
-            What::Declare(_) => "declare",
-            What::Make(_) => "make",
-        });
-        replies.next().unwrap().map_err(Stop::Refused)
-    });
+    let ensured = to.ensure(
+        &work,
+        QueueType::Classic,
+        Thoroughness::Thorough,
+        &mut |request| {
+            requested.push(match request.what {
+                DeclareMode::Look => "look",
+                DeclareMode::Declare(_) => "declare",
+                DeclareMode::Make(_) => "make",
+            });
+            replies.next().unwrap().map_err(Stop::Refused)
+        },
+    );
     assert!(replies.next().is_none());
     (requested.join(" "), ensured)
 }
@@ -57,7 +62,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
     let (requested, known) = request(&Destination::Work, replies);
     assert_eq!(requested, "look make declare");
     let known = known.unwrap();
-    assert!(known.is_young);
+    assert!(known.is_newly_declared);
 
     let replies = [
         Ok(()),
@@ -69,7 +74,7 @@ fn a_work_queue_is_used_with_the_type_that_it_has() {
     assert_eq!(requested, "look declare declare look");
     let known = known.unwrap();
     assert_eq!(known.queue_type, Some(QueueType::Quorum));
-    assert!(known.has_unknown_arguments && !known.is_young);
+    assert!(known.has_unknown_arguments && !known.is_newly_declared);
 
     let (_, known) = request(
         &Destination::Work,
@@ -92,7 +97,7 @@ fn dead_letters_go_to_any_existing_durable_queue() {
     assert!(known.is_ok());
     let (requested, known) = request(&dead, vec![missing("q.dead"), Ok(())]);
     assert_eq!(requested, "look make");
-    assert!(!known.unwrap().is_young);
+    assert!(!known.unwrap().is_newly_declared);
     let (_, known) = request(&dead, vec![Ok(()), differs("durable", "false")]);
     assert!(known.is_err());
 }

@@ -77,12 +77,12 @@ pub(super) fn run(
         config.connect(report, |mut connection| {
             config.existing_queue(&mut connection)
         })?;
-        report.silent("cancel", || fields);
+        report.json_event("cancel", || fields);
         report.note("no IDs were given, so nothing was cancelled");
         return Ok(());
     }
     let survey = record(config, &Change::Cancel(tasks), report)?;
-    report.silent("cancel", || fields);
+    report.json_event("cancel", || fields);
     report.flush();
     report.note(&format!(
         "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",

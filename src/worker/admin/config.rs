@@ -27,7 +27,7 @@ impl Config {
         first_step: impl FnMut(Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
-        self.connector.begin(None, first_step, retrying)
+        self.connector.connect_with(None, first_step, retrying)
     }
 
     /// The counts of the work queue.

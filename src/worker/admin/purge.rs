@@ -29,7 +29,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
     }
     let tasks = counted(count.into(), "task");
     consent.require(count, &tasks, queue)?;
-    report.silent(
+    report.json_event(
         "emptied",
         || json!({ "queue": queue.as_str(), "tasks": count }),
     );
@@ -47,6 +47,6 @@ fn purge(connection: &mut Connection, queue: &str) -> Result<u32, Fault> {
             return fault;
         }
         let text = format!("{fault}. The queue may or may not have been emptied");
-        Fault::new(Kind::NotTaken, text)
+        Fault::new(Kind::NotAccepted, text)
     })
 }

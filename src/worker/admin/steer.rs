@@ -156,7 +156,7 @@ fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), 
 fn checked(targets: &[Target]) -> Result<Vec<Target>, Fault> {
     if targets.len() > MAX_TARGETS {
         let text = format!("--worker can be given at most {MAX_TARGETS} times");
-        return Err(Fault::new(Kind::SetUp, text));
+        return Err(Fault::new(Kind::Config, text));
     }
     Ok(targets.to_vec())
 }
@@ -174,7 +174,7 @@ fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Surv
             "the broker accepts no messages for now ({alarm}); the request may still arrive when \
              the alarm ends. Signals reach workers during an alarm"
         );
-        return Err(Fault::new(Kind::NotTaken, text));
+        return Err(Fault::new(Kind::NotAccepted, text));
     }
     Ok(survey)
 }

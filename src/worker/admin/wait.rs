@@ -195,7 +195,7 @@ impl IdlePeriod {
 
 fn finish(config: &Config, dead: Count, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
-    report.silent(
+    report.json_event(
         "idle",
         || json!({ "queue": queue.as_str(), "dead": dead.exact() }),
     );

@@ -176,7 +176,7 @@ impl WorkArgs {
     pub fn dead_letters(&self, work: &QueueName) -> Result<QueueName, Fault> {
         match &self.dead_letter_queue {
             Some(name) if name == work => Err(Fault::new(
-                Kind::SetUp,
+                Kind::Config,
                 "--dead-letter-queue names the work queue itself: a task that fails would come \
                  back for ever; name another queue",
             )),

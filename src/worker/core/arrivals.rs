@@ -25,7 +25,7 @@ impl Worker {
         let may_be_repeat = job.redelivered
             || self.recently_finished.expects_any(self.now)
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
-        let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_own_id());
+        let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
         let held = Held::new(job, token, self.now);
         if self.settings.ack != Ack::After || !needs_check {
             self.put(Stage::Ready, held);
@@ -38,7 +38,7 @@ impl Worker {
     /// task continues with the new token. The old one was revoked or is a copy, and is acknowledged.
     pub(super) fn merge_duplicate(&mut self, new: &Held) -> bool {
         // Tasks without a unique ID may only look the same.
-        if !new.job.task.has_own_id() {
+        if !new.job.task.has_generated_id() {
             return false;
         }
         let is_original = |held: &Held| {

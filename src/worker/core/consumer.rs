@@ -317,7 +317,7 @@ impl Worker {
             held.token = None;
             // The redelivery of a task without a unique ID cannot be matched with its copy.
             let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
-            if has_pending_copy && !held.job.task.has_own_id() {
+            if has_pending_copy && !held.job.task.has_generated_id() {
                 self.actions
                     .push_back(Action::Withdraw(held.settlement.number));
             }

@@ -37,7 +37,7 @@ impl ExitStatus {
 
     /// Whether the worker may stop after this status. If so, the slot must not start its next task
     /// by itself.
-    pub fn leaves_open(&self) -> bool {
+    pub fn may_stop_worker(&self) -> bool {
         self.is_stop() || matches!(self, Self::Exit(126 | 127))
     }
 

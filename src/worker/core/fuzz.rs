@@ -1,6 +1,6 @@
 //! Property tests for a task's round trip through retry, dead letter and replay.
 
-use super::messages::{self, begun_anew, dead_letter, with_failed_attempt, with_redeliveries};
+use super::messages::{self, dead_letter, replayed, with_failed_attempt, with_redeliveries};
 use super::settlement::AttemptReport;
 use super::testing::{moment, settings};
 use super::{ExitStatus, Outcome};
@@ -45,7 +45,7 @@ fn fuzz_tasks_through_failure_and_replay() {
             let copies = [
                 with_failed_attempt(&task),
                 with_redeliveries(&task, redeliveries),
-                begun_anew(&dead, moment().wall),
+                replayed(&dead, moment().wall),
                 dead,
             ];
             for copy in &copies {

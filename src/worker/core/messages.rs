@@ -58,7 +58,10 @@ pub fn count(task: &Task, header: &str) -> u64 {
 
 /// Since when the task is in the queue as it is now, in seconds since 1970; 0 where no other task has its id.
 pub fn sent_since(task: &Task) -> u64 {
-    let sent = task.properties.timestamp().filter(|_| !task.has_own_id());
+    let sent = task
+        .properties
+        .timestamp()
+        .filter(|_| !task.has_generated_id());
     let replayed = match count(task, REPLAYED_AT) {
         // By an older version, which does not say when.
         0 if count(task, REPLAYS) > 0 => u64::MAX,
@@ -120,9 +123,9 @@ pub(super) fn next(
 fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: SystemTime) -> Task {
     let mut properties = match settlement.reply {
         Some(Destination::Results(_)) => {
-            task.repeated_in(task.properties.answer().made_persistent())
+            task.copy_body_to(task.properties.for_reply().with_persistence())
         }
-        _ => task.properties.answer(),
+        _ => task.properties.for_reply(),
     };
     let report = &settlement.report;
     let mut body = Bytes::new();
@@ -186,7 +189,7 @@ pub(super) fn dead_letter(
 /// A copy without a redelivery count. It also serves as the dead letter if the failure headers do
 /// not fit: all headers share one frame of 128 KiB.
 pub(super) fn fresh_copy(task: &Task) -> Task {
-    let properties = task.properties.for_another_publish();
+    let properties = task.properties.for_republish();
     task.with(properties.without_header(REDELIVERIES))
 }
 
@@ -198,7 +201,7 @@ pub fn with_failed_attempt(task: &Task) -> Task {
 /// A copy of an unstarted task for other workers. This delivery is not counted, and the TTL stays.
 pub fn released(task: &Task) -> Task {
     let copy = match redeliveries(task, false) {
-        0 => task.with(task.properties.for_another_publish()),
+        0 => task.with(task.properties.for_republish()),
         // A quorum queue's count restarts for the copy.
         returns => with_redeliveries(task, returns),
     };
@@ -229,14 +232,14 @@ fn since_epoch(time: SystemTime) -> Duration {
 }
 
 /// The headers that describe a dead letter's failure, in display order.
-pub const STORY: [&str; 6] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR];
+pub const FAILURE_HEADERS: [&str; 6] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR];
 
 /// The task to publish when a dead letter is replayed. The replay count keeps workers from mistaking
 /// it for a redelivery of the attempt that they have finished.
-pub fn begun_anew(task: &Task, now: SystemTime) -> Task {
+pub fn replayed(task: &Task, now: SystemTime) -> Task {
     let replays = count(task, REPLAYS).saturating_add(1);
-    let mut properties = task.properties.for_another_publish();
-    for name in STORY.into_iter().chain([REDELIVERIES]) {
+    let mut properties = task.properties.for_republish();
+    for name in FAILURE_HEADERS.into_iter().chain([REDELIVERIES]) {
         properties = properties.without_header(name);
     }
     properties = properties.with_header(REPLAYED_AT, since_epoch(now).as_secs().to_string());

@@ -134,7 +134,7 @@ impl Worker {
                 outcome.status.describe(),
                 escape(outcome.last_stderr_line().unwrap_or_default())
             );
-            self.fail(Fault::new(Kind::SetUp, text));
+            self.fail(Fault::new(Kind::Config, text));
         }
         // A task that arrives a second time has had its chance on other workers.
         is_new

@@ -61,7 +61,7 @@ impl RecentlyFinished {
 
     /// Records that the acknowledgement of a finished task is being sent.
     pub fn acked(&mut self, now: Instant, task: &Task) {
-        if task.has_own_id() {
+        if task.has_generated_id() {
             self.recent_acks.truncate(MAX_RECENT_ACKS - 1);
             self.recent_acks.push_front((now, fingerprint(task)));
         }
@@ -69,7 +69,7 @@ impl RecentlyFinished {
 
     /// Records a finished task that will be delivered again, itself or as a copy.
     pub fn expect_redelivery(&mut self, now: Instant, task: &Task) {
-        if task.has_own_id() {
+        if task.has_generated_id() {
             self.insert(now, fingerprint(task));
         }
     }
@@ -94,7 +94,7 @@ impl RecentlyFinished {
 
     /// Removes the entry for `task`, and returns whether the task has finished here.
     pub fn take(&mut self, now: Instant, task: &Task) -> bool {
-        if self.expected.is_empty() || !task.has_own_id() {
+        if self.expected.is_empty() || !task.has_generated_id() {
             return false;
         }
         let added = self.expected.remove(&fingerprint(task));

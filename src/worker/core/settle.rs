@@ -306,5 +306,5 @@ impl Worker {
 
 /// Whether the broker would refuse any other message for the same reason.
 fn affects_all_messages(fault: &Fault) -> bool {
-    [Kind::Refused, Kind::Queue, Kind::SetUp, Kind::NotAmqp].contains(&fault.kind)
+    [Kind::Refused, Kind::Queue, Kind::Config, Kind::NotAmqp].contains(&fault.kind)
 }

@@ -86,7 +86,7 @@ impl Stop {
 
     /// Whether the broker is usable and there is time to publish copies of unfinished tasks.
     fn is_orderly(&self) -> bool {
-        let is_local = |fault: &Fault| fault.kind == Kind::SetUp;
+        let is_local = |fault: &Fault| fault.kind == Kind::Config;
         self.reason.is_some() && self.fault.as_ref().is_none_or(is_local) && self.signals < 2
     }
 
@@ -120,7 +120,7 @@ impl Worker {
         if reason == StopReason::Empty && self.tasks.has(POSTPONED) {
             let tasks = counted(self.tasks.count(POSTPONED) as u64, "failed task");
             let text = format!("{tasks} could not be moved; left in the queue");
-            self.stop.fault = Some(Fault::new(Kind::NotTaken, text));
+            self.stop.fault = Some(Fault::new(Kind::NotAccepted, text));
         }
         self.stop.starts_until = match self.settings.ack {
             _ if reason != StopReason::Signal => None,

@@ -145,7 +145,7 @@ impl Script {
 
 /// The broker's refusal of a message whose headers exceed the frame size.
 fn frame_too_large() -> Fault {
-    refused_with(501, Kind::NotTaken)
+    refused_with(501, Kind::NotAccepted)
 }
 
 /// The reply to [`Action::Count`] for a queue with `ready` tasks and one consumer.
@@ -159,7 +159,7 @@ fn ready(ready: u32) -> Input {
 }
 
 fn body_too_large() -> Fault {
-    refused_with(406, Kind::NotTaken)
+    refused_with(406, Kind::NotAccepted)
 }
 
 fn no_permission() -> Fault {

@@ -34,7 +34,7 @@ impl EventLoop<'_> {
             let action = self.core.poll();
             // Consecutive messages go to the publisher as one batch.
             if !matches!(action, Some(Action::Publish(_))) {
-                self.publishing.pass_on();
+                self.publishing.flush();
             }
             if let Some(action) = action {
                 if let Some(transition) = self.execute(action, subscription.as_deref_mut())? {

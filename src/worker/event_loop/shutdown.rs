@@ -22,7 +22,7 @@ impl EventLoop<'_> {
         for problem in self.close_persistent_commands() {
             match problem.kind {
                 Kind::Other => self.reporter.warn(&problem.to_string()),
-                Kind::NotTaken => {
+                Kind::NotAccepted => {
                     self.reporter.warn_always(&problem.to_string());
                     was_command_killed = true;
                 }

@@ -102,7 +102,7 @@ impl Schedule {
 
     /// The broker refused an attempt, and the connection is still open.
     pub fn refused(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
-        if matches!(fault.kind, Kind::Refused | Kind::SetUp) {
+        if matches!(fault.kind, Kind::Refused | Kind::Config) {
             self.impossible.insert(duty);
         } else {
             let wait = self

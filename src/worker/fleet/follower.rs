@@ -32,7 +32,7 @@ pub enum Access {
 
 /// Whether retrying soon is pointless: the stream was deleted, or the user may not read it.
 pub fn is_permanent(fault: &Fault) -> bool {
-    is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::SetUp)
+    is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::Config)
 }
 
 /// A stream that is still recovering also causes a 404, but a transient one.
@@ -101,7 +101,7 @@ impl Follower {
     ) -> Result<(), Fault> {
         let mut connection = self
             .connector
-            .begin(self.last_node.as_deref(), Ok, |_| {})?;
+            .connect_with(self.last_node.as_deref(), Ok, |_| {})?;
         self.last_node = Some(connection.address().to_owned());
         let result = read(self, &mut connection).map_err(|fault| connection.diagnose(fault));
         // Nothing depends on a clean close.

@@ -128,7 +128,7 @@ impl Responder {
     }
 
     fn connect(&self) -> Result<(Connection, Channel), Fault> {
-        let mut connection = self.connector.begin(None, Ok, |_| {})?;
+        let mut connection = self.connector.connect_with(None, Ok, |_| {})?;
         let channel = connection.channel()?;
         Ok((connection, channel))
     }

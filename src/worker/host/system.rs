@@ -98,5 +98,5 @@ fn field(text: &str, name: &str) -> Option<u64> {
 fn unreadable(what: &str, option: &str, path: &Path) -> Fault {
     let path = path.display();
     let text = format!("{what} of this host is not known: cannot read {path} ({option})");
-    Fault::new(Kind::SetUp, text)
+    Fault::new(Kind::Config, text)
 }

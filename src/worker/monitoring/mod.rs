@@ -76,7 +76,7 @@ impl Monitoring {
                 notifier,
             });
         };
-        let cannot = |what| Fault::new(Kind::SetUp, format!("cannot {what}"));
+        let cannot = |what| Fault::new(Kind::Config, format!("cannot {what}"));
         let (listener, bound, socket_file) = http::listen(address)
             .map_err(|error| cannot(format!("listen on {address} (--metrics): {error}")))?;
         let metrics = Metrics::new(queue.as_str())

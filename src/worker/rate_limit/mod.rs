@@ -117,7 +117,8 @@ impl Pacer {
         let mut backoff = Backoff::default();
         let mut limit_retries = 10;
         while self.stop.try_recv() == Err(TryRecvError::Empty) {
-            let Err(fault) = connector.begin(None, |connection| self.serve(connection), |_| {})
+            let Err(fault) =
+                connector.connect_with(None, |connection| self.serve(connection), |_| {})
             else {
                 return;
             };

@@ -119,7 +119,7 @@ impl<'a> Reporter<'a> {
     }
 
     fn task(&mut self, job: &Job, event: &TaskEvent) {
-        let highlight = self.report.stands_out();
+        let highlight = self.report.highlight_style();
         let line = || task_events::line(&self.settings, job, event, highlight);
         self.report
             .event(event.as_ref(), line, || task_events::fields(job, event));
@@ -162,7 +162,7 @@ impl<'a> Reporter<'a> {
         self.clear_slot(slot);
         if run.outcome.status != ExitStatus::Exit(0) {
             // A command that inherits stdout may have failed because the pipe is closed.
-            self.report.look_at_stdout();
+            self.report.check_stdout();
         }
         if run.has_ignored_task && !self.has_noted_ignored_task {
             self.has_noted_ignored_task = true;
@@ -181,7 +181,7 @@ impl<'a> Reporter<'a> {
         }
         // A line that an earlier command left unterminated stays open.
         if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
-            self.report.others_wrote(is_line_open);
+            self.report.record_foreign_output(is_line_open);
         }
         run.outcome
     }
@@ -240,7 +240,7 @@ impl<'a> Reporter<'a> {
 
     /// Emits an event that has no text form, without buffering.
     fn json(&mut self, name: &str, fields: Fields) {
-        self.report.silent(name, || fields);
+        self.report.json_event(name, || fields);
         self.flush();
     }
 

@@ -30,12 +30,12 @@ pub struct TaskCommand {
 }
 
 impl TaskCommand {
-    /// Resolves the command. Fails with [`Kind::SetUp`] if its program is missing or not executable.
+    /// Resolves the command. Fails with [`Kind::Config`] if its program is missing or not executable.
     pub fn new(config: CommandConfig) -> Result<Self, Fault> {
         // Command-line arguments cannot contain NUL.
         let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
         let dev_null = File::open("/dev/null")
-            .map_err(|error| Fault::new(Kind::SetUp, format!("cannot open /dev/null: {error}")))?;
+            .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
         let syntax = match &config.mode {
             Mode::OneShot { syntax, .. } => syntax,
             Mode::Persistent(_) => &Syntax::Literal,
@@ -142,6 +142,6 @@ impl TaskCommand {
         };
         let name = escape(self.name.to_bytes());
         let text = format!("cannot run `{name}`: {error}{hint}");
-        Err(CannotRun::Missing(Fault::new(Kind::SetUp, text)))
+        Err(CannotRun::Missing(Fault::new(Kind::Config, text)))
     }
 }

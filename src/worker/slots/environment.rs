@@ -4,7 +4,7 @@
 
 use super::config::EnvironmentConfig;
 use crate::cli::CONCEALED;
-use crate::task::{TRACE_CONTEXT, is_sound_trace};
+use crate::task::{TRACE_CONTEXT, is_valid_trace_value};
 use crate::worker::core::{Job, messages};
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsStr, OsString};
@@ -126,7 +126,7 @@ fn job_variables(job: &Job) -> Vec<CString> {
     for (header, name) in TRACE_CONTEXT {
         // Commands copy the value into HTTP headers, where a newline would inject another header.
         let value = job.task.properties.header(header);
-        let sound = value.filter(|value| is_sound_trace(value));
+        let sound = value.filter(|value| is_valid_trace_value(value));
         all.extend(sound.map(|value| variable(name, value)));
     }
     all

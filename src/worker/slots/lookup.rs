@@ -40,7 +40,7 @@ pub(super) fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         None => "not found in PATH".to_owned(),
     };
     let text = format!("cannot run `{shown}`: {reason}");
-    Err(Fault::new(Kind::SetUp, text))
+    Err(Fault::new(Kind::Config, text))
 }
 
 /// Whether `export -f` has put a function of this name in the environment.
@@ -76,7 +76,7 @@ mod tests {
             ("gzip x", "no shell reads it"),
         ] {
             let fault = find_program(OsStr::new(name)).unwrap_err();
-            assert_eq!(fault.kind, Kind::SetUp);
+            assert_eq!(fault.kind, Kind::Config);
             assert!(fault.to_string().contains(reason), "{fault}");
         }
     }

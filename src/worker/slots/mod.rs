@@ -112,7 +112,7 @@ impl Slots {
                 "cannot start a thread for {name}: {error}; take a smaller --concurrency, or \
                  raise the limit (`ulimit -u`, or TasksMax= of a systemd unit)"
             );
-            return Err(Fault::new(Kind::SetUp, text));
+            return Err(Fault::new(Kind::Config, text));
         }
         self.requests.push(sender);
         self.controls.push(control);

@@ -32,5 +32,5 @@ pub(super) fn raise_limit(slots: usize, other_files: u64) -> Result<(), Fault> {
          most --concurrency {fits}, or raise the limit (`ulimit -n`, or LimitNOFILE= of a systemd \
          unit)"
     );
-    Err(Fault::new(Kind::SetUp, text))
+    Err(Fault::new(Kind::Config, text))
 }

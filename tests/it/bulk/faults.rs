@@ -89,9 +89,9 @@ fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
     sending.message("retrying");
     broker.script("start");
     more();
-    broker.set_short_of_memory(true);
+    broker.set_memory_alarm(true);
     sending.message("accepts no tasks for now (low on memory)");
-    broker.set_short_of_memory(false);
+    broker.set_memory_alarm(false);
     sending.message("accepts tasks again");
     more();
     stop.store(true, Ordering::SeqCst);

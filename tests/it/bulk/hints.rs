@@ -56,7 +56,7 @@ fn waiting_for_discarded_tasks_is_explained() {
     .expect(0)
     .says("--collect would wait for ever");
     let mut collecting = env::piped(broker, &admin.queue, &["--collect=r"]);
-    let mut waiting = env::asking(
+    let mut waiting = env::send_and_wait(
         broker,
         &admin.queue,
         &["--results-expire=5m", "--ttl=1ms", "x"],

@@ -18,7 +18,7 @@ pub enum Kind {
     /// A priority queue with this maximum priority.
     Priorities(i8),
     /// Delivers to one of its consumers at a time.
-    OneActive,
+    SingleActiveConsumer,
     /// Refuses publishes beyond this many messages.
     Full(i64),
 }
@@ -57,7 +57,7 @@ impl Admin {
             Kind::Priorities(most) => {
                 arguments.insert("x-max-priority".to_owned(), AmqpValue::ShortShortInt(most));
             }
-            Kind::OneActive => {
+            Kind::SingleActiveConsumer => {
                 let name = "x-single-active-consumer".to_owned();
                 arguments.insert(name, AmqpValue::Boolean(true));
             }

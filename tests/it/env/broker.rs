@@ -130,7 +130,7 @@ impl Broker {
     }
 
     /// Raises or clears the broker's memory alarm.
-    pub fn set_short_of_memory(&self, is_short: bool) {
+    pub fn set_memory_alarm(&self, is_short: bool) {
         let share = if is_short { "0.00001" } else { "0.4" };
         let script = format!("vm_memory_monitor:set_vm_memory_high_watermark({share}).");
         self.ctl(&["eval", &script]);

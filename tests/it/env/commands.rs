@@ -73,7 +73,7 @@ pub fn worker_with(broker: &Broker, queue: &str, options: &[&str], words: &[Stri
 }
 
 /// Starts `new_task --wait` on `queue`, with nothing on its stdin.
-pub fn asking(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
+pub fn send_and_wait(broker: &Broker, queue: &str, arguments: &[&str]) -> Running {
     let mut all = vec!["--wait"];
     all.extend(arguments);
     let mut running = piped(broker, queue, &all);

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// A TCP proxy with a fixed delay in each direction and unlimited bandwidth.
-pub struct LongWay {
+pub struct LatencyProxy {
     /// The broker's URL through the proxy.
     pub url: String,
     trips: Arc<Trips>,
@@ -23,7 +23,7 @@ struct Trips {
     asked: AtomicBool,
 }
 
-impl LongWay {
+impl LatencyProxy {
     /// Starts a proxy to `broker` with a one-way delay of `each_way`.
     pub fn to(broker: &Broker, each_way: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -31,7 +31,7 @@ impl LongWay {
         let (_, address) = broker.url.rsplit_once('@').unwrap();
         let address = address.split('/').next().unwrap().to_owned();
         let trips: Arc<Trips> = Arc::default();
-        let asking = Arc::clone(&trips);
+        let send_and_wait = Arc::clone(&trips);
         let answering = Arc::clone(&trips);
         thread::spawn(move || {
             let (client, _) = listener.accept().unwrap();
@@ -42,7 +42,7 @@ impl LongWay {
             let to_client = client.try_clone().unwrap();
             let to_server = server.try_clone().unwrap();
             forward(client, to_server, each_way, move || {
-                asking.asked.store(true, Ordering::SeqCst);
+                send_and_wait.asked.store(true, Ordering::SeqCst);
             });
             forward(server, to_client, each_way, move || {
                 if answering.asked.swap(false, Ordering::SeqCst) {

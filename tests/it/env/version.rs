@@ -43,7 +43,7 @@ impl Broker {
 }
 
 /// Prints why part of a test is skipped on this broker, even if the test passes.
-pub fn left_out(version: Version, why: &str) {
+pub fn report_skipped(version: Version, why: &str) {
     let why: Vec<&str> = why.lines().map(str::trim).collect();
     tell(&format!(
         "left out on RabbitMQ {version}: {}",

@@ -9,45 +9,45 @@ use std::path::Path;
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct HttpAnswer {
+pub struct HttpResponse {
     pub status: u16,
     pub head: String,
     pub body: String,
 }
 
 /// Reads the metrics address from the worker's stderr.
-pub fn served_at(worker: &mut Running) -> String {
+pub fn metrics_address(worker: &mut Running) -> String {
     let line = worker.message("metrics are at http://");
     let (_, rest) = line.split_once("http://").unwrap();
     rest.trim_end_matches("/metrics").to_owned()
 }
 
 /// Sends `request` verbatim and returns the response.
-pub fn ask(address: &str, request: &str) -> HttpAnswer {
+pub fn ask(address: &str, request: &str) -> HttpResponse {
     let mut socket = TcpStream::connect(address).unwrap();
     socket.write_all(request.as_bytes()).unwrap();
     answer(&mut socket)
 }
 
 /// Sends a GET request over TCP.
-pub fn get(address: &str, path: &str) -> HttpAnswer {
+pub fn get(address: &str, path: &str) -> HttpResponse {
     ask(address, &format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n"))
 }
 
 /// Sends a GET request over a Unix socket.
-pub fn get_from_file(socket: &Path, path: &str) -> HttpAnswer {
+pub fn get_from_file(socket: &Path, path: &str) -> HttpResponse {
     let mut socket = UnixStream::connect(socket).unwrap();
     write!(socket, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
     answer(&mut socket)
 }
 
 /// Reads a response until EOF.
-pub fn answer(socket: &mut impl Read) -> HttpAnswer {
+pub fn answer(socket: &mut impl Read) -> HttpResponse {
     let mut text = String::new();
     socket.read_to_string(&mut text).unwrap();
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    HttpAnswer {
+    HttpResponse {
         status: status.unwrap_or_else(|| panic!("no answer: {text:?}")),
         head: head.to_owned(),
         body: body.to_owned(),
@@ -55,7 +55,7 @@ pub fn answer(socket: &mut impl Read) -> HttpAnswer {
 }
 
 /// Waits until `/readyz` returns `status` with `text` in its body.
-pub fn becomes(address: &str, status: u16, text: &str) {
+pub fn wait_for_readiness(address: &str, status: u16, text: &str) {
     wait_for(&format!("/readyz: {status} {text}"), || {
         let answer = get(address, "/readyz");
         (answer.status == status && answer.body.contains(text)).then_some(())

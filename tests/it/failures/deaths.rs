@@ -89,11 +89,11 @@ fn a_crash_before_the_retry_is_confirmed_loses_nothing() {
     env::new_task(&broker, &queue, &["x"]).expect(0);
     worker.event("received");
     // The memory alarm blocks the retry.
-    broker.set_short_of_memory(true);
+    broker.set_memory_alarm(true);
     gate.open();
     worker.event("failed");
     worker.kill();
-    broker.set_short_of_memory(false);
+    broker.set_memory_alarm(false);
     let admin = Admin::new(&broker, "x");
     env::wait_for("the task to be back", || {
         (admin.ready_in(&queue) == 1).then_some(())

@@ -1,7 +1,7 @@
 //! Job logs and tags with `--collect`.
 
 use super::{lines, numbers};
-use crate::env::{self, Admin, Scratch, asking, sh, worker_with};
+use crate::env::{self, Admin, Scratch, send_and_wait, sh, worker_with};
 
 #[test]
 fn collected_results_are_logged_for_resuming() {
@@ -39,7 +39,9 @@ fn collected_results_are_logged_for_resuming() {
     assert_eq!(shown, expected);
     let arguments = ["-0", "-f", list.as_str(), "--joblog", log.as_str()];
     let arguments = [&arguments[..], &["--resume-failed"]].concat();
-    let ended = asking(broker, &admin.queue, &arguments).ended().expect(1);
+    let ended = send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(1);
     ended.says("sent 1, confirmed 1, failed 0, skipped 4");
     assert_eq!(numbers(&log), [1, 2, 3, 4, 5, 2]);
 }

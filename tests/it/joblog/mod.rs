@@ -3,7 +3,7 @@
 mod collecting;
 mod resuming;
 
-use crate::env::{self, Admin, Scratch, asking, sh, worker_with};
+use crate::env::{self, Admin, Scratch, send_and_wait, sh, worker_with};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
@@ -46,7 +46,9 @@ fn each_row_records_the_outcome_of_its_task() {
     let log = Scratch::file("log", "what was there before");
     let sent_at = now();
     let arguments = ["-0", "-f", file.as_str(), "-k", "--joblog", log.as_str()];
-    asking(broker, &admin.queue, &arguments).ended().expect(1);
+    send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(1);
     let ended = now();
     let lines = lines(&log);
     let shown: Vec<String> = lines
@@ -79,7 +81,9 @@ fn each_row_records_the_outcome_of_its_task() {
     }
     // A single task is logged, too.
     let arguments = ["--joblog", log.as_str(), "2"];
-    asking(broker, &admin.queue, &arguments).ended().expect(7);
+    send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(7);
     assert_eq!(self::lines(&log)[0][4..], ["1", "4", "7", "0", "2"]);
 }
 
@@ -113,7 +117,7 @@ fn conflicting_file_options_truncate_no_file() {
         ("--body-file", &["--joblog", &dotted]),
     ] {
         let arguments = [&[reads, list_path], options].concat();
-        let ended = asking(env::shared(), &queue, &arguments).ended();
+        let ended = send_and_wait(env::shared(), &queue, &arguments).ended();
         ended.expect(78).says("use another one");
         assert_eq!(list.read(), b"1\n");
         assert_eq!(unsent.read(), b"precious\n");

@@ -1,7 +1,7 @@
 //! `--resume` and `--resume-failed`.
 
 use super::{HEADER, numbers};
-use crate::env::{self, Admin, Gate, Scratch, asking, wait_for, words, worker_with};
+use crate::env::{self, Admin, Gate, Scratch, send_and_wait, wait_for, words, worker_with};
 use rustix::process::Signal;
 use std::io::Write as _;
 use std::process::Command;
@@ -22,7 +22,7 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     let file = Scratch::file("list", "1\n\n2\n3\n4\n5\n6\n");
     let log = Scratch::path("log");
     let arguments = ["-f", file.as_str(), "--joblog", log.as_str(), "-k"];
-    let mut first = asking(broker, &admin.queue, &arguments);
+    let mut first = send_and_wait(broker, &admin.queue, &arguments);
     wait_for("three lines", || {
         let exists = std::fs::exists(log.as_str()).unwrap();
         (exists && log.read().ends_with(b"\t3\n")).then_some(())
@@ -36,14 +36,18 @@ fn resuming_after_a_kill_sends_only_unlogged_tasks() {
     end.write_all(b"4\thost\t17").unwrap();
     gate.open();
     let arguments = [&arguments[..], &["--resume"]].concat();
-    let ended = asking(broker, &admin.queue, &arguments).ended().expect(0);
+    let ended = send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(0);
     let ended = ended
         .says("is cut off and does not count")
         .says("sent 3, confirmed 3, failed 0, skipped 3; outcomes: done 3, failed 0");
     assert_eq!(ended.stdout, "4\n5\n6\n");
     assert_eq!(numbers(&log), [1, 2, 3, 4, 5, 6]);
     // `--resume` skips every logged task, including the failed one.
-    let ended = asking(broker, &admin.queue, &arguments).ended().expect(0);
+    let ended = send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(0);
     ended.says("sent 0, confirmed 0, failed 0, skipped 6");
     // `--resume-failed` accepts a longer list from a pipe.
     let arguments = ["--wait", "-f", "-", "--joblog", log.as_str(), "-k"];
@@ -77,7 +81,7 @@ fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
         "--ahead",
         "3",
     ];
-    let first = asking(broker, &admin.queue, &arguments);
+    let first = send_and_wait(broker, &admin.queue, &arguments);
     wait_for("two lines", || {
         let exists = std::fs::exists(log.as_str()).unwrap();
         (exists && log.read().ends_with(b"\t2\n")).then_some(())
@@ -92,7 +96,9 @@ fn after_ctrl_c_the_rest_is_collected_and_then_sent() {
     gate.open();
     env::new_task(broker, &admin.queue, &collect).expect(0);
     let arguments = [&arguments[..], &["--resume"]].concat();
-    asking(broker, &admin.queue, &arguments).ended().expect(0);
+    send_and_wait(broker, &admin.queue, &arguments)
+        .ended()
+        .expect(0);
     assert_eq!(numbers(&log), [1, 2, 3, 4, 5, 6]);
     assert_eq!(ran.read(), file.read());
 }
@@ -153,7 +159,7 @@ fn a_full_disk_stops_the_run_and_leaves_a_resumable_log() {
         "--resume",
         "-k",
     ];
-    asking(broker, &admin.queue, &arguments)
+    send_and_wait(broker, &admin.queue, &arguments)
         .ended()
         .expect(0)
         .says(&format!("skipped {written};"));

@@ -26,7 +26,7 @@ fn lesson_9_a_queue_that_is_not_durable_is_refused() {
         Err(error) => {
             assert!(version >= Version(4, 3, 0), "{version}: {error}");
             let why = format!("the broker itself refuses queues that are not durable: {error}");
-            env::left_out(version, &why);
+            env::report_skipped(version, &why);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `--json-lines`.
 
 use super::run_quietly;
-use crate::env::{self, Admin, Scratch, asking, words, worker_with};
+use crate::env::{self, Admin, Scratch, send_and_wait, words, worker_with};
 
 /// Runs the manual's example in `language`, with the command line that precedes it.
 fn check_example(language: &str) {
@@ -19,7 +19,7 @@ fn check_example(language: &str) {
     let options = ["--json-lines", "--retries", "0"];
     let worker = worker_with(broker, &admin.queue, &options, &words(&command));
     let list = Scratch::file("list", b"a \"b\"\0\xff\0c\nd\xe2\x80\xa8e\0");
-    let ended = asking(broker, &admin.queue, &["-k", "-0f", list.as_str()]).ended();
+    let ended = send_and_wait(broker, &admin.queue, &["-k", "-0f", list.as_str()]).ended();
     assert_eq!(
         ended.expect(1).says("COMMAND refused it").stdout,
         "A \"B\"\nC\nD\u{2028}E\n"
@@ -82,7 +82,7 @@ for line in sys.stdin:
         &words(&["python3", "-uc", program]),
     );
     let body = Scratch::file("body", b"\xff");
-    let ended = asking(
+    let ended = send_and_wait(
         broker,
         &admin.queue,
         &["-H", "kind=x", "--body-file", body.as_str()],

@@ -1,7 +1,7 @@
 //! A program that breaks the protocol of `--lines` fails the affected task and no other.
 
 use super::{python, run_quietly, send};
-use crate::env::{self, Admin, Ended, Gate, asking, sh, words, worker_with};
+use crate::env::{self, Admin, Ended, Gate, send_and_wait, sh, words, worker_with};
 
 /// Runs a shell loop that echoes its tasks but first runs `mistake` for the task `bad`, and checks that only
 /// this task fails, with `reason`.
@@ -104,7 +104,7 @@ def work(line): os.write(2, line); os.write(1, line)
 for line in sys.stdin.buffer: threading.Timer(int(line) % 3 / 1000, work, [line]).start()";
     let _worker = python(&admin, &[], program);
     let list = env::Scratch::file("list", env::numbered(300));
-    let ended = asking(broker, &admin.queue, &["--tag", "-f", list.as_str()])
+    let ended = send_and_wait(broker, &admin.queue, &["--tag", "-f", list.as_str()])
         .ended()
         .expect(0);
     for stream in [&ended.stdout, &ended.stderr] {

@@ -3,7 +3,7 @@
 mod json;
 mod misbehaving;
 
-use crate::env::{self, Admin, Ended, Running, Scratch, asking, words, worker_with};
+use crate::env::{self, Admin, Ended, Running, Scratch, send_and_wait, words, worker_with};
 use rustix::process::Signal;
 
 /// Starts a worker whose persistent command is the Python source `program`.
@@ -35,7 +35,7 @@ fn one_command_per_slot_handles_all_tasks() {
 for line in sys.stdin: print(os.getpid(), line.upper(), end='')";
     let _worker = python(&admin, &["-j", "2"], program);
     let list = Scratch::file("list", env::numbered(2000));
-    let asked = asking(broker, &admin.queue, &["-k", "-f", list.as_str()]);
+    let asked = send_and_wait(broker, &admin.queue, &["-k", "-f", list.as_str()]);
     let answers = asked.ended().expect(0).stdout;
     let answers: Vec<(&str, &str)> = answers
         .lines()
@@ -100,7 +100,7 @@ while True:
     sys.stdout.buffer.write(body[::-1] + b'\\0')
     sys.stdout.buffer.flush()";
     let worker = python(&admin, &["-0"], program);
-    let asked = asking(broker, &admin.queue, &["--body-file", body.as_str()]);
+    let asked = send_and_wait(broker, &admin.queue, &["--body-file", body.as_str()]);
     assert_eq!(asked.ended().expect(0).stdout, "owt\neno\n");
     worker.stopped().expect(0);
     // Without -0, a body of several lines is a dead letter.

@@ -1,7 +1,7 @@
 //! Misbehaving HTTP clients and their effect on other clients.
 
 use super::ANY_PORT;
-use crate::env::watch::{ask, counts, get, served_at};
+use crate::env::watch::{ask, counts, get, metrics_address};
 use crate::env::{self, Admin, Running};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -12,7 +12,7 @@ fn served(at: [&str; 2]) -> (Admin, Running, String) {
     let broker = env::shared();
     let admin = Admin::new(broker, "clients");
     let mut worker = env::worker(broker, &admin.queue, &at);
-    let address = served_at(&mut worker);
+    let address = metrics_address(&mut worker);
     (admin, worker, address)
 }
 

@@ -1,7 +1,7 @@
 //! Metric values after known workloads.
 
 use super::ANY_PORT;
-use crate::env::watch::{counts, get, numbers, served_at};
+use crate::env::watch::{counts, get, metrics_address, numbers};
 use crate::env::{self, Admin, Gate, new_task};
 
 /// Starts a worker that runs each body as a shell script. Also returns its metrics address.
@@ -9,7 +9,7 @@ fn worker(queue: &str, options: &[&str]) -> (env::Running, String) {
     let all = [&ANY_PORT[..], options].concat();
     let words = env::words(&["sh", "-c", "eval \"$1\"", "sh", "{}"]);
     let mut worker = env::worker_with(env::shared(), queue, &all, &words);
-    let address = served_at(&mut worker);
+    let address = metrics_address(&mut worker);
     (worker, address)
 }
 
@@ -74,7 +74,7 @@ fn dropped_prefetched_and_redelivered_tasks_are_counted() {
     let gate = Gate::new();
     let options = [&ANY_PORT[..], &["--prefetch", "3", "--on-failure", "drop"]].concat();
     let mut worker = env::worker_with(broker, queue, &options, &gate.before("exit 1"));
-    let address = served_at(&mut worker);
+    let address = metrics_address(&mut worker);
     let counts = |name: &str, labels: &str, number| counts(&address, queue, name, labels, number);
     counts("redeliveries_total", "", 1.0);
     counts("tasks_running", "", 1.0);

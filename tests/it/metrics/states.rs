@@ -1,7 +1,7 @@
 //! Health probes in each worker state.
 
 use super::ANY_PORT;
-use crate::env::watch::{self, becomes, get, served_at};
+use crate::env::watch::{self, get, metrics_address, wait_for_readiness};
 use crate::env::{self, Admin, Gate, Proxy, spawn};
 use rustix::process::Signal;
 
@@ -25,18 +25,18 @@ fn probes_follow_the_connection_and_the_drain() {
     worker.args(["--log-format", "json", "--connect-timeout", "1s"]);
     worker.args(ANY_PORT).arg("--").args(gate.before("true"));
     let mut worker = spawn(worker);
-    let address = served_at(&mut worker);
+    let address = metrics_address(&mut worker);
     let counts = |name: &str, number| watch::counts(&address, queue, name, "", number);
 
-    becomes(&address, 503, "starting, not connected");
+    wait_for_readiness(&address, 503, "starting, not connected");
     worker.message("retrying");
-    becomes(&address, 503, "starting, not connected");
+    wait_for_readiness(&address, 503, "starting, not connected");
     assert_live(&address);
     counts("connected", 0.0);
 
     proxy.restore();
     worker.event("waiting");
-    becomes(&address, 200, "ready");
+    wait_for_readiness(&address, 200, "ready");
     assert_live(&address);
     counts("connected", 1.0);
     counts("reconnects_total", 0.0);
@@ -44,12 +44,12 @@ fn probes_follow_the_connection_and_the_drain() {
     proxy.stall();
     proxy.cut();
     worker.event("disconnected");
-    becomes(&address, 503, "the connection to the broker is lost");
+    wait_for_readiness(&address, 503, "the connection to the broker is lost");
     assert_live(&address);
     counts("connected", 0.0);
     proxy.restore();
     worker.event("reconnected");
-    becomes(&address, 200, "ready");
+    wait_for_readiness(&address, 200, "ready");
     counts("reconnects_total", 1.0);
 
     env::new_task(broker, queue, &["x"]).expect(0);
@@ -59,7 +59,7 @@ fn probes_follow_the_connection_and_the_drain() {
     // The probe reports draining before the broker replies to the consumer's cancellation.
     proxy.stall();
     worker.signal(Signal::TERM);
-    becomes(&address, 503, "draining, 1 running task");
+    wait_for_readiness(&address, 503, "draining, 1 running task");
     assert_live(&address);
     counts("draining", 1.0);
     proxy.restore();

@@ -25,7 +25,7 @@ mod real;
 /// Direct reply-to.
 mod replies;
 
-use crate::env::{Broker, Version, left_out};
+use crate::env::{Broker, Version, report_skipped};
 use broker::DIRECT_REPLY_PREFIX;
 use broker::method::{ChannelId, Request};
 use broker::{Series, Settings};
@@ -80,7 +80,7 @@ impl<'b> Comparison<'b> {
     fn with(broker: &'b Broker, url: &str, set_up: impl FnOnce(&mut Settings)) -> Self {
         let series = series(broker);
         if series.is_none() {
-            left_out(broker.version(), "the model knows 3.10, 4.0 and 4.3");
+            report_skipped(broker.version(), "the model knows 3.10, 4.0 and 4.3");
         }
         let real = series.map(|_| Real::new(broker, url));
         let mut settings = Settings::new(series.unwrap_or(Series::V4_3));

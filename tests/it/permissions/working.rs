@@ -25,7 +25,7 @@ fn working() {
         users.expect_minimal(&inspects, queue, &status);
     } else {
         let why = "everyone may ask whether a queue is there, so --status needs no permission";
-        env::left_out(version, why);
+        env::report_skipped(version, why);
         for enough in inspects.each_missing_one().iter().chain([&inspects]) {
             users.run(enough, queue, &status).expect(0);
         }

@@ -109,9 +109,9 @@ fn a_long_queue_name_is_refused_only_where_a_derived_name_is_needed() {
         url: broker.url.clone(),
         queue: format!("{:x<255}", admin.queue),
     };
-    let asking = env::asking(broker, &job.queue, &["x"]);
+    let send_and_wait = env::send_and_wait(broker, &job.queue, &["x"]);
     job.run(&["--max-tasks", "1", "--", "cat"]).expect(0);
-    asking.ended().expect(0);
+    send_and_wait.ended().expect(0);
     job.run(&["--status"]).expect(0);
     job.run(&["pause"]).expect(78).says("is too long");
     env::new_task(broker, &job.queue, &["--delay", "1s", "x"])

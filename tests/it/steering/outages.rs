@@ -30,7 +30,7 @@ fn an_alarm_is_named_and_workers_keep_acknowledging() {
     let mut worker = crate::env::worker_with(&broker, &job.queue, &[], &gate.before("true"));
     job.await_workers(1);
     job.send(&["--each", "a", "b"]);
-    broker.set_short_of_memory(true);
+    broker.set_memory_alarm(true);
     let cancel = job.start(&["--cancel", "other"]);
     job.run(&["concurrency", "1"])
         .expect(75)
@@ -39,5 +39,5 @@ fn an_alarm_is_named_and_workers_keep_acknowledging() {
     worker.event_of("done", "b");
     admin.wait_for_unsettled(&broker, 0);
     cancel.ended().expect(75).says("low on memory");
-    broker.set_short_of_memory(false);
+    broker.set_memory_alarm(false);
 }

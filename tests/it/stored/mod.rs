@@ -4,7 +4,7 @@
 
 mod cancellations;
 
-use crate::env::{self, Admin, Ended, Scratch, asking, sh, spawn, words, worker_with};
+use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
 use serde_json::{Value, json};
 
@@ -217,7 +217,7 @@ fn a_job_log_is_resumed() {
         "--resume-failed",
         "-k",
     ];
-    let ended = asking(env::shared(), &admin.queue, &arguments)
+    let ended = send_and_wait(env::shared(), &admin.queue, &arguments)
         .ended()
         .expect(0);
     assert_eq!(ended.says("skipped 2").stdout, "bad\nlast\n");

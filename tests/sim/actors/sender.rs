@@ -8,8 +8,8 @@ use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::publisher::core::{Config, Destination, Scope, Size, Upkeep};
-use work_queue::queues::{Care, Declare, QueueType, WorkQueue};
+use work_queue::publisher::core::{Config, DeclaredBy, Destination, Scope, Size};
+use work_queue::queues::{Declare, QueueType, Thoroughness, WorkQueue};
 use work_queue::task::Task;
 
 /// How tasks are submitted to the publisher core.
@@ -38,7 +38,7 @@ pub struct SenderPlan {
     pub rate: Option<u64>,
     pub queue_type: Option<QueueType>,
     pub waits: bool,
-    pub care: Care,
+    pub care: Thoroughness,
     pub planned_tasks: Vec<PlannedTask>,
     /// The pause between two tasks.
     pub pause: Duration,
@@ -244,7 +244,7 @@ impl Sender {
 fn config(plan: &SenderPlan, queue: &str) -> Config {
     Config {
         work: work_queue(queue, plan.queue_type),
-        upkeep: Upkeep::Ours(plan.care),
+        declared_by: DeclaredBy::Publisher(plan.care),
         queue_type: plan.queue_type.unwrap_or(QueueType::Classic),
         window: Size {
             messages: plan.window,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use work_queue::amqp::{Argument, QueueArguments};
 use work_queue::base::Fault;
-use work_queue::queues::{Ask, What};
+use work_queue::queues::{DeclareMode, DeclareRequest};
 
 /// How long a request may take before the connection is dropped.
 pub const RPC_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,11 +35,13 @@ impl SideChannels {
         world: &mut World,
         (wire, channel): (ConnectionId, ChannelId),
         number: u64,
-        ask: Ask,
+        ask: DeclareRequest,
     ) {
         let declare_kind = match &ask.what {
-            What::Look => DeclareKind::Passive,
-            What::Declare(arguments) | What::Make(arguments) => declare_kind(arguments),
+            DeclareMode::Look => DeclareKind::Passive,
+            DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
+                declare_kind(arguments)
+            }
         };
         world.send(wire, channel, Request::Open);
         let declaration = Declaration {

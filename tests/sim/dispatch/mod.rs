@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
-use work_queue::queues::{Care, Destination, QueueType};
+use work_queue::queues::{Destination, QueueType, Thoroughness};
 use work_queue::task::{TaskOptions, Template};
 use work_queue::worker::core::{OnFailure, PrefetchMode};
 
@@ -168,7 +168,7 @@ fn sending(runs: Vec<Duration>, ledger: &mut Ledger) -> SenderPlan {
         rate: None,
         queue_type: Some(QueueType::Classic),
         waits: false,
-        care: Care::Quick,
+        care: Thoroughness::Quick,
         planned_tasks: planned_tasks.collect(),
         pause: Duration::ZERO,
     }

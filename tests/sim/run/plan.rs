@@ -147,7 +147,7 @@ impl Run {
             .iter()
             .flat_map(|sender| &sender.planned_tasks)
         {
-            if planned.task.has_own_id() && self.world.random.chance(share) {
+            if planned.task.has_generated_id() && self.world.random.chance(share) {
                 let is_target = self.world.sabotage != Some(Sabotage::CancelsOthers);
                 if is_target || self.world.random.chance(90) {
                     self.ledger.cancel(planned.key);

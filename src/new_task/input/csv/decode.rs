@@ -1,6 +1,6 @@
 //! Converts the input to UTF-8, according to its byte order mark.
 
-use crate::base::MARK;
+use crate::base::BOM;
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 
 /// Stands in for invalid UTF-16. It is invalid in UTF-8 too, so the parser reports its line.
@@ -11,12 +11,12 @@ pub fn to_utf8(mut input: impl Read + Send + 'static) -> io::Result<Box<dyn Read
     let mut start = Vec::new();
     input
         .by_ref()
-        .take(MARK.len() as u64)
+        .take(BOM.len() as u64)
         .read_to_end(&mut start)?;
     let code_unit: fn([u8; 2]) -> u16 = match start[..] {
         [0xff, 0xfe, ..] => u16::from_le_bytes,
         [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ if start == MARK => return Ok(Box::new(input)),
+        _ if start == BOM => return Ok(Box::new(input)),
         _ => return Ok(Box::new(Cursor::new(start).chain(input))),
     };
     Ok(Box::new(Utf16 {

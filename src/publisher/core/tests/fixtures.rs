@@ -16,7 +16,7 @@ pub(super) fn work_queue(queue_type: Option<QueueType>, declare: Declare) -> Wor
 pub(super) fn config() -> Config {
     Config {
         work: work_queue(None, Declare::Yes),
-        upkeep: Upkeep::Others,
+        declared_by: DeclaredBy::Consumer,
         queue_type: QueueType::Classic,
         window: Size {
             messages: 100,
@@ -31,7 +31,7 @@ pub(super) fn config() -> Config {
 /// The configuration that `new_task` uses.
 pub(super) fn sender() -> Config {
     Config {
-        upkeep: Upkeep::Ours(Care::Quick),
+        declared_by: DeclaredBy::Publisher(Thoroughness::Quick),
         confirm_timeout: Some(Duration::from_secs(30)),
         retry_for: Some(Duration::from_secs(10)),
         ..config()

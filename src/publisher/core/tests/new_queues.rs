@@ -14,7 +14,9 @@ fn waits_only_for_a_newly_declared_queue() {
 
     let mut created = Harness::new(config());
     created.send(1, DELAY_1S);
-    created.handle(Input::Connected { looks: false });
+    created.handle(Input::Connected {
+        checks_queue: false,
+    });
     let steps = created.refused("q.delay.1000", missing("q.delay.1000"));
     let started = created.now;
     let steps = created.respond(steps);
@@ -42,7 +44,9 @@ fn a_delayed_task_waits_for_a_new_work_queue() {
     let mut harness = Harness::new(sender());
     harness.core.prepare(&DELAY_1S);
     harness.run();
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     let steps = harness.refused("q", missing("q"));
     assert_eq!(steps, [declared("q", DeclareKind::Create)]);
     let steps = harness.accepted("q");
@@ -63,7 +67,9 @@ fn a_delayed_task_waits_for_a_new_work_queue() {
 fn interrupted_declaration_counts_as_new() {
     let mut harness = Harness::new(config());
     harness.send(1, DELAY_1S);
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     harness.refused("q.delay.1000", missing("q.delay.1000"));
     let steps = harness.handle(Input::ConnectionLost(lost()));
     let steps = harness.respond(steps);

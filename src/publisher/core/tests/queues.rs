@@ -6,7 +6,9 @@ use super::*;
 fn conflicting_delay_queue_is_replaced() {
     let mut harness = Harness::new(config());
     harness.send(1, DELAY_1S);
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     harness.accepted("q.delay.1000");
     let text = "PRECONDITION_FAILED - inequivalent arg 'x-expires' for queue 'q.delay.1000' in \
                 vhost '/': received none but current is the value '1000' of type 'signedint'";
@@ -33,7 +35,9 @@ fn stalled_delay_queue_is_replaced() {
 fn refused_declaration_fails_only_its_route() {
     let mut harness = Harness::new(config());
     harness.send(1, dead());
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     let text = "ACCESS_REFUSED - access to queue 'q.dead' in vhost '/' refused for user 'u'";
     let steps = harness.refused("q.dead", closed(403, text));
     assert_eq!(steps, [Refused(1, Scope::Destination)]);
@@ -50,7 +54,9 @@ fn refused_declaration_fails_only_its_route() {
 fn unavailable_queue_is_retried() {
     let mut harness = Harness::new(config());
     harness.send(1, dead());
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     for _ in 0..20 {
         harness.refused("q.dead", lost());
         harness.now = harness.until.unwrap();
@@ -129,7 +135,9 @@ fn preparing_a_quorum_queue() -> Harness {
 #[test]
 fn creates_a_missing_quorum_queue() {
     let mut harness = preparing_a_quorum_queue();
-    let steps = harness.handle(Input::Connected { looks: false });
+    let steps = harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     assert_eq!(steps, [declared("q", DeclareKind::Passive)]);
     let steps = harness.refused("q", missing("q"));
     assert_eq!(steps, [declared("q", DeclareKind::Declare)]);
@@ -145,7 +153,7 @@ fn creates_the_work_queue_after_the_first_channel_fails() {
     let mut harness = Harness::new(sender());
     harness.core.prepare(&Destination::Work);
     let steps = harness.run();
-    assert!(harness.looks);
+    assert!(harness.checks_queue);
     let steps = harness.respond(steps);
     assert_eq!(
         steps[1..],
@@ -166,7 +174,9 @@ fn creates_the_work_queue_after_the_first_channel_fails() {
 fn ignores_a_reply_about_a_replaced_queue() {
     let mut harness = Harness::new(config());
     harness.send(1, DELAY_1S);
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     let index = harness.core.routes.position(&DELAY_1S).unwrap();
     assert!(harness.core.routes.lengthen_delay(index, &config()));
     assert_eq!(
@@ -181,7 +191,7 @@ fn delay_queue_request_detects_a_missing_work_queue() {
     let mut harness = Harness::new(sender());
     harness.core.prepare(&DELAY_1S);
     harness.run();
-    harness.handle(Input::Connected { looks: true });
+    harness.handle(Input::Connected { checks_queue: true });
     let steps = harness.refused("q.delay.1000", missing("q"));
     assert_eq!(steps, [declared("q", DeclareKind::Create)]);
 }
@@ -190,7 +200,9 @@ fn delay_queue_request_detects_a_missing_work_queue() {
 #[test]
 fn refused_queue_is_declared_again_for_new_messages() {
     let mut harness = preparing_a_quorum_queue();
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     harness.send(1, Destination::Work);
     let refused = || closed(403, "ACCESS_REFUSED - access to queue 'q' refused");
     harness.refused("q", refused());

@@ -94,7 +94,7 @@ fn returned_message_is_republished_after_redeclaring() {
     let mut harness = Harness::new(config());
     harness.publish(1, dead());
     harness.publish(2, dead());
-    harness.handle(Input::News(PublishNews::Returned {
+    harness.handle(Input::Event(PublishEvent::Returned {
         queue: "q.dead".to_owned(),
         id: Some("2".to_owned()),
         reason: "NO_ROUTE".to_owned(),
@@ -125,7 +125,7 @@ fn return_republishes_all_messages_with_the_same_id() {
         }));
         harness.respond(steps);
     }
-    harness.handle(Input::News(PublishNews::Returned {
+    harness.handle(Input::Event(PublishEvent::Returned {
         queue: "q.dead".to_owned(),
         id: Some("same".to_owned()),
         reason: "NO_ROUTE".to_owned(),
@@ -181,7 +181,7 @@ fn idle_results_routes_are_reused() {
 }
 
 fn returned(queue: &str, number: u64) -> Input<FakePayload> {
-    Input::News(PublishNews::Returned {
+    Input::Event(PublishEvent::Returned {
         queue: queue.to_owned(),
         id: Some(number.to_string()),
         reason: "NO_ROUTE".to_owned(),
@@ -212,7 +212,7 @@ fn withdrawal_reports_whether_the_message_may_have_arrived() {
     assert_eq!(steps[0], Withdrawn(3, Sent::Perhaps));
 
     harness.publish(3, DELAY_1S);
-    harness.handle(Input::News(PublishNews::Blocked(
+    harness.handle(Input::Event(PublishEvent::Blocked(
         "low on memory".to_owned(),
     )));
     assert!(harness.core.is_blocked());
@@ -229,9 +229,9 @@ fn result_counts_as_a_confirm() {
     harness.publish(1, Destination::Work);
     harness.publish(2, Destination::Work);
     harness.publish(3, Destination::Work);
-    assert_eq!(harness.handle(Input::Answered(2)), []);
+    assert_eq!(harness.handle(Input::ResultReceived(2)), []);
     assert_eq!(harness.nack(2), [confirmed(2, "q")]);
-    harness.handle(Input::Answered(1));
+    harness.handle(Input::ResultReceived(1));
     let steps = harness.handle(Input::ConnectionLost(lost()));
     assert_eq!(steps[0], confirmed(1, "q"));
     assert_eq!(

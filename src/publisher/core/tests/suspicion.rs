@@ -200,7 +200,9 @@ fn finds_an_offending_task_for_a_new_queue() {
     for code in [501, 541] {
         let mut harness = Harness::new(config());
         harness.send(1, DELAY_1S);
-        harness.handle(Input::Connected { looks: false });
+        harness.handle(Input::Connected {
+            checks_queue: false,
+        });
         let steps = harness.refused("q.delay.1000", missing("q.delay.1000"));
         harness.respond(steps);
         harness.publish(2, DELAY_1S);
@@ -230,7 +232,7 @@ fn refuses_after_five_ambiguous_failures() {
     let steps = harness.respond(steps);
     assert_eq!(published(&steps), [1]);
     assert_eq!(
-        harness.handle(Input::Answered(1)),
+        harness.handle(Input::ResultReceived(1)),
         [],
         "until it is settled"
     );

@@ -91,14 +91,14 @@ fn blocked_connection_does_not_stall() {
     let mut harness = Harness::new(config());
     harness.publish(1, dead());
     assert_eq!(
-        harness.handle(Input::News(PublishNews::Blocked(
+        harness.handle(Input::Event(PublishEvent::Blocked(
             "low on memory".to_owned()
         ))),
         [Notify("blocked")]
     );
     assert_eq!(harness.publish(2, reply("a")), []);
     assert_eq!(harness.advance_at_most(Duration::from_secs(1000)), []);
-    let steps = harness.handle(Input::News(PublishNews::Unblocked));
+    let steps = harness.handle(Input::Event(PublishEvent::Unblocked));
     assert_eq!(published(&steps), [2]);
     assert_eq!(harness.settle(2, true, Confirm::Ack).len(), 2);
 }
@@ -110,7 +110,7 @@ fn missing_queue_fails_immediately_with_no_declare() {
         ..sender()
     });
     harness.publish(1, Destination::Work);
-    harness.handle(Input::News(PublishNews::Returned {
+    harness.handle(Input::Event(PublishEvent::Returned {
         queue: "q".to_owned(),
         id: Some("1".to_owned()),
         reason: "NO_ROUTE".to_owned(),
@@ -142,7 +142,9 @@ fn confirm_timeout_covers_suspects() {
     harness.publish(1, Destination::Work);
     harness.publish(2, Destination::Work);
     harness.handle(Input::ConnectionLost(connection_closed(541)));
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     let mut history = Vec::new();
     for _ in 0..100 {
         history.extend(harness.refused("q", lost()));

@@ -3,7 +3,7 @@
 use super::*;
 
 fn returned(queue: &str, number: u64) -> Input<FakePayload> {
-    Input::News(PublishNews::Returned {
+    Input::Event(PublishEvent::Returned {
         queue: queue.to_owned(),
         id: Some(number.to_string()),
         reason: "NO_ROUTE".to_owned(),
@@ -50,11 +50,11 @@ fn withdrawn_message_is_not_republished_after_a_stall() {
 fn withdrawal_while_blocked_yields_one_outcome() {
     let mut harness = Harness::new(config());
     harness.publish(1, DELAY_1S);
-    let blocked = PublishNews::Blocked("low on memory".to_owned());
-    harness.handle(Input::News(blocked));
+    let blocked = PublishEvent::Blocked("low on memory".to_owned());
+    harness.handle(Input::Event(blocked));
     let steps = harness.handle(Input::Withdraw(1));
     assert_eq!(steps, [Withdrawn(1, Sent::Perhaps)]);
-    harness.handle(Input::News(PublishNews::Unblocked));
+    harness.handle(Input::Event(PublishEvent::Unblocked));
     harness.publish(2, dead());
     harness.ack(2);
     let steps = harness.advance_at_most(Duration::from_secs(12));
@@ -87,7 +87,9 @@ fn returned_message_can_succeed_on_retry() {
 fn withdrawal_does_not_wait_for_a_new_queue() {
     let mut harness = Harness::new(config());
     harness.send(1, DELAY_1S);
-    harness.handle(Input::Connected { looks: false });
+    harness.handle(Input::Connected {
+        checks_queue: false,
+    });
     let steps = harness.refused("q.delay.1000", missing("q.delay.1000"));
     assert!(published(&harness.respond(steps)).is_empty());
     assert_eq!(harness.handle(Input::Withdraw(1)), [Withdrawn(1, Sent::No)]);

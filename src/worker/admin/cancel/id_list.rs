@@ -1,6 +1,6 @@
 //! Reads task IDs from stdin, as editors and other programs write them.
 
-use crate::base::{Fault, Kind, without_mark};
+use crate::base::{Fault, Kind, strip_bom};
 use std::io::{BufRead, Read as _};
 
 /// Every worker keeps all cancelled IDs in memory; whole batches are cancelled by one ID.
@@ -47,7 +47,7 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         if total_bytes > MAX_TOTAL_BYTES {
             break;
         }
-        let text = std::str::from_utf8(without_mark(&line)?)
+        let text = std::str::from_utf8(strip_bom(&line)?)
             .map_err(|_| format!("line {number} is not UTF-8"))?;
         list.add(text.trim_end_matches(['\r', '\n']));
     }

@@ -19,7 +19,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
         let is_duplicate = duplicates.record(&task);
         if report.is_json() {
             let mut fields = json!({ "id": task.id(), "repeated": is_duplicate });
-            for name in messages::STORY {
+            for name in messages::FAILURE_HEADERS {
                 fields[name.replace('-', "_")] = json!(task.properties.header(name));
             }
             emit(report, "dead_letter", &task, fields);

@@ -27,7 +27,7 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         return letters.close();
     }
     let (_, known) = queue.open(letters.connection())?;
-    if known.is_young {
+    if known.is_newly_declared {
         config.sleep_until(Instant::now() + NEW_QUEUE_SYNC_TIME)?;
     }
     let (outbox, inbox) = Outbox::new();
@@ -43,13 +43,13 @@ pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Re
         let outgoing = Outgoing {
             number: replayed.into(),
             to: Destination::Work,
-            payload: messages::begun_anew(&task, SystemTime::now()),
+            payload: messages::replayed(&task, SystemTime::now()),
         };
         publishing.publish(outgoing, known.queue_type)?;
-        publishing.pass_on();
+        publishing.flush();
         if let Err(fault) = await_confirm(config, &inbox, report) {
             publishing.withdraw(replayed.into());
-            publishing.pass_on();
+            publishing.flush();
             return Err(fault);
         }
         letters.acknowledge(token)?;
@@ -94,5 +94,5 @@ fn await_confirm(
         }
     }
     let text = "the broker has not confirmed a task in time; it stays a dead letter, and may run all the same";
-    Err(Fault::new(Kind::NotTaken, text))
+    Err(Fault::new(Kind::NotAccepted, text))
 }

@@ -24,7 +24,7 @@ impl StatsPoller {
         let Some(management) = config.management.as_ref().filter(|_| is_due) else {
             return Ok(None);
         };
-        let stats = management.ask(&config.queue.name);
+        let stats = management.queue_stats(&config.queue.name);
         match (&stats, self.failed_at) {
             (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
             (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),

@@ -26,7 +26,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     let mut observer = Observer::new(config);
     let mut history = History::default();
     let mut is_first = true;
-    let alert = report.stands_out();
+    let alert = report.highlight_style();
     repeat(config, refresh, || {
         let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
         history.update(&snapshot, Instant::now());

@@ -162,7 +162,7 @@ fn a_draining_worker_starts_no_task_if_the_command_cannot_run() {
     let mut script = prefetching_worker(settings());
     assert_eq!(script.deliver(&task("next")), [""; 0]);
     script.on(Input::Signal);
-    let why = CannotRun::Ever(Fault::new(Kind::SetUp, "it cannot be run"));
+    let why = CannotRun::Ever(Fault::new(Kind::Config, "it cannot be run"));
     let actions = script.on(Input::NotStarted(0, why));
     assert!(
         !actions.contains(&"start next in 0".to_owned()),

@@ -88,7 +88,7 @@ fn a_task_is_requeued_if_stdout_closes_before_its_result_is_sent() {
     let mut script = Script::new(settings());
     script.deliver(&task_with_reply_to("x"));
     finish_with_result(&mut script);
-    let gone = Fault::new(Kind::ReaderGone, "gone");
+    let gone = Fault::new(Kind::StdoutClosed, "gone");
     script.on(Input::OutputLost(gone.clone()));
     assert_eq!(
         script.publish_outcome(1, PublishOutcome::Undecided(gone)),

@@ -192,7 +192,7 @@ fn draining_releases_a_task_whose_command_could_not_start() {
 fn a_missing_command_stops_the_worker_and_releases_its_task() {
     let mut script = Script::new(settings());
     script.deliver(&task("x"));
-    let why = CannotRun::Ever(Fault::new(Kind::SetUp, "gone"));
+    let why = CannotRun::Ever(Fault::new(Kind::Config, "gone"));
     let gone = script.on(Input::NotStarted(0, why));
     assert_eq!(gone, ["draining 1", "cancel", "publish 1 x to work"]);
     assert!(script.on(Input::ConsumerStopped).is_empty());
@@ -201,7 +201,7 @@ fn a_missing_command_stops_the_worker_and_releases_its_task() {
 }
 
 fn output_lost() -> Input {
-    Input::OutputLost(Fault::new(Kind::ReaderGone, "gone"))
+    Input::OutputLost(Fault::new(Kind::StdoutClosed, "gone"))
 }
 
 #[test]

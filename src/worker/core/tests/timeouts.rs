@@ -29,7 +29,7 @@ fn repeatedly_withdrawn_copies_can_still_be_confirmed() {
 fn a_missing_program_is_retried_for_five_seconds() {
     let mut script = Script::new(settings());
     script.deliver(&task("a"));
-    let missing = || Input::NotStarted(0, CannotRun::Missing(Fault::new(Kind::SetUp, "gone")));
+    let missing = || Input::NotStarted(0, CannotRun::Missing(Fault::new(Kind::Config, "gone")));
     for attempt in 0..50 {
         assert_eq!(
             script.on(missing()).len(),

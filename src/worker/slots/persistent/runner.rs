@@ -210,7 +210,7 @@ impl Runner<'_> {
             "COMMAND writes more than one line for a task; earlier results of this process ({replies}) are \
              suspect and may belong to other tasks; log to stderr, or use --json-lines"
         );
-        Fault::new(Kind::SetUp, text)
+        Fault::new(Kind::Config, text)
     }
 
     /// Describes a failing exit that came after the last reply was accepted.
@@ -230,7 +230,7 @@ impl Runner<'_> {
     fn warn(&mut self, fault: &Fault) {
         self.slot.outbox().warn_always(fault.to_string());
         if fault.kind != Kind::Other {
-            self.deferred_fault = Some(Fault::new(Kind::NotTaken, fault.to_string()));
+            self.deferred_fault = Some(Fault::new(Kind::NotAccepted, fault.to_string()));
         }
     }
 
@@ -258,7 +258,7 @@ impl Runner<'_> {
                 "COMMAND was killed because it still ran {limit} after the end of its input; raise \
                  --kill-after if it needs longer to save its work"
             );
-            Err(Fault::new(Kind::NotTaken, text))
+            Err(Fault::new(Kind::NotAccepted, text))
         } else if exit.status == ExitStatus::Exit(0) {
             Ok(())
         } else {
@@ -268,7 +268,7 @@ impl Runner<'_> {
 }
 
 fn broken_protocol() -> CannotRun {
-    CannotRun::Ever(Fault::new(Kind::SetUp, BROKEN_PROTOCOL))
+    CannotRun::Ever(Fault::new(Kind::Config, BROKEN_PROTOCOL))
 }
 
 /// Turns a reply into the task's output and status.

@@ -98,14 +98,14 @@ impl<'b> Real<'b> {
                 self.broker.ctl(&["-q", "start_app"]);
                 self.broker.ctl(&["-q", "await_startup"]);
             }
-            Fault::Alarm => self.set_short_of_memory(true),
-            Fault::AlarmOver => self.set_short_of_memory(false),
+            Fault::Alarm => self.set_memory_alarm(true),
+            Fault::AlarmOver => self.set_memory_alarm(false),
         }
     }
 
     /// Raises or clears the memory alarm, and waits until the broker reports the change.
-    fn set_short_of_memory(&self, is_short: bool) {
-        self.broker.set_short_of_memory(is_short);
+    fn set_memory_alarm(&self, is_short: bool) {
+        self.broker.set_memory_alarm(is_short);
         wait_for("the alarm to begin or end", || {
             let alarms = self.broker.ctl(&["eval", "rabbit_alarm:get_alarms()."]);
             ((alarms.trim() != "[]") == is_short).then_some(())

@@ -26,8 +26,11 @@ impl Publishing {
                     self.wake_for_requests(world);
                     return std::mem::take(&mut self.outputs);
                 }
-                Action::Connect { pause, look_for } => {
-                    self.queue_to_check = look_for;
+                Action::Connect {
+                    pause,
+                    expected_queue,
+                } => {
+                    self.queue_to_check = expected_queue;
                     let jitter = world.random.between(Duration::from_micros(1), pause / 2);
                     world.connect(self.port, pause + jitter, self.rate);
                 }
@@ -39,7 +42,10 @@ impl Publishing {
                     self.side.clear();
                 }
                 Action::OpenChannel => connection.open(world, self.results),
-                Action::Ask { number, ask } => {
+                Action::Request {
+                    number,
+                    request: ask,
+                } => {
                     if let Some(wire) = connection.wire {
                         connection.channels += 1;
                         self.side
@@ -49,7 +55,7 @@ impl Publishing {
                 Action::Declare { queue, arguments } => {
                     connection.declare(world, queue, declare_kind(&arguments));
                 }
-                Action::Learnt(_) => {}
+                Action::QueueTypeDetected(_) => {}
                 Action::Publish { queue, payload, .. } => {
                     let task = Rc::clone(&payload.0);
                     connection.publish(world, queue, task);
@@ -73,7 +79,7 @@ impl Publishing {
                 Action::PublishOutcome(core::PublishOutcome::Withdrawn { number, sent }) => {
                     self.outputs.push(Output::Withdrawn { number, sent });
                 }
-                Action::Tell(notice) => trace_notice(world, self.port, &notice),
+                Action::Notify(notice) => trace_notice(world, self.port, &notice),
                 Action::GiveUp(fault) => self.outputs.push(Output::GaveUp(fault)),
             }
         }

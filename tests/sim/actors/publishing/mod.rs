@@ -11,7 +11,7 @@ use crate::world::{ActorEvent, InFlight, Port, Wakes, World};
 use connection::Connection;
 use std::rc::Rc;
 use std::time::Duration;
-use work_queue::amqp::{Confirm, PublishNews};
+use work_queue::amqp::{Confirm, PublishEvent};
 use work_queue::base::{Fault, Kind};
 use work_queue::publisher::core::{Config, Core, Destination, Input, Message, Scope, Sent};
 use work_queue::task::Task;
@@ -93,7 +93,8 @@ impl Publishing {
     }
 
     pub fn answered(&mut self, world: &World, number: u64) {
-        self.core.handle(Input::Answered(number), world.instant());
+        self.core
+            .handle(Input::ResultReceived(number), world.instant());
     }
 
     /// Closes the connection when the process exits.
@@ -115,9 +116,9 @@ impl Publishing {
                 };
                 let queue_to_check = std::mem::take(&mut self.queue_to_check);
                 self.connection.queue_to_check = queue_to_check.filter(|_| world.random.chance(50));
-                let looks = self.connection.queue_to_check.is_some();
+                let checks_queue = self.connection.queue_to_check.is_some();
                 self.core
-                    .handle(Input::Connected { looks }, world.instant());
+                    .handle(Input::Connected { checks_queue }, world.instant());
             }
             ActorEvent::CannotConnect => {
                 self.connection.tries += 1;
@@ -205,15 +206,21 @@ impl Publishing {
             Reply::Blocked => {
                 let why = "low on memory".to_owned();
                 self.core
-                    .handle(Input::News(PublishNews::Blocked(why)), now);
+                    .handle(Input::Event(PublishEvent::Blocked(why)), now);
             }
             Reply::Unblocked if world.sabotage == Some(Sabotage::IgnoresUnblocked) => {}
-            Reply::Unblocked => self.core.handle(Input::News(PublishNews::Unblocked), now),
+            Reply::Unblocked => self.core.handle(Input::Event(PublishEvent::Unblocked), now),
             Reply::ConnectionClosed { .. } => self.lost(world, Some(&reply)),
             reply => {
                 let answered = self.side.on_reply(world, (wire, channel), &reply);
                 if let Some((number, answer)) = answered {
-                    self.core.handle(Input::Answer { number, answer }, now);
+                    self.core.handle(
+                        Input::Reply {
+                            number,
+                            result: answer,
+                        },
+                        now,
+                    );
                 }
             }
         }
@@ -234,10 +241,10 @@ impl Publishing {
                 tag,
                 multiple,
                 confirm,
-            } => Input::News(PublishNews::Settled {
+            } => Input::Event(PublishEvent::Settled {
                 tag,
                 multiple: multiple && world.sabotage != Some(Sabotage::IgnoresMultiple),
-                verdict: match confirm {
+                confirm: match confirm {
                     ConfirmKind::Ack => Confirm::Ack,
                     ConfirmKind::Nack if world.sabotage == Some(Sabotage::TreatsNackAsAck) => {
                         Confirm::Ack
@@ -248,7 +255,7 @@ impl Publishing {
             Reply::Returned { .. } if world.sabotage == Some(Sabotage::IgnoresReturns) => {
                 return None;
             }
-            Reply::Returned { to, task, text, .. } => Input::News(PublishNews::Returned {
+            Reply::Returned { to, task, text, .. } => Input::Event(PublishEvent::Returned {
                 queue: to,
                 id: task.properties.id().map(str::to_owned),
                 reason: text.to_owned(),

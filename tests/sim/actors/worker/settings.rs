@@ -6,7 +6,7 @@ use super::WorkerPlan;
 use std::num::NonZeroU16;
 use std::time::Duration;
 use work_queue::amqp::Prefetch;
-use work_queue::publisher::core::{Config, Size, Upkeep};
+use work_queue::publisher::core::{Config, DeclaredBy, Size};
 use work_queue::queues::{QueueType, ReplyPolicy};
 use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
 
@@ -47,7 +47,7 @@ pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
 pub fn config(plan: &WorkerPlan, queue: &str) -> Config {
     Config {
         work: work_queue(queue, plan.queue_type),
-        upkeep: Upkeep::Others,
+        declared_by: DeclaredBy::Consumer,
         queue_type: plan.queue_type.unwrap_or(QueueType::Classic),
         window: Size {
             messages: 100,
