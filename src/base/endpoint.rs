@@ -116,6 +116,11 @@ impl Endpoint {
             .map(Query::parse)
             .transpose()?
             .unwrap_or_default();
+        if query.expects_tls && scheme != Scheme::Tls {
+            return Err(invalid_url(
+                "`verify` is for TLS, but amqp:// is not encrypted; write amqps://",
+            ));
+        }
         Ok(Self {
             scheme,
             auth_mechanism: query.auth_mechanism.unwrap_or(AuthMechanism::Password),

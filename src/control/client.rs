@@ -121,8 +121,8 @@ impl Client {
         if self.alarm.is_none() && check_name(&names::exchange(&queue)).is_ok() {
             let connection = self.connection()?;
             match broadcast.run(connection) {
-                Ok(Ending::Finished) => {}
-                Ok(Ending::Alarm(reason)) => {
+                Ok(BroadcastOutcome::Finished) => {}
+                Ok(BroadcastOutcome::Alarm(reason)) => {
                     self.connection = None;
                     self.alarm = Some((reason, Instant::now()));
                 }
@@ -167,7 +167,7 @@ impl Drop for Client {
     }
 }
 
-enum Ending {
+enum BroadcastOutcome {
     Finished,
     Alarm(String),
 }
@@ -208,7 +208,7 @@ struct Broadcast<'a> {
 }
 
 impl Broadcast<'_> {
-    fn run(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
+    fn run(&mut self, connection: &mut Connection) -> Result<BroadcastOutcome, Fault> {
         loop {
             match self.run_on_new_channel(connection) {
                 // No worker has declared the exchange yet.
@@ -217,14 +217,17 @@ impl Broadcast<'_> {
             }
             self.headcount.set_routed(false);
             if self.silent() == 0 || self.has_timed_out() {
-                return Ok(Ending::Finished);
+                return Ok(BroadcastOutcome::Finished);
             }
             let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
             self.headcount.update(connection, self.queue)?;
         }
     }
 
-    fn run_on_new_channel(&mut self, connection: &mut Connection) -> Result<Ending, Fault> {
+    fn run_on_new_channel(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<BroadcastOutcome, Fault> {
         let channel = connection.channel()?;
         let mut options = ConsumeOptions::new(Prefetch::Unlimited);
         options.ack_mode = AckMode::Automatic;
@@ -234,7 +237,7 @@ impl Broadcast<'_> {
         loop {
             self.publish(&channel)?;
             if let Some(ending) = self.collect(&mut confirms)? {
-                if matches!(ending, Ending::Alarm(_)) {
+                if matches!(ending, BroadcastOutcome::Alarm(_)) {
                     self.headcount.set_routed(false);
                     // A blocked connection can neither cancel its consumer nor close its channel.
                     connection.abort();
@@ -243,7 +246,7 @@ impl Broadcast<'_> {
             }
             self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
-                return Ok(Ending::Finished);
+                return Ok(BroadcastOutcome::Finished);
             }
         }
     }
@@ -276,7 +279,7 @@ impl Broadcast<'_> {
     }
 
     /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
-    fn collect(&mut self, confirms: &mut Confirms<'_>) -> Result<Option<Ending>, Fault> {
+    fn collect(&mut self, confirms: &mut Confirms<'_>) -> Result<Option<BroadcastOutcome>, Fault> {
         self.headcount.set_routed(true);
         let mut is_confirmed = false;
         let mut deadline = Instant::now() + PUBLISH_TIMEOUT;
@@ -299,7 +302,7 @@ impl Broadcast<'_> {
                     deadline = Instant::now() + REPEAT_INTERVAL;
                 }
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
-                    return Ok(Some(Ending::Alarm(reason)));
+                    return Ok(Some(BroadcastOutcome::Alarm(reason)));
                 }
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
                     self.headcount.set_routed(false)
@@ -313,7 +316,7 @@ impl Broadcast<'_> {
                 }
             }
         }
-        Ok(Some(Ending::Finished))
+        Ok(Some(BroadcastOutcome::Finished))
     }
 
     fn count_reply(&mut self, worker: &WorkerStatus) {

@@ -201,7 +201,7 @@ impl<'a> Reporter<'a> {
 
     /// Explains why no result is arriving.
     pub fn stall(&self, stall: Stall) {
-        const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker --empty), and \
+        const CONSEQUENCE: &str = "they have expired (--ttl) or were purged (worker purge), and \
                                    only Ctrl+C or --wait-timeout ends this wait";
         let name = &self.config.queue.name;
         match stall {

@@ -58,11 +58,11 @@ impl Destination {
                     }
                 }
                 // The queue has arguments that someone else chose: use it unchanged.
-                request(DeclareRequest::new(&name, DeclareMode::Look))?;
+                request(DeclareRequest::new(&name, DeclareMode::Passive))?;
                 Ok(KnownQueue::unverified())
             }
             (Self::Results(_) | Self::Reply(_), _) | (_, Declare::No) => {
-                request(DeclareRequest::new(&name, DeclareMode::Look))?;
+                request(DeclareRequest::new(&name, DeclareMode::Passive))?;
                 Ok(KnownQueue::unverified())
             }
         }

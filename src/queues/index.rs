@@ -165,7 +165,7 @@ impl IndexWriter {
     fn missing_delay<'a>(&self, request: &'a DeclareRequest, fault: &Fault) -> Option<&'a str> {
         let suffix = request.queue.strip_prefix(self.work.name.as_str())?;
         let is_missing =
-            request.what == DeclareMode::Look && is_missing(fault.reply()?, &request.queue);
+            request.what == DeclareMode::Passive && is_missing(fault.reply()?, &request.queue);
         suffix.strip_prefix(".delay.").filter(|_| is_missing)
     }
 

@@ -25,7 +25,7 @@ pub struct DeclareRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeclareMode {
     /// A passive declare, which checks that the queue exists.
-    Look,
+    Passive,
     /// A declare with these arguments.
     Declare(QueueArguments),
     /// A declare of a missing queue, which completes only when the queue is on disk.
@@ -78,7 +78,7 @@ impl DeclareRequest {
         version: BrokerVersion,
     ) -> (Result<(), Fault>, Option<Channel>) {
         let requested = match &self.what {
-            DeclareMode::Look => channel.inspect(&self.queue),
+            DeclareMode::Passive => channel.inspect(&self.queue),
             DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
                 channel.declare(&self.queue, arguments)
             }
@@ -111,7 +111,7 @@ pub(super) fn refusal(
 
 /// Whether the queue is missing.
 pub(super) fn is_new(request: &mut Requester<'_>, queue: &str) -> Result<bool, Stop> {
-    match refusal(request, queue, DeclareMode::Look)? {
+    match refusal(request, queue, DeclareMode::Passive)? {
         None => Ok(false),
         Some(fault) if reports_missing(&fault, queue) => Ok(true),
         Some(fault) => Err(Stop::Refused(fault)),

@@ -133,7 +133,7 @@ impl WorkQueue {
             return Err(Stop::Refused(fault));
         }
         // The queue has further arguments, such as a delivery limit: use it unchanged.
-        request(DeclareRequest::new(name, DeclareMode::Look))?;
+        request(DeclareRequest::new(name, DeclareMode::Passive))?;
         Ok(KnownQueue {
             has_unknown_arguments: true,
             ..adopted

@@ -90,3 +90,24 @@ fn a_worker_stopped_during_an_alarm_says_which_done_tasks_run_again() {
     let requeued = admin.unsettled(&broker);
     worker.says(&format!("{requeued} of 4 done will run again"));
 }
+
+#[test]
+fn cancelling_part_of_a_body_names_the_task_that_keeps_running() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "partial-body");
+    let gate = Gate::new();
+    let mut worker = worker_with(broker, &admin.queue, &[], &gate.before("true"));
+    env::new_task(
+        broker,
+        &admin.queue,
+        &["--id", "row-1", r#"{"file":"a.mov"}"#],
+    )
+    .expect(0);
+    worker.event("received");
+    let mut cancel = env::on("worker", &broker.url, &admin.queue);
+    cancel.args(["cancel", "--body", "a.mov"]);
+    spawn(cancel)
+        .ended()
+        .expect(0)
+        .says("is still running, and has the ID row-1");
+}

@@ -11,15 +11,15 @@ use std::time::Duration;
 /// The connection options that both the command line and a URL can set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UrlOptions {
-    /// `--heartbeat` or `heartbeat`.
+    /// The heartbeat interval, from `--heartbeat` or the URL parameter `heartbeat`.
     pub heartbeat: Option<Duration>,
-    /// `--connect-timeout` or `connection_timeout`.
+    /// The timeout for connecting, from `--connect-timeout` or the URL parameter `connection_timeout`.
     pub connect_timeout: Option<Duration>,
-    /// `--cacert` or `cacertfile`.
+    /// The trusted CA certificates, from `--cacert` or the URL parameter `cacertfile`.
     pub cacert: Option<PathBuf>,
-    /// `--cert` or `certfile`.
+    /// The client certificate, from `--cert` or the URL parameter `certfile`.
     pub cert: Option<PathBuf>,
-    /// `--key` or `keyfile`.
+    /// The client certificate's key, from `--key` or the URL parameter `keyfile`.
     pub key: Option<PathBuf>,
 }
 
@@ -88,6 +88,8 @@ fn fill<T: PartialEq>(
 pub(super) struct Query {
     pub(super) auth_mechanism: Option<AuthMechanism>,
     pub(super) server_name: Option<String>,
+    /// The query asks to verify the broker's certificate.
+    pub(super) expects_tls: bool,
     pub(super) options: UrlOptions,
 }
 
@@ -102,7 +104,7 @@ impl Query {
             ));
         }
         let mut query = Self::default();
-        for parameter in text.split('&') {
+        for parameter in text.split_terminator('&') {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             query.set(&name.to_ascii_lowercase(), &decode(value, "query")?)?;
         }
@@ -133,7 +135,7 @@ impl Query {
             "certfile" => self.options.cert = Some(value.into()),
             "keyfile" => self.options.key = Some(value.into()),
             "server_name_indication" if value != "disable" => self.server_name = Some(value.into()),
-            "verify" if value == "verify_peer" => {}
+            "verify" if value == "verify_peer" => self.expects_tls = true,
             "verify" | "server_name_indication" => {
                 return Err(invalid_url(&format!(
                     "the broker's certificate is always verified; remove `{name}`, and name the \

@@ -230,3 +230,9 @@ fn explicit_options_override_urls_which_must_otherwise_agree() {
     };
     assert_eq!(explicit.or_from_urls(&nodes).unwrap(), expected);
 }
+
+#[test]
+fn verification_without_tls_is_refused() {
+    assert!(parse_error("amqp://h?verify=verify_peer").contains("not encrypted"));
+    assert!(Endpoint::parse("amqps://h?verify=verify_peer&").is_ok());
+}

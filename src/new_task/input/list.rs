@@ -197,7 +197,7 @@ fn line_reader(input: impl Read + Send + 'static, separator: u8) -> Reader {
     Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
 }
 
-/// Reading the header may block, so it is deferred to the first chunk.
+/// Creates a reader of CSV rows. Reading the header may block, so it waits for the first chunk.
 fn csv_reader(file: File, options: CsvOptions) -> Reader {
     let opened = iter::once_with(move || CsvReader::open(file, options));
     Box::new(opened.flat_map(|opened| -> Reader {

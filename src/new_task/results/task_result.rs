@@ -17,7 +17,7 @@ pub struct TaskResult {
     pub stdout: Vec<u8>,
     /// The tail of the command's stderr.
     pub stderr: String,
-    /// `done`, `dead-lettered` or `dropped`.
+    /// How the task ended: `done`, `dead-lettered`, `dropped` or `cancelled`.
     pub outcome: String,
     /// The command's exit code, if it exited normally.
     pub exit_code: Option<u8>,

@@ -153,7 +153,7 @@ impl Harness {
                 Action::Request { number, request } => {
                     self.requests.push((number, request.queue.clone()));
                     let form = match request.what {
-                        DeclareMode::Look => DeclareKind::Passive,
+                        DeclareMode::Passive => DeclareKind::Passive,
                         DeclareMode::Declare(_) => DeclareKind::Declare,
                         DeclareMode::Make(_) => DeclareKind::Create,
                     };

@@ -41,7 +41,7 @@ fn request(
         Thoroughness::Thorough,
         &mut |request| {
             requested.push(match request.what {
-                DeclareMode::Look => "look",
+                DeclareMode::Passive => "look",
                 DeclareMode::Declare(_) => "declare",
                 DeclareMode::Make(_) => "make",
             });

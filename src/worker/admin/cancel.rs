@@ -81,6 +81,10 @@ pub(super) fn run(
         report.note("no IDs were given, so nothing was cancelled");
         return Ok(());
     }
+    let bodies = match &tasks {
+        Cancelled::Bodies(bodies) => bodies.clone(),
+        _ => Vec::new(),
+    };
     let survey = record(config, &Change::Cancel(tasks), report)?;
     report.json_event("cancel", || fields);
     report.flush();
@@ -88,11 +92,33 @@ pub(super) fn run(
         "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",
         config.queue.name
     ));
-    let terminated = survey.map_or(0, |survey| report_replies(&survey, syntax, report));
+    let terminated = survey
+        .as_ref()
+        .map_or(0, |survey| report_replies(survey, syntax, report));
+    if let Some(survey) = survey.filter(|_| terminated == 0) {
+        suggest_partial_matches(&survey, &bodies, report);
+    }
     if needs_hint && terminated == 0 {
         report.note("this matches task IDs only; to match a body, use `worker cancel --body TEXT`");
     }
     Ok(())
+}
+
+/// Names running tasks that only contain one of `bodies`, as a CSV row contains a file name.
+fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report) {
+    const MAX_SUGGESTIONS: usize = 3;
+    let running = survey.workers().flat_map(|worker| &worker.tasks);
+    let similar = running.filter(|task| {
+        let contains = |text: &Vec<u8>| memchr::memmem::find(task.body.as_bytes(), text).is_some();
+        !task.cancelled && !task.id.is_empty() && bodies.iter().any(contains)
+    });
+    for task in similar.take(MAX_SUGGESTIONS) {
+        report.warn(&format!(
+            "--body matches only a whole body; `{}` is still running, and has the ID {}",
+            task::line(task.body.as_bytes()),
+            escape(task.id.as_bytes())
+        ));
+    }
 }
 
 /// The IDs among `arguments`, and those on stdin if one argument is `-`.

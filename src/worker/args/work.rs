@@ -13,7 +13,7 @@ use crate::worker::host::{HostLimits, MinMemory, concurrency, max_load, min_memo
 use crate::worker::slots::TaskCommand;
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
-use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
+use std::num::{NonZeroU16, NonZeroU64};
 use std::time::Duration;
 
 #[derive(Args, Debug)]
@@ -231,7 +231,7 @@ fn prefetch(text: &str) -> Result<PrefetchOption, String> {
 fn start_interval(text: &str) -> Result<Duration, String> {
     const FORMAT: &str = "write it as `5/s`, `100/m`, `1000/h` or `3/10s`";
     let (count, period) = text.split_once('/').ok_or(FORMAT)?;
-    let count: NonZeroU32 = count.trim().parse().map_err(|_| FORMAT)?;
+    let count: f64 = count.trim().parse().map_err(|_| FORMAT)?;
     let period = match period.trim() {
         // `M` would mean a month.
         unit if unit.ends_with('M') || !unit.ends_with(char::is_alphabetic) => {
@@ -240,7 +240,8 @@ fn start_interval(text: &str) -> Result<Duration, String> {
         unit if unit.starts_with(char::is_alphabetic) => duration(&format!("1{unit}")),
         period => duration(period),
     };
-    let interval = period.map_err(|_| FORMAT)? / count.get();
+    let seconds = period.map_err(|_| FORMAT)?.as_secs_f64() / count;
+    let interval = Duration::try_from_secs_f64(seconds).unwrap_or_default();
     let range = Duration::from_micros(100)..=Duration::from_secs(24 * 60 * 60);
     if !range.contains(&interval) {
         return Err("it must be between 1/d and 10000/s".to_owned());
@@ -256,6 +257,7 @@ mod tests {
     fn rates_are_parsed_into_intervals() {
         for (rate, milliseconds) in [
             ("5/s", 200),
+            ("2.5/s", 400),
             ("100/m", 600),
             ("100 / min", 600),
             ("1000/h", 3600),
@@ -268,7 +270,7 @@ mod tests {
             );
         }
         for rate in [
-            "", "5", "5/", "0/s", "-1/s", "1.5/s", "5/0s", "5/x", "100/M", "5/2", "10001/s", "1/2d",
+            "", "5", "5/", "0/s", "-1/s", "NaN/s", "5/0s", "5/x", "100/M", "5/2", "10001/s", "1/2d",
         ] {
             assert!(start_interval(rate).is_err(), "{rate}");
         }

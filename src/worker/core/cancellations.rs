@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::amqp::Properties;
 
-    /// The UUID v7 example of RFC 9562, and the second in it.
+    /// The UUID v7 example of RFC 9562, and its timestamp in seconds.
     const ID: &str = "017f22e2-79b0-7cc3-98c4-dc0c0c07398f";
     const CREATED: u64 = 1_645_557_742;
 

@@ -165,9 +165,9 @@ pub enum StopReason {
     /// A second signal or `--grace` terminated running commands.
     Interrupted,
     MaxTasks,
-    /// `--exit-when-empty`.
+    /// The queue is empty (`--exit-when-empty`).
     Empty,
-    /// `--idle-timeout`.
+    /// No task arrived within `--idle-timeout`.
     Idle,
     Failed,
 }

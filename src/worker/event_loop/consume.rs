@@ -17,7 +17,7 @@ use std::time::Duration;
 const MAX_DELIVERY_BATCH: usize = 1000;
 
 impl EventLoop<'_> {
-    /// Works over one connection after another.
+    /// Consumes tasks until the worker exits, reconnecting after each lost connection.
     pub(super) fn run_connections(&mut self) -> Exit {
         loop {
             let mut connection = match self.connect() {

@@ -3,8 +3,8 @@
 use super::duties::Duty;
 use super::effect::{Effect, Outcome, PendingReply};
 use super::follower::{is_deleted, is_permanent};
-use super::listener::Order;
-use super::notice::{Notice, ReplyAddress, StreamNews};
+use super::listener::ListenerRequest;
+use super::notice::{Notice, ReplyAddress, StreamEvent};
 use super::receipts::Receipts;
 use super::responder::Job;
 use super::scarcity::{self, Scarcity};
@@ -130,9 +130,9 @@ impl Fleet {
     pub fn handle(&mut self, notice: Notice) {
         match notice {
             Notice::Request { request, reply_to } => self.handle_request(request, reply_to),
-            Notice::Stream { generation, news } => {
+            Notice::Stream { generation, event } => {
                 if generation == self.threads.generation() {
-                    self.handle_stream(news);
+                    self.handle_stream(event);
                 }
             }
             Notice::Failed(fault) => self.check_limit(&fault),
@@ -226,19 +226,19 @@ impl Fleet {
         }
     }
 
-    fn handle_stream(&mut self, news: StreamNews) {
-        match news {
-            StreamNews::Absent => {
+    fn handle_stream(&mut self, event: StreamEvent) {
+        match event {
+            StreamEvent::Absent => {
                 self.set_pause(None);
                 self.set_stream(StreamState::Absent);
             }
-            StreamNews::Exists | StreamNews::Unknown if self.stream.is_known_to_exist() => {}
-            StreamNews::Unknown => self.set_stream(StreamState::Absent),
-            StreamNews::Exists if self.threads.has_follower() => {
+            StreamEvent::Exists | StreamEvent::Unknown if self.stream.is_known_to_exist() => {}
+            StreamEvent::Unknown => self.set_stream(StreamState::Absent),
+            StreamEvent::Exists if self.threads.has_follower() => {
                 self.set_stream(StreamState::reading(Instant::now()));
             }
-            StreamNews::Exists => self.restart_stream(StreamState::reading(Instant::now())),
-            StreamNews::Record(record) => {
+            StreamEvent::Exists => self.restart_stream(StreamState::reading(Instant::now())),
+            StreamEvent::Record(record) => {
                 let at = record.at;
                 let outcome = match record.change {
                     Change::Cancel(_) if !self.config.obeys_cancellations => Outcome::Ignored,
@@ -251,13 +251,13 @@ impl Fleet {
                 };
                 self.receipts.add_record(record.id, outcome);
             }
-            StreamNews::UpToDate(pause) => {
+            StreamEvent::UpToDate(pause) => {
                 self.has_warned = false;
                 self.set_pause(pause);
                 self.set_stream(StreamState::UpToDate);
                 self.answer_refreshes();
             }
-            StreamNews::Unreadable(fault) => self.handle_unreadable(&fault),
+            StreamEvent::Unreadable(fault) => self.handle_unreadable(&fault),
         }
     }
 
@@ -338,7 +338,7 @@ impl Fleet {
         self.threads.publish(Job::Disconnect);
         self.adapt_to(resource);
         if resource != Resource::Connections {
-            self.threads.order(Order::DeleteQueues);
+            self.threads.order(ListenerRequest::DeleteQueues);
         }
         true
     }

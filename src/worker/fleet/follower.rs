@@ -1,6 +1,6 @@
 //! The thread that reads the stream of cancellations and pauses.
 
-use super::notice::{Notice, Notify, StreamNews};
+use super::notice::{Notice, Notify, StreamEvent};
 use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{
@@ -87,7 +87,7 @@ impl Follower {
                 Err(_) => self.backoff.step(),
             };
             if let Err(fault) = result {
-                self.report(StreamNews::Unreadable(fault));
+                self.report(StreamEvent::Unreadable(fault));
             }
             if self.stop.recv_timeout(jittered(wait)) != Err(RecvTimeoutError::Timeout) {
                 return;
@@ -118,7 +118,7 @@ impl Follower {
         })?;
         self.backoff.reset();
         loop {
-            self.report(StreamNews::UpToDate(pause.clone()));
+            self.report(StreamEvent::UpToDate(pause.clone()));
             match reader.next(&self.stop)? {
                 Some(record) => self.forward(record, &mut pause),
                 None => return Ok(()),
@@ -129,27 +129,27 @@ impl Follower {
     /// Reports the stored records once.
     fn poll(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         if !stream::exists(&connection.channel()?, &self.queue)? {
-            self.report(StreamNews::Absent);
+            self.report(StreamEvent::Absent);
             return Ok(());
         }
-        self.report(StreamNews::Exists);
+        self.report(StreamEvent::Exists);
         let channel = connection.channel()?;
         let mut pause = None;
         Reader::replay(connection, &channel, &self.queue, |record| {
             self.forward(record, &mut pause);
         })?;
         self.backoff.reset();
-        self.report(StreamNews::UpToDate(pause));
+        self.report(StreamEvent::UpToDate(pause));
         Ok(())
     }
 
     fn forward(&self, record: Record, pause: &mut Option<Pause>) {
         record.update(pause);
-        self.report(StreamNews::Record(record));
+        self.report(StreamEvent::Record(record));
     }
 
-    fn report(&self, news: StreamNews) {
+    fn report(&self, event: StreamEvent) {
         let generation = self.generation;
-        (self.notify)(Notice::Stream { generation, news });
+        (self.notify)(Notice::Stream { generation, event });
     }
 }

@@ -4,7 +4,7 @@
 //! cannot block that connection. In a cluster with a frozen node any call here may take minutes.
 
 use super::duties::{Duty, Schedule};
-use super::notice::{Notice, Notify, ReplyAddress, StreamNews};
+use super::notice::{Notice, Notify, ReplyAddress, StreamEvent};
 use super::topology::Topology;
 use crate::amqp::connector::Connector;
 use crate::amqp::{
@@ -29,13 +29,13 @@ const JOIN_DELAY: Duration = Duration::from_millis(100);
 const REMEMBERED_REQUESTS: usize = 64;
 
 /// An instruction to the listener thread.
-pub enum Order {
+pub enum ListenerRequest {
     /// Use this handle to the worker's new connection.
     Connection {
         connection: Box<Connection>,
         queue_type: Option<QueueType>,
     },
-    /// Perform exactly these duties, and tag stream news with `generation`.
+    /// Perform exactly these duties, and tag stream events with `generation`.
     Duties {
         duties: BTreeSet<Duty>,
         generation: u64,
@@ -49,7 +49,7 @@ pub fn start(
     connector: Connector,
     queue: QueueName,
     notify: Notify,
-) -> Result<Sender<Order>, Fault> {
+) -> Result<Sender<ListenerRequest>, Fault> {
     let (sender, orders) = unbounded();
     let mut schedule = Schedule::new(Instant::now());
     schedule.postpone(Duty::Requests, Instant::now() + JOIN_DELAY);
@@ -80,7 +80,7 @@ struct Listener {
     queue: QueueName,
     topology: Topology,
     notify: Notify,
-    orders: Receiver<Order>,
+    orders: Receiver<ListenerRequest>,
     schedule: Schedule,
     generation: u64,
     next_connection: Option<Connection>,
@@ -115,9 +115,9 @@ impl Listener {
         self.schedule.has_duties() || self.topology.has_deletions()
     }
 
-    fn accept(&mut self, order: Order) {
+    fn accept(&mut self, order: ListenerRequest) {
         match order {
-            Order::Connection {
+            ListenerRequest::Connection {
                 connection,
                 queue_type,
             } => {
@@ -125,11 +125,11 @@ impl Listener {
                 self.schedule.reconnected();
                 self.topology.reconnected(queue_type);
             }
-            Order::DeleteQueues => self.topology.schedule_deletions(),
-            Order::Duties { duties, generation } => {
+            ListenerRequest::DeleteQueues => self.topology.schedule_deletions(),
+            ListenerRequest::Duties { duties, generation } => {
                 let is_new = std::mem::replace(&mut self.generation, generation) != generation;
                 if is_new && duties.contains(&Duty::Probe) && !self.schedule.expedite(Duty::Probe) {
-                    self.report(StreamNews::Unknown);
+                    self.report(StreamEvent::Unknown);
                 }
                 if duties.contains(&Duty::PausedMark) {
                     // A paused worker is no consumer, so only the roster makes clients wait for it.
@@ -215,7 +215,11 @@ impl Listener {
         Ok(())
     }
 
-    fn handle(&mut self, channel: &Channel, event: ConsumerEvent<Order>) -> Result<(), Closed> {
+    fn handle(
+        &mut self,
+        channel: &Channel,
+        event: ConsumerEvent<ListenerRequest>,
+    ) -> Result<(), Closed> {
         match event {
             ConsumerEvent::Delivery(delivery) => {
                 self.receive(&delivery);
@@ -304,7 +308,7 @@ impl Listener {
         let started = Instant::now();
         let exists = stream::exists(channel, &self.queue).map_err(|fault| {
             if connection.is_alive() {
-                self.report(StreamNews::Unknown);
+                self.report(StreamEvent::Unknown);
             }
             self.failed(Duty::Probe, fault, started, connection)
         })?;
@@ -312,11 +316,11 @@ impl Listener {
         self.schedule
             .postpone(Duty::Probe, Instant::now() + POLL_INTERVAL);
         if exists {
-            self.report(StreamNews::Exists);
+            self.report(StreamEvent::Exists);
             self.schedule.unassign(Duty::Probe);
             return Err(Closed::Channel);
         }
-        self.report(StreamNews::Absent);
+        self.report(StreamEvent::Absent);
         Ok(())
     }
 
@@ -337,9 +341,9 @@ impl Listener {
         Closed::Channel
     }
 
-    fn report(&self, news: StreamNews) {
+    fn report(&self, event: StreamEvent) {
         let generation = self.generation;
-        (self.notify)(Notice::Stream { generation, news });
+        (self.notify)(Notice::Stream { generation, event });
     }
 }
 

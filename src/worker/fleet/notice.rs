@@ -11,15 +11,15 @@ pub enum Notice {
         request: Request,
         reply_to: Option<ReplyAddress>,
     },
-    /// Progress in reading the stream. News of an earlier `generation` is stale.
-    Stream { generation: u64, news: StreamNews },
+    /// Progress in reading the stream. An event of an earlier `generation` is stale.
+    Stream { generation: u64, event: StreamEvent },
     /// An optional broker operation failed, possibly because of a limit.
     Failed(Fault),
     /// The reply to a stop request was sent, or cannot be.
     StopAcknowledged,
 }
 
-pub enum StreamNews {
+pub enum StreamEvent {
     /// Nothing was ever cancelled or paused.
     Absent,
     /// The stream exists and must be read.

@@ -2,7 +2,7 @@
 
 use super::duties::Duty;
 use super::follower::{self, Access};
-use super::listener::{self, Order};
+use super::listener::{self, ListenerRequest};
 use super::notice::Notify;
 use super::responder::{self, Job};
 use super::scarcity::Scarcity;
@@ -21,10 +21,10 @@ pub struct Threads {
     notify: Notify,
     /// A handle to the worker's consuming connection.
     connection: Option<Connection>,
-    listener: Option<Sender<Order>>,
+    listener: Option<Sender<ListenerRequest>>,
     responder: Option<Sender<Job>>,
     follower: Option<Cancellation>,
-    /// Increases whenever the follower is stopped, which makes earlier stream news stale.
+    /// Increases whenever the follower is stopped, which makes earlier stream events stale.
     generation: u64,
 }
 
@@ -65,7 +65,7 @@ impl Threads {
             )?);
         }
         self.connection = Some(connection.share());
-        self.order(Order::Connection {
+        self.order(ListenerRequest::Connection {
             connection: Box::new(connection.share()),
             queue_type,
         });
@@ -80,10 +80,10 @@ impl Threads {
 
     pub fn assign(&self, duties: BTreeSet<Duty>) {
         let generation = self.generation;
-        self.order(Order::Duties { duties, generation });
+        self.order(ListenerRequest::Duties { duties, generation });
     }
 
-    pub fn order(&self, order: Order) {
+    pub fn order(&self, order: ListenerRequest) {
         if let Some(listener) = &self.listener {
             // The listener runs as long as this sender exists.
             let _ = listener.send(order);

@@ -112,7 +112,7 @@ struct Pacer {
 }
 
 impl Pacer {
-    /// Takes turns over one connection after another.
+    /// Grants permits until the worker stops, reconnecting after each failure.
     fn run(&mut self, connector: &Connector) {
         let mut backoff = Backoff::default();
         let mut limit_retries = 10;

@@ -20,7 +20,7 @@ use std::time::Duration;
 /// The settings that affect the output.
 pub struct Settings {
     pub queue: QueueName,
-    /// The highest number of slots so far.
+    /// The highest concurrency so far. After shrinking, tasks may still overlap in the output.
     pub slots: usize,
     pub ack: Ack,
     /// The simulated work per dot; `None` if the worker has a command.

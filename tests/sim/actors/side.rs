@@ -38,7 +38,7 @@ impl SideChannels {
         ask: DeclareRequest,
     ) {
         let declare_kind = match &ask.what {
-            DeclareMode::Look => DeclareKind::Passive,
+            DeclareMode::Passive => DeclareKind::Passive,
             DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
                 declare_kind(arguments)
             }

@@ -135,8 +135,14 @@ fn fragments(body: &str, id: &str) -> Vec<String> {
         .split(['\t', '\n', ',', ';', '|', '"'])
         .take(MAX_FIELDS);
     let words = body.split_whitespace().take(MAX_FIELDS);
+    let quoted = body.split('"').take(4 * MAX_FIELDS);
     let mut fragments = vec![id];
-    for field in columns.chain(words).chain([body]).map(str::trim) {
+    for field in columns
+        .chain(words)
+        .chain(quoted)
+        .chain([body])
+        .map(str::trim)
+    {
         let (directory, name) = field.rsplit_once('/').unwrap_or(("", field));
         fragments.extend([field, stem(field), directory, name, stem(name)]);
     }
@@ -186,6 +192,7 @@ mod tests {
                 "cannot write out/a_small.mp4",
                 "cannot write out/{}_small.mp4",
             ),
+            (r#"{"file":"Smith, J.txt"}"#, "no Smith, J.txt", "no {}"),
             ("1", "HTTP 501 for 1", "HTTP 501 for {}"),
             (
                 r#"{"user":"bob"}"#,

@@ -150,8 +150,7 @@ impl<'a> Observer<'a> {
 /// The counts of the work queue, which must exist.
 pub fn work_queue(connection: &mut Connection, name: &QueueName) -> Result<Declared, Fault> {
     inspect(connection, name.as_str())?.ok_or_else(|| {
-        let text =
-            format!("queue `{name}` does not exist yet; the first new_task or worker creates it");
+        let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
         Fault::new(Kind::Queue, text)
     })
 }

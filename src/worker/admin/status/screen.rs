@@ -5,6 +5,7 @@ use super::view::View;
 use crate::base::{counted, escape};
 use crate::control::{WorkerState, WorkerStatus};
 use anstyle::Style;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -298,10 +299,11 @@ fn task_table(view: &View, width: usize, max_rows: usize) -> Vec<String> {
         ("ID", Column::Name(ID_WIDTH)),
     ];
     let rows = tasks.iter().map(|(worker, task)| {
+        let label = task_label(&task.body);
         let body = match task.attempt {
-            _ if task.cancelled => format!("{} (cancelled)", task.body),
-            0 | 1 => task.body.clone(),
-            attempt => format!("{} (#{attempt})", task.body),
+            _ if task.cancelled => format!("{label} (cancelled)"),
+            0 | 1 => label,
+            attempt => format!("{label} (#{attempt})"),
         };
         [
             compact(Duration::from_millis(task.age_ms)),
@@ -317,6 +319,19 @@ fn task_table(view: &View, width: usize, max_rows: usize) -> Vec<String> {
         lines.push(format!("… and {hidden} more"));
     }
     lines
+}
+
+/// The body or, for a JSON object such as a CSV row, only its values. The keys are the same in every
+/// task, and would fill the column.
+fn task_label(body: &str) -> String {
+    let Ok(Value::Object(fields)) = serde_json::from_str(body) else {
+        return body.to_owned();
+    };
+    let values = fields.into_values().map(|value| match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    });
+    values.collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]

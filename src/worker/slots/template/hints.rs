@@ -1,4 +1,4 @@
-//! Hints for GNU parallel's placeholders that are plain text here.
+//! Hints for arguments that look like placeholders but are plain text.
 
 use super::parse::{Syntax, braced, column_number};
 use super::path::split_modifier;
@@ -7,7 +7,10 @@ use std::ffi::OsString;
 const SLOT_HINT: &str = "`{%}` is not replaced by the slot number; read $WORKER_SLOT (from 1) in the \
     command, or name a variable with --process-slot-var NAME (from 0)";
 
-/// Says what to type instead of `{%}`, and instead of `{1}` without `--colsep`.
+const QUOTING_HINT: &str = "an unclosed `{` is passed as it is; quote a field name that contains \
+    spaces, as in '{File name}'";
+
+/// Says what to type instead of `{%}`, `{1}` without `--colsep`, or an unquoted field name.
 pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
     let candidates = || {
         arguments
@@ -25,7 +28,20 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
              `{{}}` for the whole body"
         ));
     }
+    if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
+        hints.push(QUOTING_HINT.to_owned());
+    }
     hints
+}
+
+/// Whether an argument ends in `{name`, as when the shell has split `{File name}`.
+fn has_unclosed_field(argument: &OsString) -> bool {
+    argument
+        .to_string_lossy()
+        .rsplit_once('{')
+        .is_some_and(|(before, name)| {
+            !before.ends_with('{') && !name.is_empty() && name.chars().all(char::is_alphanumeric)
+        })
 }
 
 /// The texts in braces, except shell parameters and the usual repeat counts of regular expressions.

@@ -188,4 +188,6 @@ fn hints_spare_shell_parameters_and_regular_expressions() {
     assert_eq!(count("{%} out/{1.} {2}", Syntax::Standard), 2);
     assert_eq!(count(r"${1} [0-9]{4} \d{2}", Syntax::Standard), 0);
     assert_eq!(count("{1}", columns(",")), 0);
+    assert_eq!(count("in/{File", Syntax::Fields), 1);
+    assert_eq!(count("{File name} {{x", Syntax::Fields), 0);
 }

@@ -121,3 +121,9 @@ fn fuzz_any_reply_fits_any_screen() {
         Ok(())
     });
 }
+
+#[test]
+fn a_csv_row_is_shown_by_its_values() {
+    assert_eq!(task_label(r#"{"File name":"a.mov","Level":8}"#), "a.mov 8");
+    assert_eq!(task_label("{not JSON}"), "{not JSON}");
+}
