@@ -42,7 +42,7 @@ impl Destination {
                 for of_type in [queue_type, other_type] {
                     let arguments = self.arguments(work, of_type);
                     let what = match of_type {
-                        QueueType::Classic if is_new => DeclareMode::Make(arguments),
+                        QueueType::Classic if is_new => DeclareMode::Create(arguments),
                         _ => DeclareMode::Declare(arguments),
                     };
                     let Some(refused) = refusal(request, &name, what)? else {

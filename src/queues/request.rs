@@ -29,7 +29,7 @@ pub enum DeclareMode {
     /// A declare with these arguments.
     Declare(QueueArguments),
     /// A declare of a missing queue, which completes only when the queue is on disk.
-    Make(QueueArguments),
+    Create(QueueArguments),
 }
 
 /// Why a declaration procedure did not complete.
@@ -79,13 +79,13 @@ impl DeclareRequest {
     ) -> (Result<(), Fault>, Option<Channel>) {
         let requested = match &self.what {
             DeclareMode::Passive => channel.inspect(&self.queue),
-            DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
+            DeclareMode::Declare(arguments) | DeclareMode::Create(arguments) => {
                 channel.declare(&self.queue, arguments)
             }
         };
         match (requested, &self.what) {
             (Err(fault), _) => (Err(fault), None),
-            (Ok(_), DeclareMode::Make(_)) if may_lose_new_queue(version) => {
+            (Ok(_), DeclareMode::Create(_)) if may_lose_new_queue(version) => {
                 match make_durable(channel, &self.queue) {
                     Ok(channel) => (Ok(()), channel),
                     Err(fault) => (Err(fault), None),

@@ -64,7 +64,7 @@ impl WorkQueue {
             return Ok(KnownQueue::default());
         }
         let what = match self.queue_type {
-            None | Some(QueueType::Classic) if is_new => DeclareMode::Make(self.arguments()),
+            None | Some(QueueType::Classic) if is_new => DeclareMode::Create(self.arguments()),
             _ => DeclareMode::Declare(self.arguments()),
         };
         let known = match refusal(request, name, what)? {

@@ -104,7 +104,7 @@ impl Query {
             ));
         }
         let mut query = Self::default();
-        for parameter in text.split_terminator('&') {
+        for parameter in text.trim_end_matches('&').split('&') {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             query.set(&name.to_ascii_lowercase(), &decode(value, "query")?)?;
         }

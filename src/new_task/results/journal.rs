@@ -149,7 +149,7 @@ fn declare_queues(
         has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
         let what = match queue.queue_type {
             QueueType::Quorum => DeclareMode::Declare(queue.arguments()),
-            QueueType::Classic => DeclareMode::Make(queue.arguments()),
+            QueueType::Classic => DeclareMode::Create(queue.arguments()),
         };
         let queue = queue.name;
         let request = DeclareRequest { queue, what };

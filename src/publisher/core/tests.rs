@@ -155,7 +155,7 @@ impl Harness {
                     let form = match request.what {
                         DeclareMode::Passive => DeclareKind::Passive,
                         DeclareMode::Declare(_) => DeclareKind::Declare,
-                        DeclareMode::Make(_) => DeclareKind::Create,
+                        DeclareMode::Create(_) => DeclareKind::Create,
                     };
                     Step::Declare(request.queue, form)
                 }

@@ -43,7 +43,7 @@ fn request(
             requested.push(match request.what {
                 DeclareMode::Passive => "look",
                 DeclareMode::Declare(_) => "declare",
-                DeclareMode::Make(_) => "make",
+                DeclareMode::Create(_) => "make",
             });
             replies.next().unwrap().map_err(Stop::Refused)
         },

@@ -39,7 +39,7 @@ impl SideChannels {
     ) {
         let declare_kind = match &ask.what {
             DeclareMode::Passive => DeclareKind::Passive,
-            DeclareMode::Declare(arguments) | DeclareMode::Make(arguments) => {
+            DeclareMode::Declare(arguments) | DeclareMode::Create(arguments) => {
                 declare_kind(arguments)
             }
         };
