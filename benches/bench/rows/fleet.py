@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import json
 import subprocess
+import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -60,12 +61,12 @@ def await_state(lab: Lab, count: int, state: str) -> None:
 
 
 @contextmanager
-def fleet(lab: Lab, count: int) -> Iterator[list[subprocess.Popen[bytes]]]:
+def fleet(lab: Lab, count: int, command: Sequence[str] = ("true",)) -> Iterator[list[subprocess.Popen[bytes]]]:
     """Idle workers on a queue that has never been paused."""
     lab.empty(QUEUE)
     administer(lab, "delete", "--yes")
     lab.empty(QUEUE)
-    with background(lab, count, "--", "true") as workers:
+    with background(lab, count, "--", *command) as workers:
         await_state(lab, count, "active")
         yield workers
 
@@ -111,6 +112,29 @@ def pause_of(count: int) -> Callable[[Lab], Sample]:
     return contender
 
 
+def last_start_after_pause(count: int) -> Callable[[Lab], Sample]:
+    """The time from starting `worker pause` until the last task that any of the busy workers starts."""
+    # Run times of 1 to 5 seconds spread the starts evenly.
+    seconds = [f"{1 + number * 37 % 400 / 100:.2f}" for number in range(count * 20)]
+
+    def contender(lab: Lab) -> Sample:
+        with (
+            tempfile.NamedTemporaryFile() as marker,
+            fleet(lab, count, ["sh", "-c", 'echo >"$0"; exec sleep "$1"', marker.name, "{}"]),
+        ):
+            send = [lab.ours("new_task"), "--quiet", "--each", *seconds]
+            subprocess.run(send, env=lab.environment(QUEUE), check=True)
+            time.sleep(4)
+            started = time.time()
+            administer(lab, "pause")
+            await_state(lab, count, "paused")
+            last_start = Path(marker.name).stat().st_mtime
+        administer(lab, "delete", "--yes")
+        return Sample(1, max(last_start - started, 0.001))
+
+    return contender
+
+
 def working(watchers: int, count: int, words: list[str]) -> Callable[[Lab], Sample]:
     def contender(lab: Lab) -> Sample:
         tasks = lab.size(count, count // 4)
@@ -145,9 +169,13 @@ def rows(quick: bool) -> list[Row]:
             "pause",
             f"pause {count} workers",
             "s",
-            [Contender("worker pause", pause_of(count))],
+            [
+                Contender("worker pause, until the last start", last_start_after_pause(count)),
+                Contender("worker pause, until no consumer is left", pause_of(count)),
+            ],
             [within_a_second],
             rounds=2,
+            note="This is a queue's first pause, for which every worker opens a connection to the new stream.",
         ),
         watched_row("true-2-watched", "run a command per task, 2 slots, watched", 8_000, ["--", "true"]),
         watched_row("lines-watched", "feed a persistent command, 2 slots, watched", 100_000, ["--lines", "--", "cat"]),

@@ -87,12 +87,15 @@ impl<'a> Lock<'a> {
         })
     }
 
-    /// A cautious estimate of the time from one worker's release to the next one's token: the lower
-    /// quartile of recent round trips.
+    /// Estimates the time from one worker's release to the next one's token, as the median of recent
+    /// round trips. The mean would overestimate it after an outlier, and exceed the rate.
     pub fn round_trip(&self) -> Duration {
         let mut samples = Vec::from(self.round_trips.borrow().clone());
         samples.sort_unstable();
-        samples.get(samples.len() / 4).copied().unwrap_or_default()
+        samples
+            .get(samples.len().saturating_sub(1) / 2)
+            .copied()
+            .unwrap_or_default()
     }
 
     fn record_round_trip(&self, time: Duration) {
@@ -136,7 +139,7 @@ impl Ticket<'_> {
         }
     }
 
-    /// The latest time to call [`Self::hold_until`] or [`Self::release`].
+    /// The latest time to call [`Self::hold_until`] or [`Self::release_at`].
     pub fn renewal(&self) -> Instant {
         self.renewal
     }
@@ -152,9 +155,11 @@ impl Ticket<'_> {
         Ok(())
     }
 
-    /// Passes the lock to the next worker in line.
-    pub fn release(mut self) -> Result<(), Fault> {
-        let started = Instant::now();
+    /// Passes the lock to the next worker in line at `deadline`.
+    pub fn release_at(mut self, deadline: Instant) -> Result<(), Fault> {
+        // A late wake-up delays the handover just as the network does, so it is measured too.
+        let started = deadline.max(Instant::now());
+        self.hold_until(deadline)?;
         self.consumer.cancel()?;
         self.lock.record_round_trip(started.elapsed());
         self.requeue_token()

@@ -180,8 +180,7 @@ impl Pacer {
                 // Joining takes two round trips, which are hidden in the interval this way.
                 next_ticket = Some(lock.join()?);
             }
-            ticket.hold_until(self.before_next_start(round_trip))?;
-            ticket.release()?;
+            ticket.release_at(self.before_next_start(round_trip))?;
         }
         Ok(())
     }
