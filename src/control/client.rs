@@ -305,7 +305,7 @@ impl Broadcast<'_> {
                     return Ok(Some(BroadcastOutcome::Alarm(reason)));
                 }
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
-                    self.headcount.set_routed(false)
+                    self.headcount.set_routed(false);
                 }
                 ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
                 ConfirmsEvent::Timeout => return Ok(None),

@@ -23,7 +23,7 @@ pub fn run(
     let (outbox, inbox) = Outbox::new();
     let signals = outbox.clone();
     let interrupt = on_signal(SignalEscalation::WORKER, move || {
-        signals.input(Input::Signal)
+        signals.input(Input::Signal);
     })?;
     forward_slot_signals(outbox.clone())?;
 

@@ -115,7 +115,7 @@ impl Query {
         match name {
             // Repeated mechanisms are in order of preference.
             "auth_mechanism" => {
-                self.auth_mechanism = self.auth_mechanism.or(Some(mechanism(value)?))
+                self.auth_mechanism = self.auth_mechanism.or(Some(mechanism(value)?));
             }
             // 0 keeps the default: without heartbeats, a dead broker would never be detected.
             "heartbeat" => {
