@@ -100,6 +100,7 @@ impl EventLoop<'_> {
         let mut channel = self.open_channel(&mut connection)?;
         self.fleet.connected(connection.amqp(), self.queue_type);
         self.apply_fleet_effects();
+        self.await_stream_if_channels_are_scarce();
         loop {
             match self.run_consumer(&mut connection, &channel)? {
                 Transition::Exit(exit) => return Ok(exit),

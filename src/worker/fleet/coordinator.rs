@@ -107,6 +107,11 @@ impl Fleet {
         }
     }
 
+    /// Whether the broker's channel limit was reached recently.
+    pub fn lacks_channels(&self) -> bool {
+        self.scarcity.contains(Resource::Channels)
+    }
+
     /// When [`Fleet::tick`] is due.
     pub fn wakes_at(&self) -> Option<Instant> {
         self.stream
@@ -270,6 +275,10 @@ impl Fleet {
             while let Some(to) = self.receipts.pop_waiting() {
                 self.queue_reply(to, Outcome::Ignored);
             }
+        } else if fault.is_limit() && self.lacks_channels() && self.stream == StreamState::UpToDate
+        {
+            // The work needs the last channel, so holding tasks would not free it.
+            self.set_stream(StreamState::Unavailable);
         } else {
             self.set_stream(self.stream.after_failure(Instant::now()));
         }
