@@ -24,6 +24,8 @@ pub struct Connection {
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) watchdog: Arc<Watchdog>,
     pub(super) address: String,
+    /// Whether the broker's name shows that it is Amazon MQ.
+    pub is_amazon_mq: bool,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
     /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
@@ -40,6 +42,7 @@ impl Connection {
             blocked: self.blocked.clone(),
             watchdog: Arc::clone(&self.watchdog),
             address: self.address.clone(),
+            is_amazon_mq: self.is_amazon_mq,
             spare: None,
             checks_queue: false,
         }

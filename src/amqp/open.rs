@@ -150,6 +150,7 @@ impl Attempt<'_> {
             blocked,
             watchdog,
             address: self.endpoint.address(),
+            is_amazon_mq: self.endpoint.is_amazon_mq(),
             spare: None,
             checks_queue: self.options.expected_queue.is_some(),
         })

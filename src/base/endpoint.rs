@@ -148,6 +148,19 @@ impl Endpoint {
         let address = self.host.parse::<IpAddr>();
         address.map_or(self.host == "localhost", |address| address.is_loopback())
     }
+
+    /// Whether the host, or the TLS server name of a tunnel, is `BROKER.mq.REGION.DOMAIN` of AWS.
+    pub fn is_amazon_mq(&self) -> bool {
+        const DOMAINS: [&str; 3] = ["amazonaws.com", "amazonaws.com.cn", "on.aws"];
+        [&self.host]
+            .into_iter()
+            .chain(&self.server_name)
+            .any(|name| {
+                let name = name.trim_end_matches('.').to_ascii_lowercase();
+                let labels: Vec<&str> = name.splitn(4, '.').collect();
+                matches!(labels[..], [_, "mq", _, domain] if DOMAINS.contains(&domain))
+            })
+    }
 }
 
 /// Formats the URL without the password and the query.

@@ -12,6 +12,7 @@ mod name;
 mod queue_type;
 mod request;
 mod results;
+mod stream;
 mod work_queue;
 
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
@@ -26,4 +27,5 @@ pub use request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, inspect, inspect_briefly,
 };
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
+pub use stream::declare_stream;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

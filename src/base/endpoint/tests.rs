@@ -236,3 +236,27 @@ fn verification_without_tls_is_refused() {
     assert!(parse_error("amqp://h?verify=verify_peer").contains("not encrypted"));
     assert!(Endpoint::parse("amqps://h?verify=verify_peer&").is_ok());
 }
+
+#[test]
+fn amazon_mq_is_recognized_by_its_host_name() {
+    let is_amazon_mq = |host| {
+        Endpoint::parse(&format!("amqps://{host}"))
+            .unwrap()
+            .is_amazon_mq()
+    };
+    for host in [
+        "b-1.mq.us-east-1.amazonaws.com",
+        "b-1.mq.cn-north-1.amazonaws.com.cn",
+        "B-1.MQ.eu-west-1.on.aws.:5671",
+        "localhost?server_name_indication=b-1.mq.eu-west-1.on.aws",
+    ] {
+        assert!(is_amazon_mq(host), "{host}");
+    }
+    for host in [
+        "mq.example.com",
+        "ec2-192-0-2-1.eu-west-1.compute.amazonaws.com",
+        "b-1.mq.eu-west-1.on.aws.example",
+    ] {
+        assert!(!is_amazon_mq(host), "{host}");
+    }
+}
