@@ -39,13 +39,22 @@ impl Mismatch {
 
 /// Whether `reply` reports that `queue` does not exist.
 pub fn is_missing(reply: &Reply, queue: &str) -> bool {
-    reply.code == 404 && reply.text.contains("no queue '") && names_queue(reply, queue)
+    after_missing_queue(reply).is_some() && names_queue(reply, queue)
+}
+
+/// The rest of a reply that reports a missing queue, from the queue's name on.
+fn after_missing_queue(reply: &Reply) -> Option<&str> {
+    // RabbitMQ's wording, then LavinMQ's.
+    const PREFIXES: [&str; 3] = ["no queue '", "No queue '", "Queue '"];
+    let mut prefixes = PREFIXES.iter().filter(|_| reply.code == 404);
+    prefixes.find_map(|prefix| reply.detail().strip_prefix(prefix))
 }
 
 /// Whether `reply` names `queue`. If the broker truncated the text to 255 bytes, which it marks
 /// with `...`, a prefix of the name is enough.
 pub fn names_queue(reply: &Reply, queue: &str) -> bool {
-    let Some((_, name)) = reply.text.split_once("queue '") else {
+    let elsewhere = || Some(reply.text.split_once("queue '")?.1);
+    let Some(name) = after_missing_queue(reply).or_else(elsewhere) else {
         return false;
     };
     let is_exact = name
@@ -55,16 +64,35 @@ pub fn names_queue(reply: &Reply, queue: &str) -> bool {
     is_exact || truncated.is_some_and(|truncated| queue.starts_with(truncated))
 }
 
-/// Whether a 404 is temporary. RabbitMQ reports a missing object as `no …`. Its other 404 texts
-/// mean that the queue timed out, or that its node is down, starting or stopping.
+/// Whether a 404 is temporary. The code alone cannot tell: RabbitMQ also uses it for a queue that
+/// timed out, or whose node is down, starting or stopping. Taking such a queue for missing would
+/// count its tasks as none, so an unknown text is temporary.
 fn is_temporarily_unavailable(reply: &Reply) -> bool {
-    reply.code == 404 && !reply.text.starts_with("NOT_FOUND - no ")
+    // RabbitMQ's wording for a missing object, then LavinMQ's.
+    const PREFIXES: [&str; 4] = ["no ", "No ", "Queue '", "Exchange '"];
+    let detail = reply.detail();
+    reply.code == 404 && !PREFIXES.iter().any(|prefix| detail.starts_with(prefix))
+}
+
+/// Whether `reply` is LavinMQ's refusal of a redeclaration, which does not name the difference.
+pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
+    reply.code == 406 && reply.detail().starts_with("Existing queue '")
+}
+
+/// Whether a stream was read on a node that has no replica of it. RabbitMQ 4 also replies so while
+/// the replica is starting.
+fn lacks_replica(reply: &Reply) -> bool {
+    let detail = reply.detail();
+    // A long name displaces the end of the text.
+    detail.ends_with("replica on the local node") || detail.starts_with("stream queue '")
 }
 
 /// The name of the queue that `reply` reports as missing, if any.
 pub fn missing_queue(reply: &Reply) -> Option<&str> {
-    let (_, rest) = reply.text.split_once("no queue '")?;
-    let (queue, _) = rest.rsplit_once("' in vhost")?;
+    let rest = after_missing_queue(reply)?;
+    let (queue, _) = rest
+        .rsplit_once("' in vhost")
+        .or_else(|| rest.rsplit_once("' "))?;
     Some(queue).filter(|queue| is_missing(reply, queue))
 }
 
@@ -107,6 +135,21 @@ pub fn explain(reply: Reply) -> Fault {
             format!(
                 "the body is larger than the broker accepts ({reason}); send a reference to the data \
                  instead, or raise `max_message_size` in rabbitmq.conf"
+            ),
+        ),
+        406 if lacks_replica(&reply) => (
+            Kind::Queue,
+            format!(
+                "the broker's node has no replica of the stream; unless the node has just started, \
+                 run `rabbitmq-streams add_replica -p VHOST STREAM NODE` ({reason})"
+            ),
+        ),
+        406 if is_unexplained_mismatch(&reply) => (
+            Kind::Queue,
+            format!(
+                "the broker refused: {reason}; adapting to an existing queue is unsupported on \
+                 brokers other than RabbitMQ: repeat the --queue-type and --max-priority that it \
+                 was created with, or use another name with --queue"
             ),
         ),
         406 => match Mismatch::parse(&reply.text) {

@@ -6,6 +6,7 @@ use super::request::{
     DeclareMode, DeclareRequest, Requester, Stop, Thoroughness, is_new, mismatch, refusal,
 };
 use crate::amqp::{BrokerVersion, Channel, Connection, QueueArguments};
+use crate::base::refusal::is_unexplained_mismatch;
 use crate::base::{Fault, Kind};
 
 /// Whether queues are declared (`--no-declare`).
@@ -100,6 +101,10 @@ impl WorkQueue {
         else {
             return Ok(KnownQueue::of(classic));
         };
+        // LavinMQ compares the arguments literally, and has no quorum queues.
+        if fault.reply().is_some_and(is_unexplained_mismatch) {
+            return Ok(KnownQueue::of(classic));
+        }
         let queue_type = mismatch(&fault).and_then(|found| match found.current.as_str() {
             // With a long queue name, the reply is truncated before the type.
             "" => Some(QueueType::Quorum),

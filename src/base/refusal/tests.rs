@@ -171,3 +171,33 @@ fn names_do_not_affect_the_classification() {
         assert!(!fault.is_limit(), "{text}");
     }
 }
+
+#[test]
+fn missing_objects_are_recognized_in_the_wording_of_lavinmq() {
+    for text in [
+        "Queue 'q' doesn't exists",
+        "Queue 'q' not declared",
+        "Queue 'q' not found",
+        "No queue 'q' in vhost '/'",
+    ] {
+        let reply = reply(404, &format!("NOT_FOUND - {text}"));
+        assert_eq!(missing_queue(&reply), Some("q"), "{text}");
+        assert!(!is_missing(&reply, "other"), "{text}");
+        assert!(!explain(reply).is_transient(), "{text}");
+    }
+    let reply = reply(404, "NOT_FOUND - Exchange 'q' doesn't exists");
+    assert!(!is_missing(&reply, "q"));
+    assert!(!explain(reply).is_transient());
+}
+
+#[test]
+fn a_missing_replica_names_the_remedy_on_all_broker_versions() {
+    for text in [
+        "queue 'queue 's' in vhost '/'' does not have a replica on the local node",
+        "stream queue 's' in vhost '/' does not have a running replica on the local node",
+        "stream queue 'a long name' in vhost '/' does not ha...",
+    ] {
+        let fault = explain(reply(406, &format!("PRECONDITION_FAILED - {text}")));
+        assert!(fault.to_string().contains("add_replica"), "{fault}");
+    }
+}
