@@ -6,6 +6,7 @@ mod config;
 mod dead;
 mod delete;
 pub mod management;
+mod not_obeying;
 mod observe;
 mod purge;
 mod recording;

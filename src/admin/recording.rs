@@ -1,6 +1,7 @@
 //! Stores a cancellation, pause or resume, and waits for the running workers to confirm it.
 
 use super::config::Config;
+use super::not_obeying;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, Limit, escape};
 use crate::control::stream::{Appended, Change, append};
@@ -34,7 +35,13 @@ pub(super) fn record(
     );
     config.sleep_until(appended.final_at)?;
     match survey {
-        Ok(survey) => Ok(Some(survey)),
+        Ok(survey) => {
+            let unconfirmed = survey.replies.iter().filter(|reply| !reply.applied);
+            if let Some(text) = not_obeying::warning(unconfirmed.map(|reply| &reply.status)) {
+                report.warn(&escape(text.as_bytes()));
+            }
+            Ok(Some(survey))
+        }
         Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
         Err(fault) => {
             report.note(&format!(

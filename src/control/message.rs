@@ -138,6 +138,7 @@ impl Reply {
             &mut status.host,
             &mut status.version,
             &mut status.reason,
+            &mut status.stream_error,
         ] {
             truncate(text);
         }

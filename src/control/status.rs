@@ -15,6 +15,8 @@ pub struct WorkerStatus {
     pub state: WorkerState,
     /// Why the worker is in this state; empty if there is nothing to explain.
     pub reason: String,
+    /// Why the worker cannot read pauses and cancellations; empty if it can.
+    pub stream_error: String,
     /// The worker has no command and only simulates work.
     pub simulated: bool,
     pub slots: u64,

@@ -1,6 +1,7 @@
 //! The status as a JSON event. An unknown value is `null`.
 
 use super::view::View;
+use crate::admin::not_obeying;
 use crate::control::{RunningTask, WorkerStatus};
 use crate::output::Fields;
 use serde_json::json;
@@ -15,6 +16,7 @@ pub fn fields(view: &View) -> Fields {
         .collect();
     let mut warnings = snapshot.blind_spots();
     warnings.extend(snapshot.hidden_dead_letters());
+    warnings.extend(not_obeying::warning(&snapshot.workers));
     json!({
         "queue": view.queue.as_str(),
         "waiting": snapshot.waiting(),

@@ -4,6 +4,7 @@ use super::columns::{self, TABLE_OVERHEAD, compact};
 use super::task_table::task_table;
 use super::view::View;
 use super::worker_table::{worker_rows, worker_table};
+use crate::admin::not_obeying;
 use crate::base::{counted, escape};
 use anstyle::Style;
 
@@ -125,6 +126,7 @@ fn alerts(view: &View) -> Vec<String> {
     let mut alerts = view.snapshot.obstacles(view.queue);
     alerts.extend(view.snapshot.blind_spots());
     alerts.extend(view.snapshot.hidden_dead_letters());
+    alerts.extend(not_obeying::warning(&view.snapshot.workers));
     if view.snapshot.is_paused().is_none() {
         alerts.push("cannot read whether the queue is paused".to_owned());
     }

@@ -43,8 +43,14 @@ impl Fleet {
         if let Some(to) = reply_to {
             self.receipts.add_waiting(record, to);
         }
+        // A first failure gets no reply, because the replicas of a new stream take a moment to start.
+        self.stream.is_last_attempt = self.stream.error.is_some();
         match self.stream.state {
             StreamState::UpToDate if !self.stream.is_mid_read => self.answer_refreshes(),
+            // The follower's backoff may outlast the sender's wait.
+            state @ StreamState::Reading { .. } if self.stream.is_last_attempt => {
+                self.restart_stream(state);
+            }
             StreamState::UpToDate | StreamState::Reading { .. } => {}
             _ => self.restart_stream(StreamState::reading(self.now)),
         }
@@ -70,8 +76,9 @@ impl Fleet {
             .push_back(Action::QueryStatus(PendingReply { to, outcome }));
     }
 
-    pub(super) fn reply(&mut self, pending: PendingReply, status: WorkerStatus) {
+    pub(super) fn reply(&mut self, pending: PendingReply, mut status: WorkerStatus) {
         let PendingReply { to, outcome } = pending;
+        status.stream_error = self.stream.error.clone().unwrap_or_default();
         let terminated = match outcome {
             Outcome::Read { at } => self.receipts.terminated_at(at),
             _ => Vec::new(),

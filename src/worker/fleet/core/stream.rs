@@ -22,6 +22,10 @@ pub(super) struct Stream {
     is_paused: bool,
     /// The current failure to read the stream has been reported.
     has_warned: bool,
+    /// Why the stream cannot be read, unless it was deleted and so has nothing to obey.
+    pub error: Option<String>,
+    /// A refresh request arrived during a failure, and is refused if the next attempt fails too.
+    pub is_last_attempt: bool,
 }
 
 /// Whether retrying soon is pointless: the stream was deleted, or the user may not read it.
@@ -42,6 +46,7 @@ impl Fleet {
     /// Stops reading, and ends the hold. What has been read stays in force.
     pub(super) fn leave_stream(&mut self) {
         self.stop_follower();
+        self.stream.error = None;
         self.set_stream(StreamState::Absent);
         self.assign_duties();
     }
@@ -49,9 +54,17 @@ impl Fleet {
     /// Ends the hold if it has lasted too long.
     pub(super) fn expire_stream(&mut self) {
         if let Some(state) = self.stream.state.expired(self.now) {
+            let cause = match &self.stream.error {
+                Some(error) => format!(": {error}"),
+                None => " in time".to_owned(),
+            };
             self.warn(format!(
-                "{UNREADABLE} in time; continuing, so cancelled tasks may run"
+                "{UNREADABLE}{cause}; continuing, so cancelled tasks may run, even during a pause"
             ));
+            if state == StreamState::Unavailable {
+                let late = || "the broker did not deliver the stream in time".to_owned();
+                self.stream.error.get_or_insert_with(late);
+            }
             self.set_stream(state);
         }
     }
@@ -60,6 +73,7 @@ impl Fleet {
         let reading = StreamState::reading(self.now);
         match event {
             StreamEvent::Absent => {
+                self.stream.error = None;
                 self.set_pause(None);
                 self.set_stream(StreamState::Absent);
             }
@@ -71,6 +85,8 @@ impl Fleet {
             StreamEvent::Record(record) => self.on_record(record),
             StreamEvent::UpToDate(pause) => {
                 self.stream.has_warned = false;
+                self.stream.error = None;
+                self.stream.is_last_attempt = false;
                 self.stream.is_mid_read = false;
                 // The pause comes first, so that the worker is held without a gap.
                 self.set_pause(pause);
@@ -102,7 +118,6 @@ impl Fleet {
         let lacks_channel = fault.is_limit() && self.scarcity.contains(Limit::Channels);
         if is_permanent(fault) {
             self.set_stream(StreamState::Unavailable);
-            self.refuse_refreshes();
         } else if lacks_channel && self.stream.state == StreamState::UpToDate {
             // The work needs the last channel, so holding tasks would not free it.
             self.set_stream(StreamState::Unavailable);
@@ -110,10 +125,14 @@ impl Fleet {
             self.set_stream(self.stream.state.after_failure(self.now));
         }
         self.warn_unreadable(fault);
+        if std::mem::take(&mut self.stream.is_last_attempt) || is_permanent(fault) {
+            self.refuse_refreshes();
+        }
         self.check_limit(fault);
     }
 
     pub(super) fn warn_unreadable(&mut self, fault: &Fault) {
+        self.stream.error = (!is_deleted(fault)).then(|| fault.to_string());
         let consequence = match self.stream.state.deadline() {
             Some(_) => "holding tasks for up to a minute",
             None => "cancelled tasks may run",

@@ -111,7 +111,8 @@ fn describe(message: &Outbound) -> String {
         Outbound::Reply { reply, .. } => {
             let tasks = reply.terminated.iter().map(|task| task.id.as_str());
             let verb = if reply.applied { "Applied" } else { "Ignored" };
-            let words: Vec<&str> = [verb].into_iter().chain(tasks).collect();
+            let error = reply.status.stream_error.split_whitespace();
+            let words: Vec<&str> = [verb].into_iter().chain(tasks).chain(error).collect();
             words.join(" ")
         }
         Outbound::Broadcast(_) => "Broadcast".to_owned(),
@@ -246,7 +247,7 @@ fn a_missing_permission_or_thread_ends_the_hold_at_once() {
     script.refresh();
     assert_eq!(
         script.stream(unreadable(Kind::Refused)),
-        ["EndHold(Stream)", "Warn", "Ignored"]
+        ["EndHold(Stream)", "Warn", "Ignored no"]
     );
 
     let mut script = Script::reading(settings());
@@ -254,6 +255,28 @@ fn a_missing_permission_or_thread_ends_the_hold_at_once() {
     assert_eq!(
         actions[1..],
         ["EndHold(Stream)", "{Probe, Requests, Roster}", "Warn"]
+    );
+}
+
+#[test]
+fn a_lasting_failure_is_reported_in_replies_until_the_stream_is_read() {
+    let mut script = Script::reading(settings());
+    script.refresh();
+    assert_eq!(script.stream(unreadable(Kind::Queue)), ["Warn"]);
+    assert_eq!(script.request(Request::Status), ["Applied no"]);
+    assert_eq!(
+        script.refresh()[..2],
+        ["StopFollowing", "Follow(Dedicated)"]
+    );
+    assert_eq!(script.stream(unreadable(Kind::Queue)), ["Ignored no"; 2]);
+
+    assert_eq!(script.wait(60), ["Warn", "EndHold(Stream)"]);
+    assert_eq!(script.request(Request::Status), ["Applied no"]);
+    script.refresh();
+    script.record(pause());
+    assert_eq!(
+        script.stream(paused()),
+        ["Hold(Paused)", "EndHold(Stream)", "Applied"]
     );
 }
 
