@@ -44,9 +44,7 @@ impl<'a> Lock<'a> {
         let found = channel.declare(&queue, &Auxiliary::Rate.arguments(&work.name))?;
         connection.spare = Some(channel);
         if found.ready == 0 {
-            for _ in 0..RATE_TOKENS {
-                connection.publish(&queue, Properties::persistent(), b"", PUBLISH_TIMEOUT)?;
-            }
+            supply_tokens(connection, &queue)?;
         }
         let channel = connection.channel()?;
         Ok(Self {
@@ -91,6 +89,22 @@ impl<'a> Lock<'a> {
     fn lost(&self, what: &str) -> Fault {
         Fault::new(Kind::Lost, format!("queue `{}` was {what}", self.queue))
     }
+}
+
+/// Fills the lock queue. Under the policy `overflow: reject-publish`, the broker refuses the
+/// surplus tokens of workers that start together.
+fn supply_tokens(connection: &mut Connection, queue: &str) -> Result<(), Fault> {
+    for _ in 0..RATE_TOKENS {
+        if let Err(fault) =
+            connection.publish(queue, Properties::persistent(), b"", PUBLISH_TIMEOUT)
+        {
+            let is_full = fault.kind == Kind::NotAccepted
+                && connection.is_alive()
+                && connection.channel()?.inspect(queue)?.ready > 0;
+            return if is_full { Ok(()) } else { Err(fault) };
+        }
+    }
+    Ok(())
 }
 
 /// A place in the line and, once acquired, the lock itself.
