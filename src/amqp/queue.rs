@@ -206,6 +206,16 @@ impl Channel {
         self.request(|channel| channel.queue_delete(queue, options).map(drop))
     }
 
+    /// Deletes a queue unless it has ready messages.
+    pub fn delete_empty(&self, queue: &str) -> Result<(), Fault> {
+        check_name(queue)?;
+        let options = QueueDeleteOptions {
+            if_empty: true,
+            ..QueueDeleteOptions::default()
+        };
+        self.request(|channel| channel.queue_delete(queue, options).map(drop))
+    }
+
     /// Passively declares a queue and returns its counters.
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
         check_name(queue)?;

@@ -61,7 +61,8 @@ pub enum Auxiliary<'a> {
     Rate,
     /// Lists the delay queues.
     DelayIndex,
-    /// Lists the named results.
+    /// Lists the named results, and expires like the first of them. An index that an earlier release
+    /// created does not expire.
     ResultsIndex,
     /// Declared and deleted to flush the declaration of its parent, any new queue, to disk.
     SyncExchange,
@@ -216,9 +217,10 @@ impl Auxiliary<'_> {
             | Self::StreamExchange
             | Self::ControlExchange
             | Self::Rate
-            | Self::DelayIndex
-            | Self::ResultsIndex => Lifetime::Permanent,
-            Self::Results(_) | Self::ResultsState | Self::Paused => Lifetime::Expiring,
+            | Self::DelayIndex => Lifetime::Permanent,
+            Self::Results(_) | Self::ResultsState | Self::ResultsIndex | Self::Paused => {
+                Lifetime::Expiring
+            }
             Self::Roster => Lifetime::AutoDelete,
             Self::ResultsLock | Self::StreamLock | Self::Requests(_) | Self::SyncExchange => {
                 Lifetime::Temporary

@@ -3,14 +3,19 @@
 //! An index is a classic queue with one message per entry. Whoever creates a delay queue or named
 //! results appends an entry; only administrative commands read them. Work never depends on an
 //! index: a failed write is ignored, and the indexes are deleted when `max-queues` is reached.
+//!
+//! The index of results goes with what it lists: it expires as they do, and the collector of the
+//! last results deletes it. Delay queues are permanent, and so is their index.
 
 use super::auxiliary::Auxiliary;
 use super::name::QueueName;
-use super::request::{DeclareMode, DeclareRequest, inspect_briefly};
+use super::request::{DeclareMode, DeclareRequest, inspect, inspect_briefly, mismatch};
+use super::results::{ResultsName, ResultsQueue};
 use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
     BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
+    QueueArguments,
 };
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, Limit, run_with_timeout};
@@ -36,6 +41,34 @@ impl Index {
         match self {
             Self::Delays => Auxiliary::DelayIndex,
             Self::Results => Auxiliary::ResultsIndex,
+        }
+    }
+
+    /// Whether the existing queue with the index's name is the index, and not somebody else's.
+    pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
+        let queue = self.object().name(work);
+        // The broker's refusal, if the queue has other arguments.
+        let mut conflict = |arguments: &QueueArguments| match connection
+            .channel()?
+            .declare(&queue, arguments)
+        {
+            Ok(_) => Ok(None),
+            Err(fault) if fault.reply().is_some_and(|reply| reply.code == 406) => Ok(Some(fault)),
+            Err(fault) => Err(fault),
+        };
+        let arguments = self.object().arguments(work);
+        let Some(fault) = conflict(&arguments)? else {
+            return Ok(true);
+        };
+        let expiry =
+            mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
+        match expiry.map(|found| found.current.parse()) {
+            Some(Ok(expiry)) => {
+                Ok(conflict(&arguments.with_number("x-expires", expiry))?.is_none())
+            }
+            // With a long name, the reply is truncated before the value.
+            Some(Err(_)) => Ok(true),
+            None => Ok(false),
         }
     }
 
@@ -100,29 +133,65 @@ impl IndexWriter {
         }
     }
 
-    /// Appends `entry`, if the broker allows it. Waits only briefly, as the index's node may be down.
-    pub fn record(&self, index: Index, entry: &str) {
-        let writer = self.clone();
-        let entry = entry.to_owned();
-        run_with_timeout(
-            TIMEOUT,
-            &self.connector.options.when_interrupted,
-            move || {
-                writer.append(index, &entry);
-                Ok(())
-            },
-        );
+    /// Lists new results, if the broker allows it. A new index gets their expiry.
+    pub fn record_results(&self, queue: &ResultsQueue) {
+        let arguments = Auxiliary::ResultsIndex.arguments(&self.work.name);
+        let arguments = arguments.with_milliseconds("x-expires", queue.expires);
+        self.record(Index::Results, arguments, queue.results.as_str().to_owned());
     }
 
-    fn append(&self, index: Index, entry: &str) {
-        let queue = index.object().name(&self.work.name);
-        let arguments = index.object().arguments(&self.work.name);
-        self.try_with_connection(|connection| {
-            connection.channel()?.declare(&queue, &arguments)?;
-            let properties = Properties::persistent();
-            connection
-                .publish(&queue, properties, entry.as_bytes(), TIMEOUT)
-                .map(drop)
+    fn record_delay(&self, delay: Duration) {
+        let arguments = Auxiliary::DelayIndex.arguments(&self.work.name);
+        self.record(Index::Delays, arguments, delay.as_millis().to_string());
+    }
+
+    /// Appends `entry`, and creates the index with `arguments` if it is missing.
+    fn record(&self, index: Index, arguments: QueueArguments, entry: String) {
+        self.try_briefly(move |connection, work| {
+            let queue = index.object().name(work);
+            // A collector may delete the index between its declaration and the entry.
+            for _ in 0..2 {
+                let declared = connection.channel()?.declare(&queue, &arguments);
+                let is_mismatch = declared
+                    .as_ref()
+                    .is_err_and(|fault| mismatch(fault).is_some());
+                if !(is_mismatch && index.is_own(connection, work)?) {
+                    declared?;
+                }
+                if connection.publish(
+                    &queue,
+                    Properties::persistent(),
+                    entry.as_bytes(),
+                    TIMEOUT,
+                )? {
+                    break;
+                }
+            }
+            Ok(())
+        });
+    }
+
+    /// Removes the oldest entries whose results are gone, and with the last one the index.
+    pub fn prune_results(&self) {
+        self.try_briefly(|connection, work| {
+            let queue = Auxiliary::ResultsIndex.name(work);
+            if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
+                return Ok(());
+            }
+            let channel = connection.channel()?;
+            let options = ConsumeOptions::new(Prefetch::from(1));
+            let mut consumer = channel.consume(connection, &queue, options)?;
+            while let ConsumerEvent::Delivery(entry) = consumer.wait(&never::<()>(), TIMEOUT) {
+                if results_exist(connection, work, &entry.body)? {
+                    break;
+                }
+                // While this entry is held, a new one stays ready and prevents the deletion.
+                if channel.inspect(&queue)?.ready == 0 {
+                    return channel.delete_empty(&queue);
+                }
+                channel.ack_all([entry.token])?;
+            }
+            Ok(())
         });
     }
 
@@ -139,7 +208,7 @@ impl IndexWriter {
         let (mut result, channel) = request.put(channel, version);
         if let Err(fault) = &result {
             if let Some(delay) = self.missing_delay(request, fault) {
-                self.record(Index::Delays, &delay.as_millis().to_string());
+                self.record_delay(delay);
             } else if fault.limit() == Some(Limit::Queues) && self.delete_all() {
                 self.try_with_connection(|connection| {
                     (result, _) = request.put(connection.channel()?, version);
@@ -160,21 +229,33 @@ impl IndexWriter {
     /// Deletes the indexes to make room for a queue that the work needs. Returns whether there was one.
     pub fn delete_all(&self) -> bool {
         let mut has_deleted = false;
-        for index in [Auxiliary::DelayIndex, Auxiliary::ResultsIndex] {
-            let queue = index.name(&self.work.name);
-            let arguments = index.arguments(&self.work.name);
+        let work = &self.work.name;
+        for index in [Index::Delays, Index::Results] {
+            let queue = index.object().name(work);
             self.try_with_connection(|connection| {
-                if inspect_briefly(connection, &queue)?.is_some() {
-                    let channel = connection.channel()?;
-                    // The declaration fails if this is somebody else's queue.
-                    channel.declare(&queue, &arguments)?;
-                    channel.delete(&queue)?;
+                if inspect_briefly(connection, &queue)?.is_some()
+                    && index.is_own(connection, work)?
+                {
+                    connection.channel()?.delete(&queue)?;
                     has_deleted = true;
                 }
                 Ok(())
             });
         }
         has_deleted
+    }
+
+    /// Waits only briefly for `change`, as the index's node may be down.
+    fn try_briefly(
+        &self,
+        change: impl FnOnce(&mut Connection, &QueueName) -> Result<(), Fault> + Send + 'static,
+    ) {
+        let writer = self.clone();
+        let when_interrupted = &self.connector.options.when_interrupted;
+        run_with_timeout(TIMEOUT, when_interrupted, move || {
+            writer.try_with_connection(|connection| change(connection, &writer.work.name));
+            Ok(())
+        });
     }
 
     fn try_with_connection(&self, change: impl FnOnce(&mut Connection) -> Result<(), Fault>) {
@@ -186,4 +267,18 @@ impl IndexWriter {
             let _ = connection.close();
         }
     }
+}
+
+/// Whether a queue of the results that `entry` names still exists.
+fn results_exist(
+    connection: &mut Connection,
+    work: &QueueName,
+    entry: &[u8],
+) -> Result<bool, Fault> {
+    let name = String::from_utf8_lossy(entry).parse::<ResultsName>();
+    let Some(queue) = name.ok().and_then(|name| name.queue(work)) else {
+        return Ok(false);
+    };
+    Ok(inspect(connection, &queue)?.is_some()
+        || inspect(connection, &Auxiliary::ResultsState.name(&queue))?.is_some())
 }

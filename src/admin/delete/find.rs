@@ -16,6 +16,8 @@ enum Evidence {
     Arguments(QueueArguments),
     /// The queue expires, which a work queue does not.
     Expires,
+    /// The queue has the arguments of the index of results, which vary.
+    ResultsIndex,
     /// The queue holds nothing but dead letters of the work queue.
     DeadLetter,
 }
@@ -164,7 +166,10 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
                 ObjectType::Queue(_) | ObjectType::Stream
             )
         {
-            let evidence = Evidence::Arguments(object.arguments(work));
+            let evidence = match object {
+                Auxiliary::ResultsIndex => Evidence::ResultsIndex,
+                _ => Evidence::Arguments(object.arguments(work)),
+            };
             add(object.name(work), evidence, Contents::Bookkeeping);
         }
     }
@@ -193,6 +198,7 @@ impl Candidate {
                 let complaint = mismatch(&QueueArguments::default())?;
                 Ok(complaint.is_some_and(|text| text.contains("inequivalent arg 'x-expires'")))
             }
+            Evidence::ResultsIndex => Index::Results.is_own(connection, &config.queue.name),
             Evidence::DeadLetter => has_only_own_letters(config, report),
         }
     }

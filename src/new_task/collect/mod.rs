@@ -10,7 +10,7 @@ use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
 use crate::output::Report;
-use crate::queues::{ResultsName, ResultsQueue};
+use crate::queues::{IndexWriter, ResultsName, ResultsQueue};
 use collector::{Collector, CollectorConfig};
 
 /// Prints the results of the set `name` until it is complete.
@@ -43,6 +43,7 @@ pub fn run(
         }
         return Err(fault);
     }
+    IndexWriter::new(&connector, &config.send.queue).prune_results();
     report.result()?;
     Ok(match counts.failed {
         0 => ExitCode::DONE,

@@ -8,7 +8,7 @@ use crate::amqp::{
 use crate::base::{Fault, Kind, escape, is_interrupted};
 use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::queues::{
-    Auxiliary, Declare, DeclareMode, DeclareRequest, Index, IndexWriter, QueueType, ResultsQueue,
+    Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, QueueType, ResultsQueue,
     WorkQueue, inspect, lock,
 };
 use crossbeam_channel::never;
@@ -163,7 +163,7 @@ pub fn record(
     };
     let existed = connector.connect_with(None, record, retrying)?;
     if let Some(index) = index.filter(|_| !existed) {
-        index.record(Index::Results, queue.results.as_str());
+        index.record_results(queue);
     }
     Ok(existed)
 }

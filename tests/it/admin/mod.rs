@@ -15,6 +15,9 @@ mod delete;
 /// `worker --status --management URL`: the counts that AMQP does not report.
 mod management;
 
+/// The index of results does not outlive them.
+mod results_index;
+
 /// A fixture that stops a subcommand halfway.
 mod stalled;
 
