@@ -15,6 +15,9 @@ mod model;
 /// The minimal broker permissions of each command.
 mod permissions;
 
+/// Policies that also match the auxiliary queues.
+mod policies;
+
 /// Behaviour that depends on the queue type.
 mod queue_types;
 
@@ -26,6 +29,9 @@ mod tls;
 
 /// Broker URLs in the forms that other clients use, and the files that they name.
 mod urls;
+
+/// Amazon MQ, LavinMQ and a node without a stream's replica, imitated with a real broker.
+mod variants;
 
 /// Differences between RabbitMQ versions.
 mod versions;

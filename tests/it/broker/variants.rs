@@ -1,0 +1,164 @@
+//! Amazon MQ, LavinMQ and a node without a stream's replica, imitated with a real broker.
+
+use crate::env::fake::short;
+use crate::env::{self, Admin, Ended, Kind, Running, relay, shared};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+const CHANNEL_CLOSE: [u8; 4] = [0, 20, 0, 40];
+const BASIC_CONSUME: [u8; 4] = [0, 60, 0, 20];
+
+/// Starts a command line, split at spaces, on the test's queue.
+fn start(url: &str, admin: &Admin, line: &str) -> Running {
+    let (program, arguments) = line.split_once(' ').unwrap();
+    let mut command = env::on(program, url, &admin.queue);
+    command.args(arguments.split(' '));
+    env::spawn(command)
+}
+
+fn run(url: &str, admin: &Admin, line: &str) -> Ended {
+    start(url, admin, line).ended()
+}
+
+/// If `method` closes a channel, lets `reword` replace its code and text. It gets the code and the
+/// text's parts between quotes.
+fn reworded(method: Vec<u8>, reword: impl Fn(u16, &[&str]) -> Option<(u16, String)>) -> Vec<u8> {
+    if !method.starts_with(&CHANNEL_CLOSE) {
+        return method;
+    }
+    let (text, cause) = method[7..].split_at(method[6].into());
+    let parts: Vec<_> = std::str::from_utf8(text).unwrap().split('\'').collect();
+    match reword(u16::from_be_bytes([method[4], method[5]]), &parts) {
+        Some((code, text)) => [
+            &method[..4],
+            &code.to_be_bytes(),
+            &short(text.as_bytes()),
+            cause,
+        ]
+        .concat(),
+        None => method,
+    }
+}
+
+#[test]
+fn no_stream_is_created_on_amazon_mq() {
+    let admin = Admin::new(shared(), "amazon");
+    // The server name is never resolved: the connection goes to the test's broker.
+    let url = format!(
+        "{}?server_name_indication=b-1.mq.eu-west-1.on.aws",
+        shared().url
+    );
+    run(&url, &admin, "new_task --id j a").expect(0);
+    for line in ["worker pause", "worker cancel j", "worker --cancel j"] {
+        run(&url, &admin, line).expect(78).says("Amazon MQ");
+    }
+    let resumed = run(&url, &admin, "worker resume").expect(0);
+    assert!(resumed.stdout.contains("not paused"), "{resumed}");
+    run(&url, &admin, "worker --exit-when-empty -- true")
+        .expect(0)
+        .says("1 done");
+
+    // A pause in an existing stream can still be ended.
+    run(&shared().url, &admin, "worker pause").expect(0);
+    let resumed = run(&url, &admin, "worker resume").expect(0);
+    assert!(resumed.stdout.contains("is resumed"), "{resumed}");
+}
+
+fn lavinmq() -> String {
+    relay(&shared().url, |method| {
+        reworded(method, |code, parts| {
+            let text = match (code, parts) {
+                (404, ["NOT_FOUND - no queue ", name, ..]) => {
+                    format!("NOT_FOUND - Queue '{name}' doesn't exists")
+                }
+                (404, ["NOT_FOUND - no exchange ", name, ..]) => {
+                    format!("NOT_FOUND - Exchange '{name}' doesn't exists")
+                }
+                (406, [_, _, " for queue ", name, ..]) => format!(
+                    "PRECONDITION_FAILED - Existing queue '{name}' declared with other arguments"
+                ),
+                _ => return None,
+            };
+            Some((code, text))
+        })
+    })
+}
+
+#[test]
+fn queues_are_created_after_the_replies_of_lavinmq() {
+    let url = lavinmq();
+    for first in ["new_task a", "worker --exit-when-empty -- true"] {
+        let admin = Admin::new(shared(), "lavin");
+        let created = run(&url, &admin, first).expect(0);
+        assert!(!created.stderr.contains("retrying"), "{created}");
+        run(&url, &admin, "new_task b").expect(0);
+        run(
+            &url,
+            &admin,
+            "worker --exit-when-empty --retries 0 -- test {} = a",
+        )
+        .expect(0);
+        let status = run(&url, &admin, "worker status").expect(0);
+        let counts = "waiting 0, running 0, delayed 0, dead 1";
+        assert!(status.stdout.contains(counts), "{status}");
+    }
+}
+
+#[test]
+fn a_conflict_that_lavinmq_does_not_explain_fails_at_once() {
+    let admin = Admin::with_queue(shared(), "lavin", Kind::Priorities(5));
+    run(&lavinmq(), &admin, "worker -- true")
+        .expect(73)
+        .says("unsupported");
+}
+
+/// A node that refuses the consumers of streams until `has_replica` is set.
+fn added_node(has_replica: Arc<AtomicBool>) -> String {
+    relay(&shared().url, move |mut method| {
+        // Consuming from a misspelt name makes the broker close the channel.
+        if method.starts_with(&BASIC_CONSUME) && !has_replica.load(Ordering::SeqCst) {
+            let end = 7 + usize::from(method[6]);
+            if method[..end].ends_with(b".cancelled") {
+                method[end - 1] = b'?';
+            }
+        }
+        reworded(method, |_, parts| {
+            let name = parts.get(1)?.strip_suffix('?')?;
+            let text = format!(
+                "PRECONDITION_FAILED - stream queue '{name}d' in vhost '/' does not have a \
+                 running replica on the local node"
+            );
+            Some((406, text))
+        })
+    })
+}
+
+#[test]
+fn a_worker_without_a_replica_is_reported_until_it_has_one() {
+    let admin = Admin::with_queue(shared(), "replica", Kind::Plain);
+    let run = |line| run(&shared().url, &admin, line).expect(0);
+    run("worker cancel earlier");
+    let has_replica = Arc::new(AtomicBool::new(false));
+    let node = added_node(Arc::clone(&has_replica));
+    let mut worker = start(&node, &admin, "worker --log-format json -- true");
+    worker.message("rabbitmq-streams add_replica");
+
+    let named = format!(":{}: the broker's node has no replica", worker.id());
+    let names_worker = |text: &str| {
+        let parts = ["not obeying", &named, "add_replica -p VHOST STREAM NODE"];
+        parts.iter().all(|part| text.contains(part)).then_some(())
+    };
+    for line in ["worker status", "worker status --log-format json"] {
+        env::wait_for(line, || names_worker(&run(line).stdout));
+    }
+    for line in ["worker cancel later", "worker pause"] {
+        env::wait_for(line, || {
+            names_worker(&run(line).says("did not confirm").stderr)
+        });
+    }
+
+    has_replica.store(true, Ordering::SeqCst);
+    worker.event("paused");
+    let status = run("worker status");
+    assert!(!status.stdout.contains("not obeying"), "{status}");
+}
