@@ -74,9 +74,7 @@ pub(super) fn run(
     let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
     let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
     if tasks == Cancelled::Ids(Vec::new()) {
-        config.connect(report, |mut connection| {
-            config.existing_queue(&mut connection)
-        })?;
+        config.connect(report, |connection| config.existing_queue(&connection))?;
         report.json_event("cancel", || fields);
         report.note("no IDs were given, so nothing was cancelled");
         return Ok(());

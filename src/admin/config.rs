@@ -5,7 +5,7 @@ use crate::amqp::connector::Connector;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind, WhenInterrupted, interrupt_handle, spawn};
 use crate::output::Report;
-use crate::queues::{QueueName, WorkQueue, inspect};
+use crate::queues::{QueueName, WorkQueue, inspect_briefly};
 use crossbeam_channel::RecvTimeoutError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -55,9 +55,9 @@ impl Config {
     ///
     /// # Errors
     /// [`Kind::Queue`] if the queue does not exist, which usually means a mistyped name.
-    pub(super) fn existing_queue(&self, connection: &mut Connection) -> Result<Declared, Fault> {
+    pub(super) fn existing_queue(&self, connection: &Connection) -> Result<Declared, Fault> {
         let name = &self.queue.name;
-        let found = inspect(connection, name.as_str())?;
+        let found = inspect_briefly(connection, name.as_str())?;
         found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
     }
 

@@ -19,7 +19,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         Ok((find_queues(config, &mut connection, report)?, connection))
     })?;
     if queues.is_empty() {
-        config.existing_queue(&mut connection)?;
+        config.existing_queue(&connection)?;
     }
     if config.dead_letters != work.dead_letters() {
         report.note(&format!(
@@ -28,7 +28,7 @@ pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Res
         ));
     }
     let mut guard = Guard::new(config, &queues);
-    let unused = guard.check_all(&mut connection, &queues);
+    let unused = guard.check_all(&connection, &queues);
     if consent == Consent::Given {
         unused.clone()?;
     }

@@ -13,7 +13,7 @@ use serde_json::json;
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
     let count = config.connect(report, |mut connection| {
-        let found = config.existing_queue(&mut connection)?;
+        let found = config.existing_queue(&connection)?;
         let count = match consent {
             Consent::Given => purge(&mut connection, queue.as_str())?,
             Consent::Missing => found.ready,

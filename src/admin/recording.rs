@@ -21,7 +21,7 @@ pub(super) fn record(
 ) -> Result<Option<Survey>, Fault> {
     let queue = &config.queue.name;
     let (appended, connection) = config.connect(report, |mut connection| {
-        config.existing_queue(&mut connection)?;
+        config.existing_queue(&connection)?;
         let appended = append_making_room(config, &mut connection, change)?;
         Ok((appended, connection))
     })?;
@@ -74,7 +74,7 @@ fn append_making_room(
 
 /// How many consumers did not reply, could not read the record, or ignore it.
 pub(super) fn unconfirmed(survey: &Survey) -> u64 {
-    survey.silent + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
+    survey.unreached() + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
 }
 
 /// `HOST:PID`, escaped.

@@ -7,7 +7,7 @@ use crate::admin::management::QueueStats;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::output::{Fields, Report};
-use crate::queues::{QueueName, inspect};
+use crate::queues::{QueueName, inspect_briefly};
 use serde_json::json;
 use std::time::Instant;
 
@@ -57,16 +57,12 @@ fn count_delayed(
         }
     }
     let tasks = queues.tasks();
-    queues.refusal.map_or(Ok(tasks), Err)
+    queues.count_fault.map_or(Ok(tasks), Err)
 }
 
 /// Counts the dead letters. The line's format has no room for a lower bound, so that is a warning.
-fn count_dead(
-    connection: &mut Connection,
-    queue: &QueueName,
-    report: &Report,
-) -> Result<u32, Fault> {
-    let counts = inspect(connection, queue.as_str())?.unwrap_or_default();
+fn count_dead(connection: &Connection, queue: &QueueName, report: &Report) -> Result<u32, Fault> {
+    let counts = inspect_briefly(connection, queue.as_str())?.unwrap_or_default();
     if readers(connection, queue.as_str(), counts) > 0 {
         report.warn(
             "another client is reading the dead letters, so there may be more than are shown",

@@ -51,7 +51,7 @@ fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
 fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
     // A needless record would create the stream, which every worker must read from then on.
     let has_stream = config.connect(report, |mut connection| {
-        config.existing_queue(&mut connection)?;
+        config.existing_queue(&connection)?;
         let stream = inspect(&mut connection, &Auxiliary::Stream.name(&config.queue.name))?;
         let _ = connection.close();
         Ok(stream.is_some())
@@ -162,8 +162,8 @@ fn checked(targets: &[Target]) -> Result<Vec<Target>, Fault> {
 }
 
 fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Survey, Fault> {
-    let survey = config.connect(report, |mut connection| {
-        config.existing_queue(&mut connection)?;
+    let survey = config.connect(report, |connection| {
+        config.existing_queue(&connection)?;
         let client = Client::new(config.connector.clone(), config.queue.name.clone());
         client
             .with_connection(connection)
@@ -199,13 +199,19 @@ fn check_reached(
             missing.join(", "),
             config.queue.name.hint("worker", "status")
         )
-    } else if !names_each_worker && survey.silent > 0 {
+    } else if !names_each_worker && survey.unreached() > 0 {
         format!(
             "{} did not reply: frozen or older workers, other programs, or workers with \
              --no-declare or without permission",
-            counted(survey.silent, "consumer")
+            counted(survey.unreached(), "consumer")
         )
+    } else if !names_each_worker && survey.is_uncounted {
+        "the queue's consumers cannot be counted, so some may not have replied; try again"
+            .to_owned()
     } else {
+        if let Some(node) = survey.lost_node.filter(|node| node.consumers > 0) {
+            report.note(&node.to_string());
+        }
         return Ok(());
     };
     Err(Fault::new(Kind::Other, text))

@@ -35,7 +35,7 @@ pub(super) fn run(
         let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
         let seen = snapshot.observation();
         if on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot() {
-            check_permissions(&snapshot)?;
+            check_permissions(&snapshot, "; or use --management or --ignore-unknown")?;
         }
         warn_about_changes(&config.queue.name, &previous, &snapshot, on_unknown, report);
         let mut next_poll = started + POLL_INTERVAL;
@@ -60,10 +60,13 @@ fn sleep_during_backlog(
 ) -> Result<(), Fault> {
     let started = Instant::now();
     while started.elapsed() < BACKLOG_SNAPSHOT_INTERVAL {
-        let counts = poller.poll(report, |connection| {
-            work_queue(connection, &config.queue.name)
+        let has_backlog = poller.poll(report, |connection| {
+            match work_queue(connection, &config.queue.name) {
+                Err(fault) if fault.is_unavailable() => Ok(false),
+                counts => Ok(counts?.ready > 0),
+            }
         })?;
-        if counts.ready == 0 {
+        if !has_backlog {
             break;
         }
         config.sleep_until(Instant::now() + POLL_INTERVAL)?;
@@ -72,12 +75,12 @@ fn sleep_during_backlog(
 }
 
 /// Fails if a permission is missing, which no amount of waiting would fix.
-fn check_permissions(snapshot: &Snapshot) -> Result<(), Fault> {
+pub(super) fn check_permissions(snapshot: &Snapshot, remedy: &str) -> Result<(), Fault> {
     let mut faults = snapshot.survey_fault.iter().chain(snapshot.delays.fault());
     let Some(fault) = faults.find(|fault| fault.kind == Kind::Refused) else {
         return Ok(());
     };
-    let text = format!("cannot see all tasks: {fault}; or use --management or --ignore-unknown");
+    let text = format!("cannot see all tasks: {fault}{remedy}");
     Err(Fault::new(Kind::Refused, text))
 }
 
@@ -94,21 +97,28 @@ fn warn_about_changes(
             report.warn(&warning);
         }
     }
-    let has_left = now.silent < before.silent && now.workers.len() <= before.workers.len();
+    let has_left = now.silent < before.silent
+        && now.lost_node.is_none()
+        && now.workers.len() <= before.workers.len();
     if has_left && now.stats.is_none() {
         report.warn("a consumer that did not reply has stopped consuming; if it still runs tasks, only --management sees them");
     }
 }
 
 fn warnings_for(queue: &QueueName, snapshot: &Snapshot, on_unknown: OnUnknown) -> Vec<String> {
+    let seen = snapshot.observation();
     let consequence = match on_unknown {
-        OnUnknown::KeepWaiting => {
+        _ if seen.has_unknown_count => "waiting",
+        OnUnknown::Ignore => "ignoring any unseen tasks",
+        OnUnknown::KeepWaiting if seen.has_blind_spot() => {
             "waiting, because unseen tasks may remain (see --management and --ignore-unknown)"
         }
-        OnUnknown::Ignore => "ignoring any unseen tasks",
+        OnUnknown::KeepWaiting => {
+            "waiting a minute or two for hidden tasks, then going by what is visible"
+        }
     };
     let mut warnings = snapshot.obstacles(queue);
-    if snapshot.observation().has_blind_spot() {
+    if seen.has_blind_spot() || seen.has_unknown_count || seen.lost_node.is_some() {
         let spots = snapshot.blind_spots().into_iter();
         warnings.extend(spots.map(|spot| format!("{spot}; {consequence}")));
     }

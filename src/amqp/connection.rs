@@ -1,6 +1,7 @@
 //! An open AMQP connection.
 
 use super::channel::Channel;
+use super::stalls::Stalls;
 use super::watchdog::Watchdog;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
 use crate::base::{Fault, Kind, escape, spawn};
@@ -26,6 +27,7 @@ pub struct Connection {
     pub(super) address: String,
     /// Whether the broker's name shows that it is Amazon MQ.
     pub is_amazon_mq: bool,
+    pub(super) stalls: Stalls,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
     /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
@@ -43,6 +45,7 @@ impl Connection {
             watchdog: Arc::clone(&self.watchdog),
             address: self.address.clone(),
             is_amazon_mq: self.is_amazon_mq,
+            stalls: self.stalls.clone(),
             spare: None,
             checks_queue: false,
         }

@@ -75,6 +75,9 @@ const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 const MIN_LOGIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 
+/// How long a healthy node of a cluster may need for a handshake.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl Connector {
     /// Connects on a new thread after `delay`, with jitter so that clients that were disconnected
     /// together do not reconnect together. The node `avoid` is tried last.
@@ -156,6 +159,36 @@ impl Connector {
                     return Err(connect_errors::cancelled());
                 }
             }
+        }
+    }
+
+    /// Moves the first node that responds promptly to the front. Each connection would otherwise
+    /// wait for a frozen node until `--connect-timeout`.
+    pub fn prefer_responsive_node(&mut self) {
+        if self.endpoints.len() > 1 {
+            let first = self.endpoints.iter().position(|node| self.responds(node));
+            self.endpoints.rotate_left(first.unwrap_or(0));
+        }
+    }
+
+    /// Whether a node other than that of `connection` does not respond promptly.
+    pub fn has_unresponsive_node(&self, connection: &Connection) -> bool {
+        let mut others = self.endpoints.iter();
+        others.any(|node| node.address() != connection.address() && !self.responds(node))
+    }
+
+    /// A refused login is a response too.
+    fn responds(&self, node: &Endpoint) -> bool {
+        let options = OpenOptions {
+            timeout: self.options.timeout.min(PROBE_TIMEOUT),
+            ..self.options.clone()
+        };
+        match amqp::open(node, &options) {
+            Ok(mut connection) => {
+                let _ = connection.close();
+                true
+            }
+            Err(fault) => fault.kind != Kind::Unreachable || fault.is_limit(),
         }
     }
 

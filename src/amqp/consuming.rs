@@ -152,7 +152,9 @@ impl Channel {
             ..ConsumerOptions::default()
         };
         // Quorum queues do not support a `global` prefetch.
+        let started = Instant::now();
         self.request(|channel| channel.qos(0, count, false))?;
+        self.watchdog.wire.round_trip.record(started.elapsed());
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
         let max_unsettled = match (count, ack_mode) {

@@ -2,6 +2,7 @@
 
 use super::connect_errors;
 use super::connection::Connection;
+use super::stalls::Stalls;
 use super::tls::{Peer, Session, Tls, TlsStream};
 use super::watchdog::Watchdog;
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
@@ -35,6 +36,8 @@ pub struct OpenOptions {
     /// If the queue is missing, the broker closes the channel with 404 and discards everything
     /// published on it.
     pub expected_queue: Option<String>,
+    /// The unanswered requests of all connections with these options.
+    pub stalls: Stalls,
     /// Cancels the attempt and every later call on the connection.
     pub when_interrupted: WhenInterrupted,
 }
@@ -46,6 +49,9 @@ const FRAMES_IN_FLIGHT: usize = 512;
 
 /// The timeout per address for connecting to a loopback host on the calling thread.
 const LOOPBACK_TIMEOUT: Duration = Duration::from_millis(20);
+
+/// The round trips of the AMQP handshake.
+const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 /// Makes one attempt to connect to `endpoint`, trying each of its addresses.
 ///
@@ -134,7 +140,10 @@ impl Attempt<'_> {
         // The TLS handshake has no timeout, and amiquip's has only an idle timeout, which a peer
         // defeats by sending one byte per second.
         let guard = watchdog.guard(self.remaining());
+        let started = Instant::now();
         let opened = self.open(socket, tls, &watchdog);
+        let round_trip = started.elapsed() / HANDSHAKE_ROUND_TRIPS;
+        watchdog.wire.round_trip.record(round_trip);
         drop(guard);
         if watchdog.is_aborted() {
             return Err(if is_interrupted(&self.options.when_interrupted) {
@@ -151,6 +160,7 @@ impl Attempt<'_> {
             watchdog,
             address: self.endpoint.address(),
             is_amazon_mq: self.endpoint.is_amazon_mq(),
+            stalls: self.options.stalls.clone(),
             spare: None,
             checks_queue: self.options.expected_queue.is_some(),
         })

@@ -35,7 +35,9 @@ impl OptionalConnection {
 
 impl Drop for OptionalConnection {
     fn drop(&mut self) {
-        // A clean close only keeps a warning out of the broker's log.
-        let _ = self.0.as_mut().map(Connection::close);
+        // A clean close only keeps a warning out of the broker's log. A stalled channel would delay it.
+        if let Some(connection) = self.0.as_mut().filter(|open| !open.has_stalls()) {
+            let _ = connection.close();
+        }
     }
 }

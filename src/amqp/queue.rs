@@ -8,7 +8,7 @@ use amiquip::{
     QueueDeleteOptions,
 };
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The optional arguments of a queue's declaration, by their names on the wire.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -165,6 +165,16 @@ impl Channel {
         self.request(|channel| channel.queue_bind(queue, exchange, "", FieldTable::new()))
     }
 
+    /// Removes a binding that does not exist, between exchanges that need not exist. This changes
+    /// nothing, but takes *write* on the name `writable`, *read* on `readable`, and a cluster that
+    /// has a majority.
+    pub fn probe(&self, writable: &str, readable: &str) -> Result<(), Fault> {
+        const KEY: &str = "work-queue probe";
+        check_name(writable)?;
+        check_name(readable)?;
+        self.request(|channel| channel.exchange_unbind(writable, readable, KEY, FieldTable::new()))
+    }
+
     /// Deletes a queue, if it exists, and returns how many messages it held.
     pub fn delete(&self, queue: &str) -> Result<u32, Fault> {
         check_name(queue)?;
@@ -216,10 +226,14 @@ impl Channel {
         self.request(|channel| channel.queue_delete(queue, options).map(drop))
     }
 
-    /// Passively declares a queue and returns its counters.
+    /// Passively declares a queue and returns its counters, which may be false: see [`Self::count`].
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
         check_name(queue)?;
-        self.request(|channel| Ok(counters(&channel.queue_declare_passive(queue)?)))
+        let started = Instant::now();
+        let counts =
+            self.request(|channel| Ok(counters(&channel.queue_declare_passive(queue)?)))?;
+        self.watchdog.wire.round_trip.record(started.elapsed());
+        Ok(counts)
     }
 }
 

@@ -12,6 +12,8 @@ pub enum Kind {
     NotAmqp,
     /// An open connection or channel was lost. A retry may succeed.
     Lost,
+    /// A queue exists, but its node or its leader does not respond. The connection is still usable.
+    Unavailable,
     /// The broker closed the channel because a task was not acknowledged in time.
     AcknowledgementTimeout,
     /// Credentials, vhost or permission were refused.
@@ -127,11 +129,16 @@ impl Fault {
         self.limit().is_some()
     }
 
+    /// Whether a queue does not respond, although the connection does.
+    pub fn is_unavailable(&self) -> bool {
+        self.kind == Kind::Unavailable
+    }
+
     /// Whether retrying the operation may succeed.
     pub fn is_transient(&self) -> bool {
         matches!(
             self.kind,
-            Kind::Unreachable | Kind::Lost | Kind::AcknowledgementTimeout
+            Kind::Unreachable | Kind::Lost | Kind::Unavailable | Kind::AcknowledgementTimeout
         )
     }
 
@@ -139,9 +146,11 @@ impl Fault {
     pub fn exit_code(&self) -> ExitCode {
         match self.kind {
             // `EX_UNAVAILABLE`
-            Kind::Unreachable | Kind::NotAmqp | Kind::Lost | Kind::AcknowledgementTimeout => {
-                ExitCode(69)
-            }
+            Kind::Unreachable
+            | Kind::NotAmqp
+            | Kind::Lost
+            | Kind::Unavailable
+            | Kind::AcknowledgementTimeout => ExitCode(69),
             // `EX_CANTCREAT`
             Kind::Queue => ExitCode(73),
             // `EX_IOERR`

@@ -2,7 +2,7 @@
 
 use super::Generate;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{OpenOptions, Tls};
+use crate::amqp::{OpenOptions, Stalls, Tls};
 use crate::base::{
     Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenInterrupted, duration, duration_in,
     interruptible, split_urls, with_password,
@@ -253,6 +253,7 @@ impl Common {
                 tls: Tls::new(options.cacert, options.cert, options.key),
                 connection_name,
                 expected_queue: None,
+                stalls: Stalls::default(),
                 when_interrupted,
             },
             retry_for,

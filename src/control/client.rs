@@ -1,6 +1,6 @@
 //! Broadcasts a request to the workers of a queue and collects their replies by direct reply-to.
 
-use super::headcount::{Headcount, Replied};
+use super::headcount::{Headcount, LostNode, Replied, Routing};
 use super::message::{Reply, Request};
 use super::status::WorkerStatus;
 use crate::amqp::connector::Connector;
@@ -20,12 +20,12 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long the broker may take to confirm a request, unless a node is known not to respond.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
 /// the broker until its heartbeat fails.
 const ALARM_RECHECK: Duration = Duration::from_secs(5);
-
-/// How long an unavailable roster is left alone. Each attempt stalls a channel for a minute.
-const ROSTER_RECHECK: Duration = Duration::from_secs(30);
 
 /// Workers beyond this number count as silent.
 const MAX_REPLIES: usize = 10_000;
@@ -39,6 +39,10 @@ pub struct Survey {
     pub replies: Vec<Reply>,
     /// Consumers and workers that did not reply: frozen, older, foreign or without permission.
     pub silent: u64,
+    /// Further consumers that did not reply, and probably belonged to this node.
+    pub lost_node: Option<LostNode>,
+    /// The work queue could not be counted, so further consumers may exist.
+    pub is_uncounted: bool,
     /// The broker's memory or disk alarm, escaped. No request gets through during an alarm.
     pub alarm: Option<String>,
 }
@@ -47,6 +51,12 @@ impl Survey {
     /// The status of each worker that replied.
     pub fn workers(&self) -> impl Iterator<Item = &WorkerStatus> {
         self.replies.iter().map(|reply| &reply.status)
+    }
+
+    /// The consumers that did not reply, and may be alive.
+    pub fn unreached(&self) -> u64 {
+        let doubtful = self.lost_node.filter(|node| !node.is_certain);
+        self.silent + doubtful.map_or(0, |node| node.consumers)
     }
 }
 
@@ -57,8 +67,6 @@ pub struct Client {
     connection: OptionalConnection,
     /// The last alarm, and when it was seen.
     alarm: Option<(String, Instant)>,
-    /// When the roster last could not be inspected.
-    roster_failed: Option<Instant>,
 }
 
 impl Client {
@@ -69,7 +77,6 @@ impl Client {
             queue,
             connection: OptionalConnection::default(),
             alarm: None,
-            roster_failed: None,
         }
     }
 
@@ -98,7 +105,8 @@ impl Client {
     ) -> Result<Survey, Fault> {
         let queue = self.queue.clone();
         let interrupt = self.connector.options.when_interrupted.clone();
-        let headcount = self.count()?;
+        let mut headcount = Headcount::default();
+        headcount.update(self.connection()?, &queue)?;
         let mut broadcast = Broadcast {
             queue: &queue,
             round: Round::new(1),
@@ -114,9 +122,11 @@ impl Client {
             .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
         // No worker listens on a queue whose name leaves no room for the exchange's.
         if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
-            let connection = self.connection()?;
+            let connection = self.connection.get(&self.connector)?;
             match broadcast.run(connection) {
-                Ok(BroadcastOutcome::Finished) => {}
+                Ok(BroadcastOutcome::Finished) => {
+                    broadcast.check_nodes(&self.connector, connection)
+                }
                 Ok(BroadcastOutcome::Alarm(reason)) => {
                     self.connection.discard();
                     self.alarm = Some((reason, Instant::now()));
@@ -125,39 +135,19 @@ impl Client {
                 Err(fault) => return Err(connection.diagnose(fault)),
             }
         }
-        let silent = broadcast.silent();
+        let lost_node = broadcast.lost_node();
+        let silent = broadcast.missing() - lost_node.map_or(0, |node| node.consumers);
+        let is_uncounted = !broadcast.headcount.has_counted_consumers();
         let mut replies: Vec<Reply> = broadcast.replies.into_values().collect();
         replies.sort_by_cached_key(|reply| (reply.status.host.clone(), reply.status.pid));
         let alarm = self.alarm.as_ref().map(|(reason, _)| reason.clone());
         Ok(Survey {
             replies,
             silent,
+            lost_node,
+            is_uncounted,
             alarm,
         })
-    }
-
-    fn count(&mut self) -> Result<Headcount, Fault> {
-        self.roster_failed
-            .take_if(|failed| failed.elapsed() > ROSTER_RECHECK);
-        let mut headcount = match self.roster_failed {
-            Some(_) => Headcount::without_roster(),
-            None => Headcount::with_roster(),
-        };
-        let queue = self.queue.clone();
-        headcount.update(self.connection()?, &queue)?;
-        if !headcount.has_roster() {
-            self.roster_failed.get_or_insert_with(Instant::now);
-        }
-        Ok(headcount)
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        // A channel that is stalled on the roster would delay the close.
-        if self.roster_failed.is_some() {
-            self.connection.discard();
-        }
     }
 }
 
@@ -209,8 +199,8 @@ impl Broadcast<'_> {
                 Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
                 result => return result,
             }
-            self.headcount.set_routed(false);
-            if self.silent() == 0 || self.has_timed_out() {
+            self.headcount.set_routing(Routing::Nowhere);
+            if self.missing() == 0 || self.has_timed_out() {
                 return Ok(BroadcastOutcome::Finished);
             }
             let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
@@ -230,9 +220,14 @@ impl Broadcast<'_> {
         confirms.receive_replies_from(&consumer);
         loop {
             self.publish(&channel)?;
-            if let Some(ending) = self.collect(&mut confirms)? {
+            let confirm_timeout = if connection.has_stalls() {
+                self.timeout
+            } else {
+                CONFIRM_TIMEOUT
+            };
+            if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
                 if matches!(ending, BroadcastOutcome::Alarm(_)) {
-                    self.headcount.set_routed(false);
+                    self.headcount.set_routing(Routing::Nowhere);
                     // A blocked connection can neither cancel its consumer nor close its channel.
                     connection.abort();
                 }
@@ -240,6 +235,10 @@ impl Broadcast<'_> {
             }
             self.recount(connection)?;
             if self.is_complete() || self.has_timed_out() {
+                if self.headcount.routing() == Routing::Unconfirmed {
+                    // Closing the channel would wait for the frozen node too.
+                    connection.abort();
+                }
                 return Ok(BroadcastOutcome::Finished);
             }
         }
@@ -250,13 +249,13 @@ impl Broadcast<'_> {
     /// A worker that left after its reply would cancel out a silent one, even if that reply is still
     /// in transit. If the counts have fallen, all workers must therefore reply again. Every request
     /// is idempotent.
-    fn recount(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+    fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
         if self.round.number == MAX_ROUNDS {
             return Ok(());
         }
-        let silent_before = self.silent();
+        let missing_before = self.missing();
         self.headcount.update(connection, self.queue)?;
-        if self.silent() < silent_before {
+        if self.missing() < missing_before {
             self.round = Round::new(self.round.number + 1);
             self.last_reply = Instant::now();
         }
@@ -274,11 +273,14 @@ impl Broadcast<'_> {
     }
 
     /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
-    fn collect(&mut self, confirms: &mut Confirms<'_>) -> Result<Option<BroadcastOutcome>, Fault> {
-        self.headcount.set_routed(true);
-        let mut is_confirmed = false;
-        let mut deadline = Instant::now() + PUBLISH_TIMEOUT;
-        while !(is_confirmed && self.is_complete()) {
+    fn collect(
+        &mut self,
+        confirms: &mut Confirms<'_>,
+        confirm_timeout: Duration,
+    ) -> Result<Option<BroadcastOutcome>, Fault> {
+        self.headcount.set_routing(Routing::Unconfirmed);
+        let mut deadline = Instant::now() + confirm_timeout;
+        while !self.is_complete() {
             match confirms.wait(&never::<()>(), self.interrupt, deadline) {
                 ConfirmsEvent::Reply(delivery) => {
                     let Some(reply) = Reply::decode(&delivery.body) else {
@@ -292,15 +294,15 @@ impl Broadcast<'_> {
                     }
                     deadline = self.last_reply + REPEAT_INTERVAL;
                 }
-                ConfirmsEvent::Event(PublishEvent::Settled { .. }) => {
-                    is_confirmed = true;
+                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
+                    self.headcount.on_confirm(confirm);
                     deadline = Instant::now() + REPEAT_INTERVAL;
                 }
                 ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
                     return Ok(Some(BroadcastOutcome::Alarm(reason)));
                 }
                 ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
-                    self.headcount.set_routed(false);
+                    self.headcount.set_routing(Routing::Nowhere);
                 }
                 ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
                 ConfirmsEvent::Timeout => return Ok(None),
@@ -335,12 +337,29 @@ impl Broadcast<'_> {
         flow
     }
 
-    fn silent(&self) -> u64 {
-        self.headcount.silent(self.round.replied)
+    /// Looks for a node that is down, if consumers are unexplained. Before RabbitMQ 4.3, the request
+    /// itself shows none.
+    fn check_nodes(&mut self, connector: &Connector, connection: &Connection) {
+        if self.has_timed_out()
+            && self.lost_node().is_none()
+            && self.headcount.unexplained(self.round.replied) > 0
+            && connector.has_unresponsive_node(connection)
+        {
+            self.headcount.record_lost_node();
+        }
+    }
+
+    fn lost_node(&self) -> Option<LostNode> {
+        self.headcount.lost_node(self.round.replied)
+    }
+
+    fn missing(&self) -> u64 {
+        self.headcount.missing(self.round.replied)
     }
 
     fn is_complete(&self) -> bool {
-        self.headcount.is_complete(self.round.replied)
+        self.headcount.routing() != Routing::Unconfirmed
+            && self.headcount.is_complete(self.round.replied)
     }
 
     fn has_timed_out(&self) -> bool {

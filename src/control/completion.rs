@@ -10,11 +10,17 @@
 //! So the observations must stay empty for a while, with the same workers and counters. A task that
 //! leaves a worker is never missed: the worker reports it until the broker has confirmed its copy.
 //!
+//! A cluster node that is down hides more: the tasks that were delivered through it, until the broker
+//! requeues them, and its classic queues. The decision waits until the former must be back.
+//!
 //! `--exit-when-empty` (`worker/core/idle.rs`) asks a narrower question: is anything left for this
 //! worker? It ignores the tasks and retries of other workers, and rules out a delivery in transit by
-//! cancelling its own consumer. An observer can do neither, so the two have no rule in common.
+//! cancelling its own consumer. An observer can do neither, so the two share only their distrust of
+//! counts (`amqp/count.rs`).
 
+use super::headcount::LostNode;
 use super::status::WorkerStatus;
+use crate::amqp::ELECTION_TIME;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -33,6 +39,13 @@ const LONG_SETTLE_TIME: Duration = Duration::from_millis(7500);
 /// program may consume them for ever.
 const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How long tasks stay hidden after a node has died: RabbitMQ 4.3 requeues its deliveries after a
+/// minute (`consumer_disconnected_timeout`).
+const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
+
+/// The same for a node that is frozen or cut off, which the cluster notices only after up to 75 s.
+pub const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
+
 /// What to do about consumers and queues that cannot be observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnUnknown {
@@ -47,6 +60,8 @@ pub struct Observation<'a> {
     pub workers: &'a [WorkerStatus],
     /// Some consumer did not reply, or could not be asked.
     pub misses_workers: bool,
+    /// A cluster node that is down, and hides consumers or queues.
+    pub lost_node: Option<LostNode>,
     /// Tasks in the delay queues that were found.
     pub delayed: u64,
     pub has_delay_queues: bool,
@@ -54,6 +69,10 @@ pub struct Observation<'a> {
     pub misses_delay_queues: bool,
     /// Tasks that are ready in the work queue.
     pub ready: u64,
+    /// The work queue has reported no consumers, as it also does while it has no leader.
+    pub has_no_consumers: bool,
+    /// The work queue or a delay queue could not be counted.
+    pub has_unknown_count: bool,
     /// The number of dead letters, if it is known.
     pub dead: Option<u64>,
     /// Another client consumes dead letters.
@@ -68,14 +87,12 @@ impl Observation<'_> {
         (self.misses_workers && self.unacknowledged.is_none()) || self.misses_delay_queues
     }
 
-    fn has_tasks(&self) -> bool {
-        let holds_tasks = |worker: &WorkerStatus| {
-            worker.prefetched > 0 || worker.running > 0 || worker.settling > 0
-        };
+    fn may_have_tasks(&self) -> bool {
         self.ready > 0
             || self.delayed > 0
+            || self.has_unknown_count
             || self.unacknowledged.is_some_and(|count| count > 0)
-            || self.workers.iter().any(holds_tasks)
+            || self.workers.iter().any(WorkerStatus::holds_tasks)
     }
 
     fn settle_time(&self, reconnects: u64) -> Duration {
@@ -85,6 +102,8 @@ impl Observation<'_> {
             LONG_SETTLE_TIME
         } else if self.has_delay_queues {
             SETTLE_TIME_WITH_DELAYS
+        } else if self.has_no_consumers {
+            ELECTION_TIME
         } else {
             SETTLE_TIME
         }
@@ -108,6 +127,8 @@ pub struct Completion {
     on_unknown: OnUnknown,
     /// The counters of the consecutive observations without any task, and when they have settled.
     idle: Option<(Counters, Instant)>,
+    /// The consumers of the lost node, and since when every observation has shown that many.
+    lost_node: Option<(u64, Instant)>,
 }
 
 /// What must not change while the queue settles.
@@ -124,6 +145,7 @@ impl Completion {
         Self {
             on_unknown,
             idle: None,
+            lost_node: None,
         }
     }
 
@@ -135,8 +157,9 @@ impl Completion {
         reconnects: u64,
         seen: &Observation,
     ) -> JobState {
+        let hidden_until = self.hidden_until(seen.lost_node, during.end);
         let is_blind = self.on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot();
-        if is_blind || seen.has_tasks() {
+        if is_blind || seen.may_have_tasks() {
             self.idle = None;
             return JobState::Unfinished;
         }
@@ -151,11 +174,25 @@ impl Completion {
         self.idle.take_if(|(earlier, _)| *earlier != counters);
         let settled_at = during.end + seen.settle_time(reconnects);
         let &mut (_, until) = self.idle.get_or_insert((counters, settled_at));
+        let until = hidden_until.map_or(until, |hidden| hidden.max(until));
         if during.start >= until {
             JobState::Finished
         } else {
             JobState::Settling { until }
         }
+    }
+
+    /// Until when a lost node may hide tasks, unless that is to be ignored.
+    fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
+        self.lost_node
+            .take_if(|(consumers, _)| node.is_none_or(|node| node.consumers != *consumers));
+        let node = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting)?;
+        let &mut (_, since) = self.lost_node.get_or_insert((node.consumers, now));
+        Some(if node.is_certain {
+            since + DEAD_NODE_TIME
+        } else {
+            since + SILENT_NODE_TIME
+        })
     }
 }
 

@@ -1,20 +1,62 @@
 //! Works out from the broker's consumer counts how many replies are missing.
 
-use crate::amqp::Connection;
-use crate::base::Fault;
-use crate::queues::{Auxiliary, QueueName, inspect, inspect_briefly};
+use crate::amqp::{Confirm, Connection};
+use crate::base::{Fault, counted};
+use crate::queues::{Auxiliary, QueueName, inspect_briefly};
+use std::fmt;
 
 /// What the broker has said, during one broadcast, about those who should reply.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Headcount {
-    /// Consumers of the work queue.
-    consumers: u64,
+    /// Consumers of the work queue; `None` if it cannot be counted.
+    consumers: Option<u64>,
     /// Workers on the roster; `None` if the roster cannot be inspected.
     listeners: Option<u64>,
     /// The highest roster count so far. Workers may leave the roster after they have replied.
     peak_listeners: u64,
-    /// The request has reached at least one worker's queue.
-    is_routed: bool,
+    /// Workers that neither consume nor listen.
+    unlisted: u64,
+    routing: Routing,
+    /// Something other than the request has shown that a node of the cluster is down.
+    has_lost_node: bool,
+}
+
+/// What has become of the latest request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Routing {
+    /// It has reached no queue.
+    #[default]
+    Nowhere,
+    /// The broker has not confirmed it. It never does while a worker's queue is on a frozen node.
+    Unconfirmed,
+    Delivered,
+    /// The broker has nacked it, as RabbitMQ 4.3 does while a worker's queue is on a dead node.
+    Nacked,
+}
+
+/// A cluster node that is down. A quorum queue counts its consumers until it returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LostNode {
+    /// The consumers that did not reply, and that nothing else shows to be alive.
+    pub consumers: u64,
+    /// False if the node only does not respond, so that the cluster may not have noticed yet.
+    pub is_certain: bool,
+}
+
+impl fmt::Display for LostNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = if self.is_certain {
+            "is down"
+        } else {
+            "does not respond"
+        };
+        write!(f, "a node of the cluster {state}")?;
+        if self.consumers > 0 {
+            let consumers = counted(self.consumers, "consumer");
+            write!(f, ", which probably had the {consumers} that did not reply")?;
+        }
+        Ok(())
+    }
 }
 
 /// Totals over the replies so far.
@@ -25,77 +67,128 @@ pub(super) struct Replied {
 }
 
 impl Headcount {
-    pub fn with_roster() -> Self {
-        Self {
-            listeners: Some(0),
-            ..Self::without_roster()
-        }
-    }
-
-    pub fn without_roster() -> Self {
-        Self {
-            consumers: 0,
-            listeners: None,
-            peak_listeners: 0,
-            is_routed: false,
-        }
-    }
-
-    pub fn has_roster(&self) -> bool {
-        self.listeners.is_some()
-    }
-
-    /// Asks the broker for the current counts. A roster that has failed once is not asked again.
-    pub fn update(&mut self, connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
-        self.consumers = inspect(connection, queue.as_str())?
-            .unwrap_or_default()
-            .consumers
-            .into();
-        if self.has_roster() {
-            let roster = inspect_briefly(connection, &Auxiliary::Roster.name(queue));
-            self.listeners = roster
-                .ok()
-                .map(|found| found.unwrap_or_default().consumers.into());
-            self.peak_listeners = self.peak_listeners.max(self.listeners.unwrap_or(0));
-        }
+    /// Asks the broker for the current counts.
+    pub fn update(&mut self, connection: &Connection, queue: &QueueName) -> Result<(), Fault> {
+        self.consumers = match consumers(connection, queue.as_str()) {
+            Err(fault) if fault.is_unavailable() => None,
+            counted => Some(counted?),
+        };
+        // These two are optional: the user may lack the permission.
+        let roster = consumers(connection, &Auxiliary::Roster.name(queue));
+        let unlisted = consumers(connection, &Auxiliary::Unlisted.name(queue));
+        self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);
+        self.listeners = roster.ok();
+        self.peak_listeners = self.peak_listeners.max(self.listeners.unwrap_or(0));
+        self.unlisted = unlisted.unwrap_or(0);
         Ok(())
     }
 
-    pub fn set_routed(&mut self, is_routed: bool) {
-        self.is_routed = is_routed;
+    pub fn has_counted_consumers(&self) -> bool {
+        self.consumers.is_some()
+    }
+
+    pub fn routing(&self) -> Routing {
+        self.routing
+    }
+
+    pub fn set_routing(&mut self, routing: Routing) {
+        self.routing = routing;
+    }
+
+    /// An unroutable request is returned first, and then confirmed.
+    pub fn on_confirm(&mut self, confirm: Confirm) {
+        self.routing = match confirm {
+            Confirm::Nack => Routing::Nacked,
+            Confirm::Ack if self.routing == Routing::Nowhere => Routing::Nowhere,
+            Confirm::Ack => Routing::Delivered,
+        };
+    }
+
+    pub fn record_lost_node(&mut self) {
+        self.has_lost_node = true;
+    }
+
+    /// The workers that did not reply although they are certainly connected.
+    fn silent_workers(&self, replied: Replied) -> u64 {
+        let reached = u64::from(self.routing == Routing::Delivered);
+        let listeners = self.listeners.unwrap_or(0).max(reached);
+        listeners.saturating_sub(replied.workers) + self.unlisted
+    }
+
+    /// The consumers that did not reply, beyond those of [`Self::silent_workers`].
+    pub fn unexplained(&self, replied: Replied) -> u64 {
+        let consumers = self.consumers.unwrap_or(0);
+        consumers.saturating_sub(replied.consumers + self.silent_workers(replied))
     }
 
     /// A lower bound: a silent worker may be on the roster, consume from the work queue, or both.
-    pub fn silent(&self, replied: Replied) -> u64 {
-        let listeners = self.listeners.unwrap_or(0).max(self.is_routed.into());
-        let consumers = self.consumers.saturating_sub(replied.consumers);
-        consumers.max(listeners.saturating_sub(replied.workers))
+    pub fn missing(&self, replied: Replied) -> u64 {
+        self.silent_workers(replied) + self.unexplained(replied)
+    }
+
+    /// The lost node that explains missing replies, if there are signs of one.
+    pub fn lost_node(&self, replied: Replied) -> Option<LostNode> {
+        let consumers = self.unexplained(replied);
+        let is_certain = self.routing != Routing::Unconfirmed;
+        let is_down = self.has_lost_node || self.routing == Routing::Nacked;
+        (!is_certain || (is_down && consumers > 0)).then_some(LostNode {
+            consumers,
+            is_certain,
+        })
     }
 
     /// Whether no further reply is expected. More replies than listeners prove the roster incomplete.
     pub fn is_complete(&self, replied: Replied) -> bool {
-        self.has_roster() && replied.workers <= self.peak_listeners && self.silent(replied) == 0
+        self.listeners.is_some()
+            && replied.workers <= self.peak_listeners
+            && self.missing(replied) == 0
     }
+}
+
+fn consumers(connection: &Connection, queue: &str) -> Result<u64, Fault> {
+    let counts = inspect_briefly(connection, queue)?;
+    Ok(counts.unwrap_or_default().consumers.into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn count(consumers: u64, listeners: u64, routing: Routing) -> Headcount {
+        Headcount {
+            consumers: Some(consumers),
+            listeners: Some(listeners),
+            peak_listeners: listeners,
+            routing,
+            ..Headcount::default()
+        }
+    }
+
+    fn replied(workers: u64, consumers: u64) -> Replied {
+        Replied { workers, consumers }
+    }
+
     #[test]
     fn workers_that_do_not_consume_are_awaited() {
-        let replied = |workers| Replied {
-            workers,
-            consumers: 0,
+        assert!(count(0, 0, Routing::Nowhere).is_complete(replied(0, 0)));
+        let routed = count(0, 0, Routing::Delivered);
+        assert_eq!(routed.missing(replied(0, 0)), 1);
+        assert!(!routed.is_complete(replied(1, 0)));
+        let three = count(0, 3, Routing::Delivered);
+        assert_eq!(three.missing(replied(1, 0)), 2);
+        assert!(three.is_complete(replied(3, 0)));
+    }
+
+    #[test]
+    fn a_lost_node_explains_only_consumers_that_are_not_on_the_roster() {
+        let lost = |count: Headcount| {
+            let node = count.lost_node(replied(1, 1));
+            node.map(|node| (node.consumers, node.is_certain))
         };
-        let mut count = Headcount::with_roster();
-        assert!(count.is_complete(replied(0)));
-        count.set_routed(true);
-        assert_eq!(count.silent(replied(0)), 1);
-        assert!(!count.is_complete(replied(1)));
-        count.listeners = Some(3);
-        count.peak_listeners = 3;
-        assert_eq!(count.silent(replied(1)), 2);
-        assert!(count.is_complete(replied(3)));
+        assert_eq!(lost(count(3, 1, Routing::Delivered)), None);
+        assert_eq!(lost(count(3, 1, Routing::Nacked)), Some((2, true)));
+        assert_eq!(lost(count(3, 2, Routing::Nacked)), Some((1, true)));
+        assert_eq!(lost(count(3, 3, Routing::Nacked)), None);
+        assert_eq!(lost(count(3, 1, Routing::Unconfirmed)), Some((2, false)));
     }
 }

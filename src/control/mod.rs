@@ -12,5 +12,6 @@ mod status;
 pub mod stream;
 
 pub use client::{Client, Survey};
+pub use headcount::LostNode;
 pub use message::{MAX_TARGETS, Reply, Request, Target, TerminatedTask};
 pub use status::{RunningTask, WorkerState, WorkerStatus};

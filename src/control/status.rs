@@ -45,6 +45,13 @@ pub struct WorkerStatus {
     pub tasks: Vec<RunningTask>,
 }
 
+impl WorkerStatus {
+    /// Whether the worker has a task that is not acknowledged yet.
+    pub fn holds_tasks(&self) -> bool {
+        self.prefetched > 0 || self.running > 0 || self.settling > 0
+    }
+}
+
 /// Whether a worker takes tasks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

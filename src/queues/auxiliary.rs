@@ -57,6 +57,10 @@ pub enum Auxiliary<'a> {
     Roster,
     /// An empty queue with one consumer per paused worker.
     Paused,
+    /// An empty queue with one consumer per worker that no other count includes: it may not join the
+    /// roster, and is paused or holds tasks without consuming. It has the name of a delay queue that
+    /// no task uses, because every worker with a command has permission for those.
+    Unlisted,
     /// The lock of `--rate`, which its single active consumer holds.
     Rate,
     /// Lists the delay queues.
@@ -103,7 +107,7 @@ pub enum Permission {
 impl Auxiliary<'_> {
     /// The objects that every work queue has at most once, in the order of deletion. The indexes
     /// come last, so that an interrupted deletion can be repeated.
-    pub const SINGLETONS: [Self; 10] = [
+    pub const SINGLETONS: [Self; 11] = [
         Self::StreamExchange,
         Self::ControlExchange,
         Self::DeadLetters,
@@ -111,6 +115,7 @@ impl Auxiliary<'_> {
         Self::StreamLock,
         Self::Roster,
         Self::Paused,
+        Self::Unlisted,
         Self::Rate,
         Self::DelayIndex,
         Self::ResultsIndex,
@@ -131,6 +136,7 @@ impl Auxiliary<'_> {
             Self::Requests(number) => format!("{parent}.control.{number:016x}"),
             Self::Roster => format!("{parent}.control.workers"),
             Self::Paused => format!("{parent}.paused"),
+            Self::Unlisted => Self::Delay(Duration::ZERO).name(parent),
             Self::Rate => format!("{parent}.rate"),
             Self::DelayIndex => format!("{parent}.index.delays"),
             Self::ResultsIndex => format!("{parent}.index.results"),
@@ -158,6 +164,7 @@ impl Auxiliary<'_> {
             | Self::Requests(_)
             | Self::Roster
             | Self::Paused
+            | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
             | Self::ResultsIndex => ObjectType::Queue(QueueType::Classic),
@@ -187,7 +194,7 @@ impl Auxiliary<'_> {
             Self::Requests(_) => classic
                 .with_number("x-max-length", 100)
                 .with_milliseconds("x-message-ttl", Duration::from_secs(10)),
-            Self::Roster | Self::Paused => {
+            Self::Roster | Self::Paused | Self::Unlisted => {
                 classic.with_milliseconds("x-expires", Duration::from_secs(60))
             }
             Self::Rate => classic
@@ -221,7 +228,7 @@ impl Auxiliary<'_> {
             Self::Results(_) | Self::ResultsState | Self::ResultsIndex | Self::Paused => {
                 Lifetime::Expiring
             }
-            Self::Roster => Lifetime::AutoDelete,
+            Self::Roster | Self::Unlisted => Lifetime::AutoDelete,
             Self::ResultsLock | Self::StreamLock | Self::Requests(_) | Self::SyncExchange => {
                 Lifetime::Temporary
             }
@@ -244,6 +251,7 @@ impl Auxiliary<'_> {
             | Self::ResultsState
             | Self::Roster
             | Self::Paused
+            | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
             | Self::ResultsIndex => &[Configure, Read],

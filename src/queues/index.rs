@@ -26,6 +26,19 @@ use std::time::{Duration, Instant};
 /// How long a writer waits for its confirm, and a reader for its turn.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The delays whose queues are found without an index: common ones, and those of default retries.
+pub const GUESSED_DELAYS: [Duration; 9] = [
+    Duration::from_secs(1),
+    Duration::from_secs(2),
+    Duration::from_secs(4),
+    Duration::from_secs(5),
+    Duration::from_secs(10),
+    Duration::from_secs(30),
+    Duration::from_secs(60),
+    Duration::from_secs(300),
+    Duration::from_secs(3600),
+];
+
 /// One of the two indexes of a work queue. They are separate so that the names of results, which
 /// accumulate, never displace a delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

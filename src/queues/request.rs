@@ -7,10 +7,8 @@
 use super::durability::{make_durable, may_lose_new_queue};
 use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
 use crate::base::refusal::{Mismatch, is_missing};
-use crate::base::{Fault, Kind, escape, run_with_timeout};
+use crate::base::{Fault, Kind, escape};
 use crate::task::SHORT_STRING_MAX;
-use crossbeam_channel::never;
-use std::time::Duration;
 
 /// One declare request. A refusal closes the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,31 +120,44 @@ fn reports_missing(fault: &Fault, queue: &str) -> bool {
     fault.reply().is_some_and(|reply| is_missing(reply, queue))
 }
 
-/// Returns a queue's message and consumer counts, or `None` if the queue does not exist.
+/// Passively declares a queue. Returns `None` if it does not exist. The counts may be false.
 pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    if_exists(connection, queue, Channel::inspect)
+}
+
+/// The counts of a queue, or `None` if it does not exist. Takes less than two seconds.
+///
+/// # Errors
+/// [`Kind::Unavailable`] if the queue does not respond, or its counts may be false.
+pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<Declared>, Fault> {
+    let name = queue.to_owned();
+    let counted = connection.request_briefly(queue, move |shared| {
+        if_exists(shared, &name, Channel::count)
+    });
+    // RabbitMQ 3.10 replies 404 at once for a classic queue whose node is down.
+    let is_down = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
+    counted
+        .filter(|result| !result.as_ref().is_err_and(is_down))
+        .unwrap_or_else(|| {
+            let queue = escape(queue.as_bytes());
+            let text = format!("queue `{queue}` does not respond; its node may be down");
+            Err(Fault::new(Kind::Unavailable, text))
+        })
+}
+
+fn if_exists(
+    connection: &mut Connection,
+    queue: &str,
+    declare: fn(&Channel, &str) -> Result<Declared, Fault>,
+) -> Result<Option<Declared>, Fault> {
     if queue.len() > SHORT_STRING_MAX {
         return Ok(None);
     }
-    match connection.channel()?.inspect(queue) {
+    match declare(&connection.channel()?, queue) {
         Ok(declared) => Ok(Some(declared)),
         Err(fault) if reports_missing(&fault, queue) => Ok(None),
         Err(fault) => Err(fault),
     }
-}
-
-/// Like [`inspect`], for an optional queue: fails after a second and leaves the connection usable.
-/// RabbitMQ 4.3 takes a minute to report that a classic queue's node is down.
-pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<Declared>, Fault> {
-    const TIMEOUT: Duration = Duration::from_secs(1);
-    let mut shared = connection.share();
-    let name = queue.to_owned();
-    run_with_timeout(TIMEOUT, &never(), move || inspect(&mut shared, &name)).unwrap_or_else(|| {
-        let text = format!(
-            "queue `{}` does not respond; its node may be down",
-            escape(queue.as_bytes())
-        );
-        Err(Fault::new(Kind::Lost, text))
-    })
 }
 
 /// The conflicting argument, if `fault` is a refused redeclaration.

@@ -158,8 +158,16 @@ impl Subscription<'_, '_> {
         channels.map(settle).fold(Ok(()), Result::and)
     }
 
-    /// Counts the tasks in these delay queues, and then in the work queue.
-    pub fn count(&mut self, delay_queues: &[String]) -> Result<Counts, Fault> {
+    /// Counts the tasks in these delay queues, and then in the work queue. Returns `None` if a
+    /// count may be false.
+    pub fn count(&self, delay_queues: &[String]) -> Result<Option<Counts>, Fault> {
+        match self.try_count(delay_queues) {
+            Err(fault) if fault.is_unavailable() => Ok(None),
+            counts => counts.map(Some),
+        }
+    }
+
+    fn try_count(&self, delay_queues: &[String]) -> Result<Counts, Fault> {
         let mut delayed = 0_u32;
         for queue in delay_queues {
             delayed = delayed.saturating_add(self.count_delayed(queue)?);
@@ -168,7 +176,7 @@ impl Subscription<'_, '_> {
         let found = self
             .consumer
             .channel()
-            .inspect(self.owner.queue.name.as_str());
+            .count(self.owner.queue.name.as_str());
         let Declared {
             ready, consumers, ..
         } = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
@@ -183,7 +191,7 @@ impl Subscription<'_, '_> {
     /// Counts a delay queue without opening a channel, which `max-channels` may not allow. If the
     /// queue was deleted, the consumer's channel closes and the idle worker reconnects.
     fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
-        match self.consumer.channel().inspect(queue) {
+        match self.consumer.channel().count(queue) {
             Ok(found) => Ok(found.ready),
             Err(fault) if fault.kind == Kind::Queue => {
                 Err(Fault::new(Kind::Lost, fault.to_string()))

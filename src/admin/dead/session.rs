@@ -18,7 +18,7 @@ const SIGNAL_GRACE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An empty queue is counted again after this time. A reader cancels its consumer one round trip
-/// before it requeues its last letter, and a quorum queue with a slow leader reports only zeros.
+/// before it requeues its last letter.
 const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
 /// What a command does with the letters that it selects.
@@ -105,7 +105,7 @@ impl<'a> Session<'a> {
         let Some(channel) = &self.channel else {
             return Ok(None);
         };
-        if channel.inspect(self.queue.as_str())?.ready == 0 {
+        if channel.count(self.queue.as_str())?.ready == 0 {
             return Ok(None);
         }
         Ok(self
@@ -115,7 +115,7 @@ impl<'a> Session<'a> {
 
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {
         let queue = self.queue.as_str();
-        let counts = self.channel.as_ref().map(|channel| channel.inspect(queue));
+        let counts = self.channel.as_ref().map(|channel| channel.count(queue));
         Ok(readers(
             &self.connection,
             queue,
@@ -134,7 +134,7 @@ impl<'a> Session<'a> {
         let mut has_waited = false;
         let mut was_empty = false;
         loop {
-            let counts = channel.inspect(queue)?;
+            let counts = channel.count(queue)?;
             let is_free = readers(&self.connection, queue, counts) == 0;
             if is_free && counts.ready == 0 {
                 if std::mem::replace(&mut was_empty, true) {

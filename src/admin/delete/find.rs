@@ -6,7 +6,9 @@ use crate::admin::observe::DelayFinder;
 use crate::amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
 use crate::base::{Fault, escape};
 use crate::output::Report;
-use crate::queues::{Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect};
+use crate::queues::{
+    Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect_briefly,
+};
 
 /// What shows that a queue belongs to the work queue, and is not merely named like one that does.
 enum Evidence {
@@ -95,7 +97,8 @@ pub(super) fn find_queues(
     // All counts come first, so that what arrives while dead letters are read is seen to be new.
     let mut existing = Vec::new();
     for candidate in candidates(config, connection)? {
-        existing.extend(inspect(connection, &candidate.name)?.map(|counts| (candidate, counts)));
+        let counts = inspect_briefly(connection, &candidate.name)?;
+        existing.extend(counts.map(|counts| (candidate, counts)));
     }
     let mut queues = Vec::new();
     for (candidate, counts) in existing {

@@ -8,7 +8,7 @@ use crate::admin::config::Config;
 use crate::admin::observe::DelayFinder;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, counted, escape};
-use crate::queues::{Auxiliary, QueueName, inspect};
+use crate::queues::{Auxiliary, QueueName, inspect_briefly};
 
 pub(super) struct Guard<'a> {
     work: &'a QueueName,
@@ -24,7 +24,7 @@ impl<'a> Guard<'a> {
     pub(super) fn new(config: &'a Config, queues: &[Found]) -> Self {
         let work = &config.queue.name;
         let paused = Auxiliary::Paused.name(work);
-        let mut worker_lists = vec![Auxiliary::Roster.name(work)];
+        let mut worker_lists = vec![Auxiliary::Roster.name(work), Auxiliary::Unlisted.name(work)];
         worker_lists.extend(
             queues
                 .iter()
@@ -43,11 +43,7 @@ impl<'a> Guard<'a> {
     }
 
     /// Fails if a worker is connected, if tasks have arrived, or if a client consumes from `queues`.
-    pub(super) fn check_all(
-        &self,
-        connection: &mut Connection,
-        queues: &[Found],
-    ) -> Result<(), Fault> {
+    pub(super) fn check_all(&self, connection: &Connection, queues: &[Found]) -> Result<(), Fault> {
         self.check_work_queue(connection)?;
         queues
             .iter()
@@ -66,7 +62,7 @@ impl<'a> Guard<'a> {
         }
         let mut seen = self.check_work_queue(connection)?;
         if queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping {
-            let counts = inspect(connection, &queue.name)?.unwrap_or_default();
+            let counts = inspect_briefly(connection, &queue.name)?.unwrap_or_default();
             self.check_consumers(queue, counts.consumers)?;
             // Nothing moves into a delay queue unless a sender or a worker puts it there.
             if counts.ready > queue.counts.ready {
@@ -105,12 +101,16 @@ impl<'a> Guard<'a> {
     }
 
     /// Returns the number of waiting tasks.
-    fn check_work_queue(&self, connection: &mut Connection) -> Result<u32, Fault> {
+    fn check_work_queue(&self, connection: &Connection) -> Result<u32, Fault> {
         let mut workers = 0;
         for name in &self.worker_lists {
-            workers = workers.max(inspect(connection, name)?.unwrap_or_default().consumers);
+            workers = workers.max(
+                inspect_briefly(connection, name)?
+                    .unwrap_or_default()
+                    .consumers,
+            );
         }
-        let counts = inspect(connection, self.work.as_str())?.unwrap_or_default();
+        let counts = inspect_briefly(connection, self.work.as_str())?.unwrap_or_default();
         workers = workers.max(counts.consumers);
         if workers > 0 {
             let workers = counted(workers.into(), "connected worker");

@@ -3,12 +3,9 @@
 use crate::admin::config::Config;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind, milliseconds};
-use crate::queues::{Destination, Index, QueueName, inspect};
+use crate::queues::{Destination, GUESSED_DELAYS, Index, QueueName, inspect_briefly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-
-/// Common delays, in seconds. They find queues that are not indexed, such as an earlier release's.
-const GUESSES: [u64; 7] = [1, 5, 10, 30, 60, 300, 3600];
 
 /// How often delays are guessed again. Each wrong guess leaves a line in the broker's log.
 const GUESS_INTERVAL: Duration = Duration::from_secs(30);
@@ -23,14 +20,19 @@ pub struct DelayQueues {
     pub has_index: bool,
     /// Why the index could not be read.
     pub index_fault: Option<Fault>,
-    /// The refusal to count a queue that is known to exist, or that workers are configured to use.
-    pub refusal: Option<Fault>,
+    /// Why a queue could not be counted that is known to exist, or that workers are configured to use.
+    pub count_fault: Option<Fault>,
 }
 
 impl DelayQueues {
     /// Why queues may be missing from the result.
     pub fn fault(&self) -> Option<&Fault> {
-        self.refusal.as_ref().or(self.index_fault.as_ref())
+        self.count_fault.as_ref().or(self.index_fault.as_ref())
+    }
+
+    /// Whether the index is on a cluster node that is down.
+    pub fn has_lost_index(&self) -> bool {
+        self.index_fault.as_ref().is_some_and(Fault::is_unavailable)
     }
 
     pub fn tasks(&self) -> u64 {
@@ -49,6 +51,15 @@ pub struct DelayFinder {
     /// Delays that workers are configured with, whose queues may appear at any time.
     hints: BTreeSet<u64>,
     guessed_at: Option<Instant>,
+    /// Whether to try [`round_delays`] if the index is unavailable.
+    sweep: Sweep,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sweep {
+    NotWanted,
+    Wanted,
+    Done,
 }
 
 impl DelayFinder {
@@ -63,6 +74,7 @@ impl DelayFinder {
                 .map(milliseconds)
                 .collect(),
             guessed_at: None,
+            sweep: Sweep::NotWanted,
         }
     }
 
@@ -72,9 +84,12 @@ impl DelayFinder {
         self.hints.extend(delays.iter().take(room));
     }
 
-    /// Makes the next search include the guesses.
+    /// Makes the next search as thorough as possible, because a decision depends on it.
     pub fn guess_again(&mut self) {
         self.guessed_at = None;
+        if self.sweep == Sweep::NotWanted {
+            self.sweep = Sweep::Wanted;
+        }
     }
 
     /// Finds the delay queues and counts their tasks.
@@ -94,12 +109,16 @@ impl DelayFinder {
             .guessed_at
             .is_none_or(|at| at.elapsed() >= GUESS_INTERVAL);
         if is_guessing {
-            candidates.extend(GUESSES.map(|seconds| seconds * 1000));
+            candidates.extend(GUESSED_DELAYS.map(milliseconds));
+        }
+        let is_sweeping = self.sweep == Sweep::Wanted && queues.has_lost_index();
+        if is_sweeping {
+            candidates.extend(round_delays());
         }
         candidates.remove(&0);
         while let Some(ms) = candidates.pop_first() {
             let delay = Duration::from_millis(ms);
-            match inspect(connection, &Destination::Delay(delay).queue(&self.work)) {
+            match inspect_briefly(connection, &Destination::Delay(delay).queue(&self.work)) {
                 Ok(Some(counts)) => {
                     queues.found.insert(delay, counts);
                     self.known.insert(ms);
@@ -109,9 +128,10 @@ impl DelayFinder {
                         candidates.extend(ms.checked_add(1));
                     }
                 }
+                Err(fault) if fault.is_unavailable() => queues.count_fault = Some(fault),
                 Err(fault) if fault.kind != Kind::Refused => return Err(fault),
                 Err(fault) if self.known.contains(&ms) || self.hints.contains(&ms) => {
-                    queues.refusal = Some(fault);
+                    queues.count_fault = Some(fault);
                 }
                 Ok(None) | Err(_) => {}
             }
@@ -119,6 +139,17 @@ impl DelayFinder {
         if is_guessing {
             self.guessed_at = Some(Instant::now());
         }
+        if is_sweeping && queues.count_fault.is_none() {
+            self.sweep = Sweep::Done;
+        }
         Ok(queues)
     }
+}
+
+/// Whole seconds up to a minute, minutes up to an hour, hours up to a day, and days up to a week.
+fn round_delays() -> impl Iterator<Item = u64> {
+    let units = [(1000, 60), (60_000, 60), (3_600_000, 24), (86_400_000, 7)];
+    units
+        .into_iter()
+        .flat_map(|(unit, most)| (1..=most).map(move |count| count * unit))
 }

@@ -11,7 +11,7 @@ use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::control::{Client, Request, WorkerState, WorkerStatus, stream};
 use crate::output::Report;
-use crate::queues::{Auxiliary, QueueName, inspect, inspect_briefly};
+use crate::queues::{Auxiliary, QueueName, inspect_briefly};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -60,13 +60,21 @@ impl<'a> Observer<'a> {
         self.delays.guess_again();
     }
 
-    /// Reads workers, delay queues, work queue and dead letters, in the order in which a failed
-    /// task passes through them. Nothing is published on `connection`, so no alarm blocks it.
+    /// [`Self::count_tasks`], with the pause and the counts of the management API.
     pub fn snapshot(
         &mut self,
         connection: &mut Connection,
         report: &Report,
     ) -> Result<Snapshot, Fault> {
+        let mut snapshot = self.count_tasks(connection)?;
+        snapshot.stats = self.stats.fetch(self.config, report)?;
+        snapshot.pause = self.pause_state(connection, &snapshot.workers);
+        Ok(snapshot)
+    }
+
+    /// Reads workers, delay queues, work queue and dead letters, in the order in which a failed
+    /// task passes through them. Nothing is published on `connection`, so no alarm blocks it.
+    pub fn count_tasks(&mut self, connection: &mut Connection) -> Result<Snapshot, Fault> {
         let name = &self.config.queue.name;
         let mut snapshot = Snapshot::default();
         match self.client.broadcast(&Request::Status, REPLY_TIMEOUT) {
@@ -77,6 +85,8 @@ impl<'a> Observer<'a> {
                     .map(|reply| reply.status)
                     .collect();
                 snapshot.silent = survey.silent;
+                snapshot.lost_node = survey.lost_node;
+                snapshot.has_uncounted_consumers = survey.is_uncounted;
                 snapshot.alarm = survey.alarm;
             }
             Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
@@ -90,14 +100,15 @@ impl<'a> Observer<'a> {
             self.remember_queues(worker);
         }
         snapshot.delays = self.delays.search(connection)?;
-        let work = work_queue(connection, name)?;
-        snapshot.ready = work.ready.into();
+        match count_work(connection, name, &snapshot) {
+            Ok(work) => snapshot.work = work,
+            Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
+            Err(fault) => return Err(fault),
+        }
         if snapshot.survey_fault.is_some() {
-            snapshot.silent += u64::from(work.consumers);
+            snapshot.silent += u64::from(snapshot.work.consumers);
         }
         self.count_dead(connection, &mut snapshot)?;
-        snapshot.stats = self.stats.fetch(self.config, report)?;
-        snapshot.pause = self.pause_state(connection, &snapshot.workers);
         Ok(snapshot)
     }
 
@@ -111,25 +122,20 @@ impl<'a> Observer<'a> {
         }
     }
 
-    fn count_dead(
-        &self,
-        connection: &mut Connection,
-        snapshot: &mut Snapshot,
-    ) -> Result<(), Fault> {
+    fn count_dead(&self, connection: &Connection, snapshot: &mut Snapshot) -> Result<(), Fault> {
         let mut total = 0;
-        let mut is_exact = true;
         for queue in &self.dead_letter_queues {
-            match inspect(connection, queue) {
+            match inspect_briefly(connection, queue) {
                 Ok(found) => {
                     let counts = found.unwrap_or_default();
                     total += u64::from(counts.ready);
                     snapshot.has_dead_reader |= readers(connection, queue, counts) > 0;
                 }
                 Err(fault) if !connection.is_alive() => return Err(fault),
-                Err(_) => is_exact = false,
+                Err(fault) => snapshot.dead_fault = Some(fault),
             }
         }
-        snapshot.dead = if is_exact && !snapshot.has_dead_reader {
+        snapshot.dead = if snapshot.dead_fault.is_none() && !snapshot.has_dead_reader {
             Count::Exactly(total)
         } else {
             Count::AtLeast(total)
@@ -145,11 +151,7 @@ impl<'a> Observer<'a> {
             cached.any_paused != any_paused || cached.read_at.elapsed() >= PAUSE_MAX_AGE
         });
         let cached = self.pause.get_or_insert_with(|| CachedPause {
-            state: match stream::pause_state(connection, &self.config.queue.name) {
-                Ok(Some(pause)) => PauseState::Paused(pause),
-                Ok(None) => PauseState::NotPaused,
-                Err(_) => PauseState::Unknown,
-            },
+            state: read_pause(connection, &self.config.queue.name),
             read_at: Instant::now(),
             any_paused,
         });
@@ -157,9 +159,55 @@ impl<'a> Observer<'a> {
     }
 }
 
+/// Reads the stream. That may take long, so it is cut short only while a node does not respond.
+fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
+    let stream = Auxiliary::Stream.name(work);
+    let work = work.clone();
+    let read = move |connection: &mut Connection| stream::pause_state(connection, &work);
+    let pause = match inspect_briefly(connection, &stream) {
+        Ok(None) => Some(Ok(None)),
+        Ok(Some(_)) if connection.has_stalls() => connection.request_briefly(&stream, read),
+        Ok(Some(_)) => Some(read(connection)),
+        Err(_) => None,
+    };
+    match pause {
+        Some(Ok(Some(pause))) => PauseState::Paused(pause),
+        Some(Ok(None)) => PauseState::NotPaused,
+        Some(Err(_)) | None => PauseState::Unknown,
+    }
+}
+
+/// Like [`work_queue`], but also distrusts the prompt zeros of a quorum queue without a leader.
+fn count_work(
+    connection: &Connection,
+    name: &QueueName,
+    snapshot: &Snapshot,
+) -> Result<Declared, Fault> {
+    let counts = work_queue(connection, name)?;
+    let cause = if !counts.is_blank() {
+        return Ok(counts);
+    } else if snapshot.total(|worker| worker.consumers) > 0 {
+        "it may be electing a leader"
+    } else if !has_majority(connection, name) {
+        "the cluster may have lost its majority"
+    } else {
+        return Ok(counts);
+    };
+    let text = format!("queue `{name}` cannot be counted: {cause}");
+    Err(Fault::new(Kind::Unavailable, text))
+}
+
+/// Without a majority, a cluster still counts queues, but leaves every change unanswered.
+fn has_majority(connection: &Connection, work: &QueueName) -> bool {
+    let writable = Auxiliary::ControlExchange.name(work);
+    let readable = Auxiliary::StreamExchange.name(work);
+    let probe = move |shared: &mut Connection| shared.channel()?.probe(&writable, &readable);
+    connection.request_briefly("", probe).is_some()
+}
+
 /// The counts of the work queue, which must exist.
-pub fn work_queue(connection: &mut Connection, name: &QueueName) -> Result<Declared, Fault> {
-    inspect(connection, name.as_str())?.ok_or_else(|| {
+pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+    inspect_briefly(connection, name.as_str())?.ok_or_else(|| {
         let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
         Fault::new(Kind::Queue, text)
     })

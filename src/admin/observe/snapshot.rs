@@ -3,10 +3,11 @@
 use super::count::Count;
 use super::delays::DelayQueues;
 use crate::admin::management::QueueStats;
+use crate::amqp::Declared;
 use crate::base::{Fault, counted};
-use crate::control::WorkerStatus;
 use crate::control::completion::Observation;
 use crate::control::stream::Pause;
+use crate::control::{LostNode, WorkerStatus};
 use crate::queues::QueueName;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -23,16 +24,24 @@ pub enum PauseState {
 /// No text is escaped.
 #[derive(Debug, Default)]
 pub struct Snapshot {
-    /// Tasks that are ready in the work queue.
-    pub ready: u64,
+    /// The counts of the work queue; zero if they are unknown.
+    pub work: Declared,
+    /// Why the work queue could not be counted.
+    pub work_fault: Option<Fault>,
     pub delays: DelayQueues,
     pub dead: Count,
+    /// Why a dead-letter queue could not be counted.
+    pub dead_fault: Option<Fault>,
     /// Whether another client consumes dead letters, and hides those that it holds.
     pub has_dead_reader: bool,
     /// The workers that replied, ordered by host and pid.
     pub workers: Vec<WorkerStatus>,
     /// Consumers that did not reply.
     pub silent: u64,
+    /// Further consumers that did not reply, and probably belonged to this node.
+    pub lost_node: Option<LostNode>,
+    /// The number of consumers was unknown when the workers were asked.
+    pub has_uncounted_consumers: bool,
     /// Why no request could be sent to the workers.
     pub survey_fault: Option<Fault>,
     /// The broker's memory or disk alarm.
@@ -53,13 +62,22 @@ impl Snapshot {
 
     /// Whether every worker has replied.
     pub fn is_complete(&self) -> bool {
-        self.silent == 0 && self.survey_fault.is_none()
+        !self.misses_workers() && self.lost_node.is_none() && !self.has_uncounted_consumers
+    }
+
+    /// Whether workers that are connected have not replied.
+    fn misses_workers(&self) -> bool {
+        self.silent > 0 || self.survey_fault.is_some()
     }
 
     /// Tasks that are ready or prefetched.
-    pub fn waiting(&self) -> u64 {
-        self.ready
-            .saturating_add(self.total(|worker| worker.prefetched))
+    pub fn waiting(&self) -> Count {
+        let prefetched = self.total(|worker| worker.prefetched);
+        let waiting = prefetched.saturating_add(self.work.ready.into());
+        match self.work_fault {
+            None => Count::Exactly(waiting),
+            Some(_) => Count::AtLeast(waiting),
+        }
     }
 
     pub fn running(&self) -> Count {
@@ -75,7 +93,7 @@ impl Snapshot {
         let found = self.delays.tasks();
         // Silent consumers may be workers that do not maintain the index.
         let all_found =
-            self.delays.fault().is_none() && (self.delays.has_index || self.is_complete());
+            self.delays.fault().is_none() && (self.delays.has_index || !self.misses_workers());
         match self.stats.and_then(|stats| stats.delayed) {
             Some(listed) => Count::Exactly(listed.max(found)),
             None if all_found => Count::Exactly(found),
@@ -86,19 +104,34 @@ impl Snapshot {
     /// The tasks that are known to be waiting, running or delayed.
     pub fn remaining(&self) -> u64 {
         self.waiting()
+            .minimum()
             .saturating_add(self.running().minimum())
             .saturating_add(self.delayed().minimum())
     }
 
     /// The facts that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
+        // A queue on a lost node may never return, so it is waited for only as long as that node.
+        let has_lost_index = self.delayed().exact().is_none()
+            && self.delays.fault().is_some_and(Fault::is_unavailable);
+        let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
+        let of_queues = (has_lost_index || has_lost_dead).then_some(LostNode {
+            consumers: 0,
+            is_certain: true,
+        });
+        let delay_fault = self.delays.count_fault.as_ref();
         Observation {
             workers: &self.workers,
-            misses_workers: !self.is_complete(),
+            misses_workers: self.misses_workers(),
+            lost_node: self.lost_node.or(of_queues),
             delayed: self.delayed().minimum(),
             has_delay_queues: !self.delays.found.is_empty(),
-            misses_delay_queues: self.delayed().exact().is_none(),
-            ready: self.ready,
+            misses_delay_queues: self.delayed().exact().is_none() && !has_lost_index,
+            ready: self.work.ready.into(),
+            has_no_consumers: self.work.consumers == 0,
+            has_unknown_count: self.work_fault.is_some()
+                || self.has_uncounted_consumers
+                || delay_fault.is_some_and(Fault::is_unavailable),
             dead: self.dead.exact(),
             has_dead_reader: self.has_dead_reader,
             unacknowledged: self.stats.map(|stats| stats.unacknowledged),
@@ -138,7 +171,7 @@ impl Snapshot {
 
     /// What could not be observed, one sentence each.
     pub fn blind_spots(&self) -> Vec<String> {
-        let mut spots = Vec::new();
+        let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
         let consumers = counted(self.silent, "consumer");
         match &self.survey_fault {
             Some(fault) => spots.push(format!("cannot query the workers ({consumers}): {fault}")),
@@ -148,9 +181,15 @@ impl Snapshot {
                 "no reply from {consumers}: frozen, an earlier release, foreign or restricted"
             )),
         }
+        spots.extend(self.lost_node.map(|node| node.to_string()));
         if let (Some(fault), None) = (self.delays.fault(), self.delayed().exact()) {
             spots.push(format!("cannot find all delayed tasks: {fault}"));
         }
+        let dead_fault = self
+            .dead_fault
+            .iter()
+            .filter(|fault| fault.is_unavailable());
+        spots.extend(dead_fault.map(Fault::to_string));
         spots
     }
 

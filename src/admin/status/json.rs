@@ -19,12 +19,13 @@ pub fn fields(view: &View) -> Fields {
     warnings.extend(not_obeying::warning(&snapshot.workers));
     json!({
         "queue": view.queue.as_str(),
-        "waiting": snapshot.waiting(),
+        "waiting": snapshot.waiting().exact(),
         "running": snapshot.running().exact(),
         "delayed": snapshot.delayed().exact(),
         "dead": snapshot.dead.exact(),
         "done": view.history.done().exact(),
         "at_least": {
+            "waiting": snapshot.waiting().minimum(),
             "running": snapshot.running().minimum(),
             "delayed": snapshot.delayed().minimum(),
             "dead": snapshot.dead.minimum(),

@@ -30,7 +30,9 @@ impl View<'_> {
     /// The time that the remaining tasks take at the current throughput. Throughput says nothing
     /// about a paused queue, or about the last running or delayed tasks.
     pub fn time_left(&self) -> Option<Duration> {
-        if self.snapshot.waiting() == 0 || self.snapshot.is_paused() == Some(true) {
+        if matches!(self.snapshot.waiting().exact(), None | Some(0))
+            || self.snapshot.is_paused() == Some(true)
+        {
             return None;
         }
         let seconds = self.snapshot.remaining() as f64 / self.throughput()?;
@@ -40,6 +42,7 @@ impl View<'_> {
     /// The percentage of known tasks that are done. It is 100 only if certainly none remains.
     pub fn percent_done(&self) -> Option<usize> {
         let done = self.history.done();
+        self.snapshot.waiting().exact()?;
         if done.minimum() == 0 && done.exact().is_none() {
             return None;
         }

@@ -19,6 +19,7 @@ mod start_ok;
 pub(super) use frames::{FRAME_MAX, Violation};
 pub(super) use gate::Gate;
 
+use super::round_trip::RoundTrip;
 use crate::base::{Fault, Reply};
 use amiquip::IoStream;
 use frames::FrameScanner;
@@ -47,6 +48,8 @@ pub(super) struct WireState {
     pub(super) frame_max: AtomicU32,
     /// The total bytes written to the transport.
     pub(super) written: AtomicU64,
+    /// How quickly the broker replies.
+    pub(super) round_trip: RoundTrip,
     /// Holds back writes briefly to coalesce them.
     pub(super) gate: Gate,
     /// Whether amiquip has dropped the stream.

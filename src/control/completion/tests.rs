@@ -56,6 +56,7 @@ fn the_settle_time_runs_from_the_end_of_one_observation_to_the_start_of_another(
     for (seen, settle_time) in [
         (Observation::default(), 500),
         (seen(|seen| seen.has_delay_queues = true), 1500),
+        (seen(|seen| seen.has_no_consumers = true), 1500),
         (seen(|seen| seen.unacknowledged = Some(0)), 7500),
         (seen(|seen| seen.has_dead_reader = true), 10_000),
     ] {
@@ -75,6 +76,7 @@ fn a_task_in_any_place_restarts_the_wait() {
     for busy in [
         seen(|seen| seen.ready = 1),
         seen(|seen| seen.delayed = 1),
+        seen(|seen| seen.has_unknown_count = true),
         seen(|seen| seen.unacknowledged = Some(1)),
         seen(|seen| seen.workers = &prefetching),
         seen(|seen| seen.workers = &running),
@@ -134,4 +136,39 @@ fn a_blind_spot_is_waited_for_unless_it_is_ignored_or_the_management_api_covers_
         ..silent
     };
     assert!(!covered.has_blind_spot());
+}
+
+fn lost_node(consumers: u64, is_certain: bool) -> Observation<'static> {
+    seen(|seen| {
+        seen.lost_node = Some(LostNode {
+            consumers,
+            is_certain,
+        });
+    })
+}
+
+#[test]
+fn the_deliveries_of_a_lost_node_are_awaited_from_when_it_was_first_seen() {
+    for (is_certain, until) in [(true, 75_100), (false, 150_100)] {
+        let idle = lost_node(1, is_certain);
+        let mut script = Script::after(&Observation { ready: 1, ..idle });
+        assert_eq!(script.see(30_000, &idle), script.settling(until));
+        assert_eq!(script.see(until, &idle), JobState::Finished);
+    }
+}
+
+#[test]
+fn a_further_silent_consumer_restarts_the_wait_for_a_lost_node() {
+    let mut script = Script::after(&lost_node(1, true));
+    let two = lost_node(2, true);
+    assert_eq!(script.see(80_000, &two), script.settling(155_100));
+}
+
+#[test]
+fn a_lost_node_is_not_awaited_once_it_is_back_or_if_it_is_ignored() {
+    let lost = lost_node(1, true);
+    let back = Observation::default();
+    assert_eq!(Script::after(&lost).see(1000, &back), JobState::Finished);
+    let mut script = Script::new(OnUnknown::Ignore);
+    assert_eq!(script.see(0, &lost), script.settling(600));
 }

@@ -240,7 +240,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         let queue = self.config.work_queue.as_str();
         let reply = connection
             .channel()
-            .and_then(|channel| channel.inspect(queue));
+            .and_then(|channel| channel.count(queue));
         if let Some(stall) = self.stall_watch.on_poll(reply, self.last_delivery, now) {
             self.reporter.stall(stall);
         }

@@ -6,11 +6,11 @@ use crate::amqp::{
     AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
 };
 use crate::base::{Fault, Kind, escape, is_interrupted};
-use crate::queues::NEW_QUEUE_SYNC_TIME;
 use crate::queues::{
     Auxiliary, Declare, DeclareMode, DeclareRequest, IndexWriter, QueueType, ResultsQueue,
     WorkQueue, inspect, lock,
 };
+use crate::queues::{NEW_QUEUE_SYNC_TIME, inspect_briefly};
 use crossbeam_channel::never;
 use std::thread;
 use std::time::Duration;
@@ -29,7 +29,7 @@ const COMPACTION_THRESHOLD: usize = 32;
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
 pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
-    let Some(found) = inspect(connection, &queue.name)? else {
+    let Some(found) = inspect_briefly(connection, &queue.name)? else {
         let text = format!(
             "there are no results `{}` (queue `{}`): they were never sent, were all collected, or have expired",
             queue.results,
@@ -57,7 +57,7 @@ fn messages(
     connection: &Connection,
     queue: &str,
 ) -> Result<(State, Vec<AckToken>), Fault> {
-    let ready = channel.inspect(queue)?.ready as usize;
+    let ready = channel.count(queue)?.ready as usize;
     let options = ConsumeOptions::new(Prefetch::Unlimited);
     let mut consuming = channel.consume(connection, queue, options)?;
     let mut state = State::default();

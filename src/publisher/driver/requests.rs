@@ -87,7 +87,7 @@ impl Requests {
     pub(super) fn poll(&mut self, connection: &mut Connection, queue: String) -> Option<Reply> {
         let started = self.start(connection, move |channel| {
             let channel = channel.into_background();
-            let counts = channel.inspect(&queue);
+            let counts = channel.count(&queue);
             Completion {
                 channel: counts.is_ok().then_some(channel),
                 reply: Reply::Poll(counts),

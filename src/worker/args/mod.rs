@@ -109,9 +109,12 @@ impl WorkerArgs {
             Action::Wait(_) | Action::Status(Refresh::Watch) => RetryFor::Forever,
             _ => ADMIN_RETRY_FOR,
         });
-        let connector = self
+        let mut connector = self
             .common
             .connector(connection_name, retry_for, interrupt, scheme)?;
+        if matches!(action, Action::Status(_) | Action::Wait(_)) {
+            connector.prefer_responsive_node();
+        }
         let management = match (address, connector.endpoints.first()) {
             (Some(address), Some(node)) => {
                 Some(Management::new(&address, node, &connector.options)?)

@@ -1,16 +1,21 @@
 //! Decides when an idle worker exits (`--exit-when-empty`, `--idle-timeout`).
 //!
 //! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
-//! cancels its consumer and counts a second time before it exits.
+//! cancels its consumer and counts a second time before it exits. That count is repeated while it
+//! may hide tasks: during an election, or while a lost connection may still hold deliveries.
 
 use super::consumer::Phase;
 use super::tasks::{IN_SLOT, SETTLING, STARTABLE};
-use super::{Action, ConsumeOn, Counts, StopReason, Worker};
+use super::{Action, ConsumeOn, Counts, Event, StopReason, Worker};
+use crate::amqp::ELECTION_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often it counts while it waits for the broker, which may take minutes.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A generous bound on the time that a task needs from its delay queue to the work queue.
 const TRANSIT_TIME: Duration = Duration::from_millis(200);
@@ -41,6 +46,9 @@ pub(super) struct Idle {
     /// An [`Action::Count`] has no reply yet.
     is_counting: bool,
     next_poll: Option<Instant>,
+    /// The earliest time for the final count, if it cannot follow the cancel at once.
+    final_count_at: Option<Instant>,
+    has_explained_wait: bool,
 }
 
 impl Idle {
@@ -88,6 +96,7 @@ impl Worker {
     /// Stops an idle worker after `--idle-timeout`, or advances the check for an empty queue.
     pub(super) fn check_for_exit(&mut self) {
         self.idle.forget_retries_older_than(RETRY_OVERDUE, self.now);
+        self.lost_deliveries.expire(self.now);
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now);
         let has_pending_retry = self.idle.has_pending_retry(self.now);
         if is_due(self.idle_timeout_at()) {
@@ -100,7 +109,9 @@ impl Worker {
         } else if self.phase() == Phase::Stopped && self.idle.check == EmptyCheck::Cancelling {
             if has_pending_retry {
                 self.consume(ConsumeOn::Same);
-            } else if self.may_count_queues() {
+            } else if self.may_count_queues()
+                && self.idle.final_count_at.is_none_or(|at| at <= self.now)
+            {
                 self.count_for(EmptyCheck::FinalCount);
             }
         }
@@ -116,6 +127,7 @@ impl Worker {
 
     fn count_for(&mut self, check: EmptyCheck) {
         self.idle.check = check;
+        self.idle.final_count_at = None;
         self.count_queues(self.idle.retries_due.keys().cloned().collect());
     }
 
@@ -126,6 +138,10 @@ impl Worker {
 
     pub(super) fn on_counts(&mut self, counts: Counts) {
         let own = self.own_consumers(counts.includes_cancelled);
+        // A quorum queue without a leader reports only zeros, even to one of its consumers.
+        if own > 0 && counts.consumers == 0 && counts.ready == 0 {
+            return self.on_counts_unknown();
+        }
         let others = (counts.consumers as usize).saturating_sub(own);
         self.long_tasks.record_other_consumers(others, self.now);
         self.idle.is_counting = false;
@@ -141,10 +157,39 @@ impl Worker {
         match check {
             EmptyCheck::FirstCount if is_empty => {
                 self.idle.check = EmptyCheck::Cancelling;
+                // Any consumer in the count would have proved that the queue has a leader.
+                if counts.includes_cancelled && counts.consumers == 0 {
+                    self.idle.final_count_at = Some(self.now + ELECTION_TIME);
+                }
                 self.cancel_consumer();
+            }
+            EmptyCheck::FinalCount
+                if is_empty && others > 0 && self.lost_deliveries.are_possible() =>
+            {
+                self.await_redeliveries();
             }
             EmptyCheck::FinalCount if is_empty => self.stop(StopReason::Empty),
             _ => self.idle.restart_check(),
+        }
+    }
+
+    pub(super) fn on_counts_unknown(&mut self) {
+        self.idle.is_counting = false;
+        self.long_tasks.repeat_count_later(self.now);
+        if self.idle.check != EmptyCheck::Cancelling {
+            self.idle.restart_check();
+        }
+    }
+
+    /// Repeats the final count. The worker stays without a consumer, so that several workers that
+    /// have lost a connection do not wait for each other.
+    fn await_redeliveries(&mut self) {
+        self.idle.check = EmptyCheck::Cancelling;
+        self.idle.final_count_at = Some(self.now + SLOW_POLL_INTERVAL);
+        if !std::mem::replace(&mut self.idle.has_explained_wait, true) {
+            let text = "the queue is empty, but the broker may still hold tasks for the lost \
+                        connection; waiting for them";
+            self.report(Event::Note(text.to_owned()));
         }
     }
 
@@ -155,8 +200,16 @@ impl Worker {
 
     /// When [`Self::check_for_exit`] has something to do.
     pub(super) fn idle_deadline(&self) -> Option<Instant> {
-        let deadlines = self.next_poll().into_iter().chain(self.idle_timeout_at());
-        deadlines.min().filter(|_| self.is_idle())
+        let is_waiting = self.idle.check == EmptyCheck::Cancelling
+            && self.phase() == Phase::Stopped
+            && !self.idle.is_counting;
+        let final_count = self.idle.final_count_at.filter(|_| is_waiting);
+        let deadlines = [self.next_poll(), self.idle_timeout_at(), final_count];
+        deadlines
+            .into_iter()
+            .flatten()
+            .min()
+            .filter(|_| self.is_idle())
     }
 
     fn next_poll(&self) -> Option<Instant> {
@@ -173,6 +226,7 @@ impl Worker {
 
     fn idle_timeout_at(&self) -> Option<Instant> {
         let deadline = self.idle.since? + self.settings.exit.idle_timeout?;
+        let deadline = deadline.max(self.lost_deliveries.held_until().unwrap_or(deadline));
         (self.phase() == Phase::Consuming).then_some(deadline)
     }
 }

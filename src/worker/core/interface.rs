@@ -52,6 +52,8 @@ pub enum Input {
     Cancelled(Cancellation),
     /// The reply to [`Action::Count`]. Follows the deliveries that the broker sent before it.
     Counts(Counts),
+    /// The reply to [`Action::Count`] if the broker's counts may be false.
+    CountsUnknown,
     /// The reply to [`Action::CheckPeers`].
     Peers(PeerHealth),
     /// The reply to [`Action::RequestPermit`]: one task may start, unless this time has passed.

@@ -44,6 +44,11 @@ impl LongTasks {
         });
     }
 
+    /// Keeps the last count of other consumers, since the new one may be false.
+    pub fn repeat_count_later(&mut self, now: Instant) {
+        self.record_other_consumers(self.others.map_or(0, |others| others.count), now);
+    }
+
     pub fn forget_other_consumers(&mut self) {
         self.others = None;
     }

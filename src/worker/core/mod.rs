@@ -21,7 +21,8 @@
 //! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `idle`, `stop` and `auto_ack` decide when and how the worker exits. `snapshot` describes its state.
+//! `idle`, `lost_deliveries`, `stop` and `auto_ack` decide when and how the worker exits. `snapshot`
+//! describes its state.
 
 mod admission;
 mod arrivals;
@@ -37,6 +38,7 @@ mod idle;
 mod interface;
 mod job;
 mod long_tasks;
+mod lost_deliveries;
 pub mod messages;
 mod outcome;
 mod policy;
@@ -83,6 +85,7 @@ pub struct Worker {
     breaker: breaker::Breaker,
     cancelled: cancellations::CancelledTasks,
     recently_finished: recently_finished::RecentlyFinished,
+    lost_deliveries: lost_deliveries::LostDeliveries,
     idle: idle::Idle,
     stop: stop::Stop,
     history: History,
@@ -131,6 +134,7 @@ impl Worker {
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
             ),
+            lost_deliveries: lost_deliveries::LostDeliveries::default(),
             idle: idle::Idle::default(),
             stop: stop::Stop::default(),
             history: History::default(),
@@ -192,6 +196,7 @@ impl Worker {
             Input::PublishOutcome(number, outcome) => self.on_publish_outcome(number, outcome),
             Input::Cancelled(cancellation) => self.on_cancellation(cancellation),
             Input::Counts(counts) => self.on_counts(counts),
+            Input::CountsUnknown => self.on_counts_unknown(),
             Input::Peers(health) => self.on_peers(health),
             Input::Permit { expires } => self.on_permit(expires),
             Input::Signal => self.on_signal(),

@@ -27,7 +27,7 @@ const MAX_RECENT_ACKS: usize = 1_000;
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// Identifies one attempt of a task. A copy that counts a redelivery has the same fingerprint.
-fn fingerprint(task: &Task) -> u64 {
+pub(super) fn fingerprint(task: &Task) -> u64 {
     let counts = [headers::ATTEMPTS, headers::REPLAYS].map(|name| headers::count(task, name));
     let prefix = &task.body[..task.body.len().min(FINGERPRINT_BYTES)];
     messages::hash((task.id(), counts, task.body.len(), prefix))

@@ -157,7 +157,7 @@ impl EventLoop<'_> {
         let counts = subscription.count(delay_queues)?;
         // The core must see the deliveries that the counts no longer include.
         self.receive_deliveries(subscription, usize::MAX)?;
-        self.input(Input::Counts(counts));
+        self.input(counts.map_or(Input::CountsUnknown, Input::Counts));
         Ok(())
     }
 

@@ -150,7 +150,7 @@ impl EventLoop<'_> {
             }
             // The core's events may have changed the listener's duties.
             self.execute_fleet_actions();
-            self.update_queue_length(&mut subscription)?;
+            self.update_queue_length(&subscription)?;
             self.refresh();
             self.offer_ready_tasks();
             let event = subscription.wait(self.inbox, self.timeout());

@@ -31,7 +31,8 @@ pub(super) struct Statistics {
 
 #[derive(Clone, Copy)]
 struct QueueLength {
-    tasks: u32,
+    /// `None` if the broker does not know.
+    tasks: Option<u32>,
     counted_at: Instant,
 }
 
@@ -137,7 +138,7 @@ impl EventLoop<'_> {
             failed: snapshot.counters.failed,
             running: snapshot.running,
             prefetched: snapshot.prefetched,
-            queue_length: self.statistics.queue_length.map(|length| length.tasks),
+            queue_length: self.statistics.queue_length.and_then(|length| length.tasks),
             disconnected_for: self
                 .disconnected_since()
                 .map(|at| at.elapsed())
@@ -168,15 +169,12 @@ impl EventLoop<'_> {
 
     /// Counts the queue for the terminal. A stopping worker does not: after the second signal, any
     /// request would close the connection.
-    pub(super) fn update_queue_length(
-        &mut self,
-        subscription: &mut Subscription,
-    ) -> Result<(), Fault> {
+    pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
         let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
         let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
         if is_shown && self.statistics.queue_length.is_none_or(is_stale) {
             self.statistics.queue_length = Some(QueueLength {
-                tasks: subscription.count(&[])?.ready,
+                tasks: subscription.count(&[])?.map(|counts| counts.ready),
                 counted_at: Instant::now(),
             });
         }

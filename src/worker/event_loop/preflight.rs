@@ -36,7 +36,7 @@ impl EventLoop<'_> {
     fn warn_about_forgotten_command(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let queue = &self.config.queue.name;
         let channel = connection.channel()?;
-        let waiting = match channel.inspect(queue.as_str()) {
+        let waiting = match channel.count(queue.as_str()) {
             Ok(found) => found.ready,
             // The queue is missing, or the user may consume from it but not inspect it.
             Err(fault) if matches!(fault.kind, Kind::Refused | Kind::Queue) => return Ok(()),

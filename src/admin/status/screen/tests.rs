@@ -28,7 +28,10 @@ fn fleet(size: u32) -> Snapshot {
         ..WorkerStatus::default()
     };
     Snapshot {
-        ready: 2700,
+        work: crate::amqp::Declared {
+            ready: 2700,
+            consumers: 0,
+        },
         workers: (0..size).map(worker).collect(),
         ..Snapshot::default()
     }
