@@ -2,7 +2,7 @@
 //!
 //! An index is a classic queue with one message per entry. Whoever creates a delay queue or named
 //! results appends an entry; only administrative commands read them. Work never depends on an
-//! index: a failed write is ignored, and the indexes are deleted when `max-queues` is reached.
+//! index: a failed write costs only a warning, and the indexes are deleted when `max-queues` is reached.
 //!
 //! The index of results goes with what it lists: it expires as they do, and the collector of the
 //! last results deletes it. Delay queues are permanent, and so is their index.
@@ -20,6 +20,7 @@ use crate::amqp::{
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, Limit, run_with_timeout};
 use crossbeam_channel::never;
+use humantime::format_duration;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -150,43 +151,57 @@ impl IndexWriter {
     pub fn record_results(&self, queue: &ResultsQueue) {
         let arguments = Auxiliary::ResultsIndex.arguments(&self.work.name);
         let arguments = arguments.with_milliseconds("x-expires", queue.expires);
-        self.record(Index::Results, arguments, queue.results.as_str().to_owned());
+        // Results that are not listed still expire.
+        let _ = self.record(Index::Results, arguments, queue.results.as_str().to_owned());
     }
 
-    fn record_delay(&self, delay: Duration) {
-        let arguments = Auxiliary::DelayIndex.arguments(&self.work.name);
-        self.record(Index::Delays, arguments, delay.as_millis().to_string());
+    /// Lists a new delay queue. Returns a warning if nobody will find it.
+    fn record_delay(&self, delay: Duration) -> Option<String> {
+        let work = &self.work.name;
+        let arguments = Auxiliary::DelayIndex.arguments(work);
+        let recorded = self.record(Index::Delays, arguments, delay.as_millis().to_string());
+        let fault = recorded
+            .err()
+            .filter(|_| !GUESSED_DELAYS.contains(&delay))?;
+        let index = Auxiliary::DelayIndex.name(work);
+        let cause = match fault.kind {
+            Kind::Interrupted => return None,
+            Kind::Refused => format!("listing them needs the configure permission on `{index}`"),
+            _ => format!("they could not be listed in `{index}`: {fault}"),
+        };
+        Some(format!(
+            "`worker wait`, `status` and `delete` may overlook tasks that are delayed by {}: {cause}",
+            format_duration(delay)
+        ))
     }
 
     /// Appends `entry`, and creates the index with `arguments` if it is missing.
-    fn record(&self, index: Index, arguments: QueueArguments, entry: String) {
+    fn record(&self, index: Index, arguments: QueueArguments, entry: String) -> Result<(), Fault> {
         self.try_briefly(move |connection, work| {
             let queue = index.object().name(work);
+            let mut failure = Fault::new(Kind::Queue, "it was deleted");
             // A collector may delete the index between its declaration and the entry.
             for _ in 0..2 {
-                let declared = connection.channel()?.declare(&queue, &arguments);
-                let is_mismatch = declared
-                    .as_ref()
-                    .is_err_and(|fault| mismatch(fault).is_some());
-                if !(is_mismatch && index.is_own(connection, work)?) {
-                    declared?;
+                match connection.channel()?.declare(&queue, &arguments) {
+                    Ok(_) => {}
+                    // Appending to an existing index needs no permission on it.
+                    Err(fault) if fault.kind == Kind::Refused => failure = fault,
+                    Err(fault)
+                        if mismatch(&fault).is_some() && index.is_own(connection, work)? => {}
+                    Err(fault) => return Err(fault),
                 }
-                if connection.publish(
-                    &queue,
-                    Properties::persistent(),
-                    entry.as_bytes(),
-                    TIMEOUT,
-                )? {
-                    break;
+                let properties = Properties::persistent();
+                if connection.publish(&queue, properties, entry.as_bytes(), TIMEOUT)? {
+                    return Ok(());
                 }
             }
-            Ok(())
-        });
+            Err(failure)
+        })
     }
 
     /// Removes the oldest entries whose results are gone, and with the last one the index.
     pub fn prune_results(&self) {
-        self.try_briefly(|connection, work| {
+        let _ = self.try_briefly(|connection, work| {
             let queue = Auxiliary::ResultsIndex.name(work);
             if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
                 return Ok(());
@@ -217,13 +232,16 @@ impl IndexWriter {
         request: &DeclareRequest,
         channel: Channel,
         version: BrokerVersion,
+        warn: impl FnOnce(String),
     ) -> (Result<(), Fault>, Option<Channel>) {
         let (mut result, channel) = request.put(channel, version);
         if let Err(fault) = &result {
             if let Some(delay) = self.missing_delay(request, fault) {
-                self.record_delay(delay);
+                if let Some(warning) = self.record_delay(delay) {
+                    warn(warning);
+                }
             } else if fault.limit() == Some(Limit::Queues) && self.delete_all() {
-                self.try_with_connection(|connection| {
+                let _ = self.with_connection(|connection| {
                     (result, _) = request.put(connection.channel()?, version);
                     Ok(())
                 });
@@ -245,7 +263,7 @@ impl IndexWriter {
         let work = &self.work.name;
         for index in [Index::Delays, Index::Results] {
             let queue = index.object().name(work);
-            self.try_with_connection(|connection| {
+            let _ = self.with_connection(|connection| {
                 if inspect_briefly(connection, &queue)?.is_some()
                     && index.is_own(connection, work)?
                 {
@@ -262,23 +280,26 @@ impl IndexWriter {
     fn try_briefly(
         &self,
         change: impl FnOnce(&mut Connection, &QueueName) -> Result<(), Fault> + Send + 'static,
-    ) {
+    ) -> Result<(), Fault> {
         let writer = self.clone();
         let when_interrupted = &self.connector.options.when_interrupted;
-        run_with_timeout(TIMEOUT, when_interrupted, move || {
-            writer.try_with_connection(|connection| change(connection, &writer.work.name));
-            Ok(())
+        let changed = run_with_timeout(TIMEOUT, when_interrupted, move || {
+            writer.with_connection(|connection| change(connection, &writer.work.name))
         });
+        changed.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "its node may be down")))
     }
 
-    fn try_with_connection(&self, change: impl FnOnce(&mut Connection) -> Result<(), Fault>) {
+    fn with_connection(
+        &self,
+        change: impl FnOnce(&mut Connection) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         if self.work.declare == Declare::No {
-            return;
+            return Ok(());
         }
-        if let Ok(mut connection) = self.connector.connect_with(None, Ok, |_| {}) {
-            let _ = change(&mut connection);
-            let _ = connection.close();
-        }
+        let mut connection = self.connector.connect_with(None, Ok, |_| {})?;
+        let changed = change(&mut connection);
+        let _ = connection.close();
+        changed
     }
 }
 

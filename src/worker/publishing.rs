@@ -224,8 +224,10 @@ impl ConfirmHandler<Task> for Relay {
     }
 
     fn on_connection(&mut self, event: ConnectionEvent<'_>) {
-        if let ConnectionEvent::LimitReached(fault) = event {
-            self.limit_reached(fault);
+        match event {
+            ConnectionEvent::LimitReached(fault) => self.limit_reached(fault),
+            ConnectionEvent::Unindexed(text) => self.outbox.warn(text.to_owned()),
+            _ => {}
         }
     }
 

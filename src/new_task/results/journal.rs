@@ -134,7 +134,7 @@ fn declare_queues(
         let request = DeclareRequest { queue, what };
         let channel = connection.channel()?;
         let (declared, _) = match index {
-            Some(index) => index.put(&request, channel, connection.version()),
+            Some(index) => index.put(&request, channel, connection.version(), drop),
             None => request.put(channel, connection.version()),
         };
         declared?;

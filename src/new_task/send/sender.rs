@@ -337,6 +337,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                 }
             }
             ConnectionEvent::LimitReached(_) => {}
+            ConnectionEvent::Unindexed(text) => reporter.warn(text),
             ConnectionEvent::QueueDeclared {
                 queue_type,
                 version,

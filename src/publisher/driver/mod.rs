@@ -74,6 +74,7 @@ pub struct Driver<'a, C: Client> {
     queue_limit_refusals: u32,
     /// Whether an alarm has cost a connection. From then on, queues are declared before publishing.
     has_seen_alarm: bool,
+    has_warned_unindexed: bool,
 }
 
 impl<'a, C: Client> Driver<'a, C> {
@@ -95,6 +96,7 @@ impl<'a, C: Client> Driver<'a, C> {
             last_result_tag: 0,
             queue_limit_refusals: 0,
             has_seen_alarm: false,
+            has_warned_unindexed: false,
         }
     }
 
@@ -247,7 +249,15 @@ impl<'a, C: Client> Driver<'a, C> {
             Reply::Declare {
                 result: Err(fault), ..
             } if fault.kind == Kind::Lost && !connection.is_alive() => {}
-            Reply::Declare { number, result } => {
+            Reply::Declare {
+                number,
+                result,
+                warning,
+            } => {
+                if let Some(text) = warning.filter(|_| !self.has_warned_unindexed) {
+                    self.has_warned_unindexed = true;
+                    self.client.on_connection(ConnectionEvent::Unindexed(&text));
+                }
                 let result = result.map_err(|fault| self.declare_failed(fault));
                 self.core.handle(Input::Reply { number, result }, now);
             }

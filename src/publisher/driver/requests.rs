@@ -19,6 +19,8 @@ pub(super) enum Reply {
     Declare {
         number: u64,
         result: Result<(), Fault>,
+        /// Why a new delay queue could not be indexed.
+        warning: Option<String>,
     },
     /// The work queue's counts.
     Poll(Result<Declared, Fault>),
@@ -69,8 +71,14 @@ impl Requests {
     ) -> Option<Reply> {
         let version = connection.version();
         let started = self.start(connection, move |channel| {
-            let (result, channel) = index.put(&request, channel, version);
-            let reply = Reply::Declare { number, result };
+            let mut warning = None;
+            let (result, channel) =
+                index.put(&request, channel, version, |text| warning = Some(text));
+            let reply = Reply::Declare {
+                number,
+                result,
+                warning,
+            };
             Completion { reply, channel }
         });
         match started {
@@ -78,6 +86,7 @@ impl Requests {
             Err(fault) => Some(Reply::Declare {
                 number,
                 result: Err(fault),
+                warning: None,
             }),
         }
     }

@@ -74,6 +74,13 @@ impl Worker {
         self.consumer.counted_by_broker(includes_cancelled)
     }
 
+    /// Whether the worker holds tasks although the broker counts no consumer of it.
+    pub fn is_uncounted(&self, includes_cancelled: bool) -> bool {
+        self.phase() == Phase::Stopped
+            && self.own_consumers(includes_cancelled) == 0
+            && (!self.is_idle() || self.tasks.has(WAITING))
+    }
+
     /// The core's part of the worker's status. Identity and counters are left at their defaults.
     pub fn status(&self, now: Instant) -> WorkerStatus {
         let running = self.tasks.iter(IN_SLOT);

@@ -149,6 +149,7 @@ impl EventLoop<'_> {
                 return Ok(transition);
             }
             // The core's events may have changed the listener's duties.
+            self.update_visibility();
             self.execute_fleet_actions();
             self.update_queue_length(&subscription)?;
             self.refresh();

@@ -30,6 +30,15 @@ impl EventLoop<'_> {
         }
     }
 
+    /// Informs the fleet when the broker stops or resumes counting a worker that holds tasks.
+    pub(super) fn update_visibility(&mut self) {
+        let is_uncounted = self.core.is_uncounted(self.is_quorum());
+        if is_uncounted != self.fleet.is_uncounted() {
+            self.fleet
+                .handle(Instant::now(), Notice::Uncounted(is_uncounted));
+        }
+    }
+
     /// Fires the fleet's timers. Usually it has none, and the clock is not read.
     pub(super) fn tick_fleet(&mut self) {
         if self.fleet.wakes_at().is_some() {

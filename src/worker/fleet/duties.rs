@@ -56,6 +56,10 @@ impl Schedule {
         self.assigned.contains(&duty)
     }
 
+    pub fn is_impossible(&self, duty: Duty) -> bool {
+        self.impossible.contains(&duty)
+    }
+
     pub fn has_duties(&self) -> bool {
         self.next(|_| false).is_some()
     }

@@ -291,8 +291,9 @@ impl Listener {
         let queue = match duty {
             Duty::Probe => return self.probe(connection, channel),
             Duty::Requests => self.topology.declare_request_queue(channel),
-            Duty::Roster => self.topology.declare_roster(channel),
+            Duty::Roster => self.topology.declare_shared(Auxiliary::Roster, channel),
             Duty::PausedMark => self.topology.declare_paused_mark(channel),
+            Duty::UnlistedMark => self.topology.declare_shared(Auxiliary::Unlisted, channel),
         };
         let consumer = queue.and_then(|queue| consume(connection, channel, &queue));
         let consumer = consumer.map_err(|fault| self.failed(duty, fault, started, connection))?;
@@ -334,6 +335,9 @@ impl Listener {
     ) -> Closed {
         if connection.is_alive() {
             self.schedule.refused(duty, &fault, started, Instant::now());
+            if duty == Duty::Requests && self.schedule.is_impossible(duty) {
+                (self.notify)(Notice::RequestsRefused(fault.clone()));
+            }
         } else {
             self.schedule
                 .lost_connection(duty, &fault, started, Instant::now());

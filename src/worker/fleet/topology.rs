@@ -51,10 +51,11 @@ impl Topology {
         Ok(name)
     }
 
-    pub fn declare_roster(&self, channel: &Channel) -> Result<String, Fault> {
-        let name = Auxiliary::Roster.name(&self.queue);
+    /// Declares a queue that counts workers, and goes with the last of them.
+    pub fn declare_shared(&self, list: Auxiliary, channel: &Channel) -> Result<String, Fault> {
+        let name = list.name(&self.queue);
         self.check_node(&name)?;
-        channel.declare_auto_delete(&name, &Auxiliary::Roster.arguments(&self.queue))?;
+        channel.declare_auto_delete(&name, &list.arguments(&self.queue))?;
         Ok(name)
     }
 

@@ -34,6 +34,10 @@ pub enum Notice {
     Paused,
     /// The worker has resumed, or is draining.
     NotPaused,
+    /// Whether the worker holds tasks although the broker counts no consumer of it.
+    Uncounted(bool),
+    /// The broker does not allow the worker to receive requests.
+    RequestsRefused(Fault),
     /// The cancellation with this timestamp has hit a running task.
     Terminated(u64, TerminatedTask),
     /// Time has passed.
@@ -118,6 +122,8 @@ pub enum Duty {
     Roster,
     /// Be counted among the paused workers.
     PausedMark,
+    /// Be counted without a consumer. Needed only if [`Duty::Requests`] is refused.
+    UnlistedMark,
 }
 
 /// How the follower reaches the stream.

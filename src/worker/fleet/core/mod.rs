@@ -5,6 +5,7 @@
 //!
 //! - `requests` answers control requests, with the help of `receipts`.
 //! - `stream` applies cancellations and pauses, and holds the worker as `stream_state` demands.
+//! - `visibility` keeps the worker countable, or warns that it is not.
 //! - `scarcity` remembers the broker's limits, at which optional resources are released.
 
 mod interface;
@@ -13,6 +14,7 @@ mod requests;
 mod scarcity;
 mod stream;
 mod stream_state;
+mod visibility;
 
 pub use interface::{
     Access, Action, Command, Duty, Notice, Outbound, PendingReply, ReplyAddress, StreamEvent,
@@ -28,6 +30,7 @@ use scarcity::Scarcity;
 use std::collections::VecDeque;
 use std::time::Instant;
 use stream::Stream;
+use visibility::Visibility;
 
 pub struct Settings {
     /// With [`Declare::No`] the fleet does nothing.
@@ -44,8 +47,7 @@ pub struct Fleet {
     /// The time of the notice that is being handled.
     now: Instant,
     is_connected: bool,
-    /// The worker counts as paused in `worker --status`, for whatever cause.
-    is_marked_paused: bool,
+    visibility: Visibility,
     stream: Stream,
     scarcity: Scarcity,
     receipts: Receipts,
@@ -58,7 +60,7 @@ impl Fleet {
             settings,
             now,
             is_connected: false,
-            is_marked_paused: false,
+            visibility: Visibility::default(),
             stream: Stream::default(),
             scarcity: Scarcity::default(),
             receipts: Receipts::default(),
@@ -80,7 +82,7 @@ impl Fleet {
     /// Applies a notice and queues the actions that follow from it.
     pub fn handle(&mut self, now: Instant, notice: Notice) {
         self.now = now;
-        if self.settings.declare == Declare::No {
+        if self.settings.declare == Declare::No && !matches!(notice, Notice::Uncounted(_)) {
             return;
         }
         match notice {
@@ -105,12 +107,10 @@ impl Fleet {
             }
             Notice::StopAcknowledged => self.input(Input::Drain),
             Notice::Status(pending, status) => self.reply(pending, *status),
-            Notice::Paused | Notice::NotPaused => {
-                let is_paused = matches!(notice, Notice::Paused);
-                if std::mem::replace(&mut self.is_marked_paused, is_paused) != is_paused {
-                    self.assign_duties();
-                }
-            }
+            Notice::Paused => self.set_paused(true),
+            Notice::NotPaused => self.set_paused(false),
+            Notice::Uncounted(is_uncounted) => self.set_uncounted(is_uncounted),
+            Notice::RequestsRefused(fault) => self.warn_unreachable(&fault),
             Notice::Terminated(at, task) => self.receipts.add_terminated(at, task),
             Notice::Time => {
                 self.expire_stream();
@@ -157,7 +157,8 @@ impl Fleet {
             (has_channel && !self.stream.has_follower).then_some(Duty::Probe),
             has_queues.then_some(Duty::Requests),
             has_queues.then_some(Duty::Roster),
-            (has_queues && self.is_marked_paused).then_some(Duty::PausedMark),
+            (has_queues && self.visibility.is_paused).then_some(Duty::PausedMark),
+            (has_queues && self.visibility.needs_mark()).then_some(Duty::UnlistedMark),
         ];
         self.command(Command::Assign {
             duties: duties.into_iter().flatten().collect(),
