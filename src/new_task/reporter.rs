@@ -209,6 +209,13 @@ impl<'a> Reporter<'a> {
                 "no worker is consuming from queue `{name}`; \
                 waiting"
             )),
+            Stall::NoWorkerOrPaused => self.note(&format!(
+                "no worker is consuming from queue `{name}`, or it is paused; waiting"
+            )),
+            Stall::Paused => self.note(&format!(
+                "queue `{name}` is paused; waiting for `{}`",
+                name.hint("worker", "resume")
+            )),
             Stall::QueueEmpty { has_workers: false } => self.warn(&format!(
                 "no worker is consuming from queue `{name}`, and it is empty; unless the \
                  remaining tasks are \

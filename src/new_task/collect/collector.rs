@@ -5,7 +5,7 @@ use crate::amqp::{
     AckMode, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Delivery, Prefetch,
 };
 use crate::base::refusal::is_missing;
-use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
+use crate::base::{Fault, Kind, is_interrupted};
 use crate::new_task::counts::ResultCounts;
 use crate::new_task::reporter::Reporter;
 use crate::new_task::results::{
@@ -98,13 +98,9 @@ impl<'a, 'r> Collector<'a, 'r> {
     }
 
     fn run_connections(&mut self, connector: &Connector) -> Result<(), Fault> {
-        let when_interrupted = &connector.options.when_interrupted;
         let this = RefCell::new(self);
         let retrying = |fault: &Fault| this.borrow().reporter.retrying(fault);
-        let collect = |connection| {
-            this.borrow_mut()
-                .run_connection(connection, when_interrupted)
-        };
+        let collect = |connection| this.borrow_mut().run_connection(connection, connector);
         while let Some(lost) = connector.connect_with(None, collect, retrying)? {
             retrying(&lost);
         }
@@ -115,11 +111,11 @@ impl<'a, 'r> Collector<'a, 'r> {
     fn run_connection(
         &mut self,
         mut connection: Connection,
-        when_interrupted: &WhenInterrupted,
+        connector: &Connector,
     ) -> Result<Option<Fault>, Fault> {
         let started = Instant::now();
         self.reporter.connected(connection.address());
-        let Err(fault) = self.collect(&mut connection, when_interrupted) else {
+        let Err(fault) = self.collect(&mut connection, connector) else {
             let _ = connection.close();
             return Ok(None);
         };
@@ -131,11 +127,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         Err(fault)
     }
 
-    fn collect(
-        &mut self,
-        connection: &mut Connection,
-        when_interrupted: &WhenInterrupted,
-    ) -> Result<(), Fault> {
+    fn collect(&mut self, connection: &mut Connection, connector: &Connector) -> Result<(), Fault> {
         let channel = connection.channel()?;
         // Unacknowledged results of the previous connection will be redelivered.
         drop(self.printer.take_acks());
@@ -149,7 +141,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             let is_complete = self.state.is_complete();
             let is_idle = self.is_settled() && !is_complete;
             let limit = if is_idle { TICK } else { Duration::ZERO };
-            match consuming.wait(when_interrupted, limit) {
+            match consuming.wait(&connector.options.when_interrupted, limit) {
                 ConsumerEvent::Delivery(delivery) => {
                     is_finished = false;
                     delivered += 1;
@@ -171,7 +163,7 @@ impl<'a, 'r> Collector<'a, 'r> {
                 continue;
             }
             let now = Instant::now();
-            if is_interrupted(when_interrupted) {
+            if is_interrupted(&connector.options.when_interrupted) {
                 return Err(Fault::new(Kind::Interrupted, "interrupted"));
             }
             if is_finished {
@@ -188,7 +180,7 @@ impl<'a, 'r> Collector<'a, 'r> {
                 self.drop_collected();
                 self.print_due()?;
                 is_finished = ready == 0 && self.state.is_complete() && self.is_settled();
-                self.check_for_stall(connection, now);
+                self.check_for_stall(connection, connector, now);
             }
             let capacity = usize::from(prefetch.get());
             if delivered >= capacity && self.printer.held() >= capacity {
@@ -232,7 +224,12 @@ impl<'a, 'r> Collector<'a, 'r> {
     }
 
     /// Polls the work queue when results have stopped, and reports a likely cause.
-    fn check_for_stall(&mut self, connection: &mut Connection, now: Instant) {
+    fn check_for_stall(
+        &mut self,
+        connection: &mut Connection,
+        connector: &Connector,
+        now: Instant,
+    ) {
         let due = self.stall_watch.next_poll(self.last_delivery);
         if due.is_none_or(|due| due > now) || self.remaining() == 0 {
             return;
@@ -242,6 +239,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             .channel()
             .and_then(|channel| channel.count(queue));
         if let Some(stall) = self.stall_watch.on_poll(reply, self.last_delivery, now) {
+            let stall = stall.check_for_pause(connector, &self.config.work_queue);
             self.reporter.stall(stall);
         }
     }

@@ -1,8 +1,11 @@
 //! Notices when results stop arriving: `--wait-timeout`, and polls of the work queue that explain
 //! the silence.
 
-use crate::amqp::Declared;
-use crate::base::{Fault, Kind};
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::{Declared, OptionalConnection};
+use crate::base::{Fault, Kind, run_with_timeout};
+use crate::control::stream::pause_state;
+use crate::queues::QueueName;
 use humantime::format_duration;
 use std::time::{Duration, Instant};
 
@@ -15,6 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The silence after which an empty queue is reported although it has workers. AMQP does not show
 /// whether they are busy.
 const LONG_SILENCE: Duration = Duration::from_secs(60);
+
+/// How long reading the pause may keep results waiting.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns when `--wait-timeout` expires, counted from `last`. Fails if it has expired.
 pub fn wait_deadline(
@@ -38,8 +44,34 @@ pub fn wait_deadline(
 pub enum Stall {
     /// Tasks are waiting, but the queue has no consumer.
     NoWorker,
+    /// The same, but the user may not read whether the queue is paused.
+    NoWorkerOrPaused,
+    /// `worker pause` is in force.
+    Paused,
     /// No task is waiting, so the awaited tasks may have expired or been purged.
     QueueEmpty { has_workers: bool },
+}
+
+impl Stall {
+    /// Finds out whether a pause is why the queue has no consumer.
+    pub fn check_for_pause(self, connector: &Connector, queue: &QueueName) -> Self {
+        if self == (Self::QueueEmpty { has_workers: true }) {
+            return self;
+        }
+        let mut connector = connector.clone();
+        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        connector.options.expected_queue = None;
+        let interrupt = connector.options.when_interrupted.clone();
+        let queue = queue.clone();
+        let pause = run_with_timeout(PAUSE_TIMEOUT, &interrupt, move || {
+            pause_state(OptionalConnection::default().get(&connector)?, &queue)
+        });
+        match pause {
+            Some(Ok(Some(_))) => Self::Paused,
+            Some(Err(_)) | None if self == Self::NoWorker => Self::NoWorkerOrPaused,
+            _ => self,
+        }
+    }
 }
 
 /// Schedules polls of the work queue, and reports each kind of [`Stall`] once.

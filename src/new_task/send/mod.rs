@@ -41,7 +41,7 @@ fn publish(
     let awaited = prepare_results(config, results, connector, &parts.reporter)?;
     let mut core = Core::new(core_config(config, results, connector), Instant::now());
     core.prepare(&config.destination);
-    let mut sender = Sender::new(config, results, connector.retry_for, awaited, parts);
+    let mut sender = Sender::new(config, results, connector, awaited, parts);
     let (mut core, mut outcome) = Driver::new(connector.clone(), core, &mut sender).run();
     let unfinished = core.take_unfinished();
     // Tasks whose result arrived before their confirm get their outcome only now.

@@ -3,7 +3,7 @@
 use super::awaited::{AwaitedResults, Unexpected};
 use super::backlog::Backlog;
 use super::outage::Outage;
-use crate::amqp::connector::RetryFor;
+use crate::amqp::connector::Connector;
 use crate::amqp::{AckToken, Declared, Delivery};
 use crate::base::{Fault, counted};
 use crate::new_task::config::{ResultsConfig, SendConfig};
@@ -54,6 +54,7 @@ impl Components<'_> {
 pub struct Sender<'a, 'r> {
     config: &'a SendConfig,
     results: &'a ResultsConfig,
+    connector: &'a Connector,
     parts: &'a mut Components<'r>,
     awaited: AwaitedResults,
     backlog: Option<Backlog>,
@@ -67,7 +68,7 @@ impl<'a, 'r> Sender<'a, 'r> {
     pub fn new(
         config: &'a SendConfig,
         results: &'a ResultsConfig,
-        retry_for: RetryFor,
+        connector: &'a Connector,
         awaited: AwaitedResults,
         parts: &'a mut Components<'r>,
     ) -> Self {
@@ -76,11 +77,12 @@ impl<'a, 'r> Sender<'a, 'r> {
         Self {
             config,
             results,
+            connector,
             parts,
             awaited,
             backlog: config.max_backlog.map(backlog),
             stall_watch: StallWatch::default(),
-            outage: Outage::new(retry_for, now),
+            outage: Outage::new(connector.retry_for, now),
             last_progress: now,
         }
     }
@@ -452,6 +454,7 @@ impl QueuePoller<PendingTask> for Sender<'_, '_> {
                 ));
             }
         } else if let Some(stall) = self.stall_watch.on_poll(reply, self.last_progress, now) {
+            let stall = stall.check_for_pause(self.connector, &self.config.queue.name);
             self.parts.reporter.stall(stall);
         }
         Ok(())

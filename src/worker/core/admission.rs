@@ -72,7 +72,7 @@ impl Worker {
         Ok(remaining)
     }
 
-    fn is_held(&self, cause: HoldCause) -> bool {
+    pub(super) fn is_held(&self, cause: HoldCause) -> bool {
         self.admission.holds.contains_key(&cause)
     }
 
@@ -90,12 +90,9 @@ impl Worker {
         let previous = self.admission.holds.insert(cause, reason.clone());
         let is_pause = matches!(cause, HoldCause::Paused | HoldCause::HostBusy);
         if previous.is_none() && is_pause && !self.is_stopping() {
-            let has_just_connected = self.announce_if_due();
+            self.announce_if_due();
             self.idle.restart_check();
             self.report(Event::Paused { reason });
-            if has_just_connected && cause == HoldCause::Paused {
-                self.check_paused_queue();
-            }
         }
     }
 

@@ -58,13 +58,11 @@ impl Worker {
     }
 
     /// Reports a worker without a consumer as ready, if it is paused or has waited too long.
-    pub(super) fn announce_if_due(&mut self) -> bool {
+    pub(super) fn announce_if_due(&mut self) {
         let is_due = |at| self.is_paused() || at <= self.now;
-        let is_due = self.deferral.announce_at.is_some_and(is_due);
-        if is_due {
+        if self.deferral.announce_at.is_some_and(is_due) {
             self.announce();
         }
-        is_due
     }
 
     fn announce(&mut self) {

@@ -6,7 +6,7 @@
 
 use super::consumer::Phase;
 use super::tasks::{IN_SLOT, SETTLING, STARTABLE};
-use super::{Action, ConsumeOn, Counts, Event, StopReason, Worker};
+use super::{Action, ConsumeOn, Counts, Event, HoldCause, StopReason, Worker};
 use crate::amqp::ELECTION_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 /// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often it counts while it waits for the broker, which may take minutes.
+/// How often it counts during a pause or a wait for the broker, which may take minutes.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A generous bound on the time that a task needs from its delay queue to the work queue.
@@ -102,7 +102,12 @@ impl Worker {
         if is_due(self.idle_timeout_at()) {
             self.stop(StopReason::Idle);
         } else if is_due(self.next_poll()) {
-            self.idle.next_poll = Some(self.now + POLL_INTERVAL);
+            let interval = if self.is_paused() {
+                SLOW_POLL_INTERVAL
+            } else {
+                POLL_INTERVAL
+            };
+            self.idle.next_poll = Some(self.now + interval);
             if !has_pending_retry {
                 self.count_for(EmptyCheck::FirstCount);
             }
@@ -114,14 +119,6 @@ impl Worker {
             {
                 self.count_for(EmptyCheck::FinalCount);
             }
-        }
-    }
-
-    /// Checks once whether a queue that was already paused on connecting is empty.
-    pub(super) fn check_paused_queue(&mut self) {
-        let may_exit = self.settings.exit.exit_when_empty && !self.idle.has_pending_retry(self.now);
-        if may_exit && self.is_idle() && self.may_count_queues() {
-            self.count_for(EmptyCheck::FirstCount);
         }
     }
 
@@ -213,12 +210,17 @@ impl Worker {
     }
 
     fn next_poll(&self) -> Option<Instant> {
-        // A worker that is backing off or cannot read the stream has no consumer, but must notice the
-        // end of the job.
-        let may_poll = self.settings.exit.exit_when_empty
-            && (self.phase() == Phase::Consuming
+        // A worker that is paused, backing off or cannot read the stream has no consumer, but must
+        // notice the end of the job.
+        let is_watching = if self.is_paused() {
+            self.is_held(HoldCause::Paused)
+        } else {
+            self.phase() == Phase::Consuming
                 || self.breaker.is_open()
-                || self.deferral.is_announced())
+                || self.deferral.is_announced()
+        };
+        let may_poll = self.settings.exit.exit_when_empty
+            && is_watching
             && self.idle.check == EmptyCheck::NotStarted
             && self.may_count_queues();
         may_poll.then(|| self.idle.next_poll.unwrap_or(self.now))

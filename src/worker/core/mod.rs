@@ -211,8 +211,10 @@ impl Worker {
 
     /// When the worker needs an [`Input::Time`] if nothing else happens.
     pub fn wakes_at(&self) -> Option<Instant> {
-        let timers = if self.is_stopping() || self.is_paused() {
+        let timers = if self.is_stopping() {
             self.stop.next_deadline()
+        } else if self.is_paused() {
+            self.idle_deadline()
         } else {
             let long_task_check = self
                 .long_tasks
@@ -250,7 +252,7 @@ impl Worker {
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
-            if (!self.is_paused() || self.idle.is_confirming_empty()) && self.is_idle() {
+            if self.is_idle() {
                 self.check_for_exit();
             }
             return;
