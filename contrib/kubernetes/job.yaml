@@ -1,4 +1,4 @@
-# A finite queue: four workers do what is in it, and the job is complete when it is empty.
+# A finite queue: four workers do what is in it, and the job is complete when all of it is done.
 #
 #   new_task --file list                (any number of tasks)
 #   kubectl apply -f contrib/kubernetes/job.yaml
@@ -13,9 +13,9 @@ metadata:
     app.kubernetes.io/name: work-queue
     app.kubernetes.io/component: batch
 spec:
-  # No `completions`: the workers themselves know when the queue is empty.
+  # No `completions`: the workers themselves know when the queue is finished.
   parallelism: 4
-  # Pods that were killed are replaced; their tasks went back to the queue.
+  # A pod that is killed or stopped early does not exit with 0, so it is replaced.
   backoffLimit: 20
   podFailurePolicy:
     rules:
@@ -54,7 +54,7 @@ spec:
           args:
             - worker
             - --log-format=json
-            - --exit-when-empty
+            - --until-done
             - --timeout=5m
             - --circuit-breaker=10m
             - --grace=9m

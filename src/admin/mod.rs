@@ -14,6 +14,7 @@ mod status;
 mod status_line;
 mod steer;
 mod wait;
+mod watch;
 
 pub use crate::control::completion::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
@@ -21,6 +22,7 @@ pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
 pub use steer::Steering;
+pub use watch::{check_may_watch, watch};
 
 use crate::base::{ExitCode, Fault, Kind, is_interrupted};
 use crate::output::Report;

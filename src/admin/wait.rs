@@ -91,8 +91,9 @@ fn warn_about_changes(
     on_unknown: OnUnknown,
     report: &Report,
 ) {
-    let printed = warnings_for(queue, before, on_unknown);
-    for warning in warnings_for(queue, now, on_unknown) {
+    const HINT: &str = " (see --management and --ignore-unknown)";
+    let printed = warnings_for(queue, before, on_unknown, HINT);
+    for warning in warnings_for(queue, now, on_unknown, HINT) {
         if !printed.contains(&warning) {
             report.warn(&warning);
         }
@@ -105,14 +106,19 @@ fn warn_about_changes(
     }
 }
 
-fn warnings_for(queue: &QueueName, snapshot: &Snapshot, on_unknown: OnUnknown) -> Vec<String> {
+/// What keeps the job from being finished. `hint` follows a blind spot that is waited for.
+pub(super) fn warnings_for(
+    queue: &QueueName,
+    snapshot: &Snapshot,
+    on_unknown: OnUnknown,
+    hint: &str,
+) -> Vec<String> {
     let seen = snapshot.observation();
+    let blind = format!("waiting, because unseen tasks may remain{hint}");
     let consequence = match on_unknown {
         _ if seen.has_unknown_count => "waiting",
         OnUnknown::Ignore => "ignoring any unseen tasks",
-        OnUnknown::KeepWaiting if seen.has_blind_spot() => {
-            "waiting, because unseen tasks may remain (see --management and --ignore-unknown)"
-        }
+        OnUnknown::KeepWaiting if seen.has_blind_spot() => &blind,
         OnUnknown::KeepWaiting => {
             "waiting a minute or two for hidden tasks, then going by what is visible"
         }

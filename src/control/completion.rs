@@ -46,6 +46,9 @@ const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
 /// The same for a node that is frozen or cut off, which the cluster notices only after up to 75 s.
 pub const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
 
+/// How often the watcher of `--until-done` announces itself while the job is unfinished.
+pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+
 /// What to do about consumers and queues that cannot be observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnUnknown {
@@ -147,6 +150,11 @@ impl Completion {
             idle: None,
             lost_node: None,
         }
+    }
+
+    /// Applies the knowledge that tasks are left, which needed no whole observation.
+    pub fn record_tasks(&mut self) {
+        self.idle = None;
     }
 
     /// Applies an observation that was made `during` this time, by an observer that has lost its

@@ -44,6 +44,10 @@ pub enum Request {
     },
     /// Finish the running tasks and exit.
     Stop { targets: Vec<Target> },
+    /// This worker is watching for the end of the job, so no other need to. Reply only with tasks.
+    Watch { watcher: u64 },
+    /// This watcher has found the job finished, with this many dead letters if they can be counted.
+    Finished { watcher: u64, dead: Option<u64> },
     /// A worker has hit a broker limit: release the optional resources of that kind.
     #[serde(rename = "release")]
     FreeResources { resource: Limit },

@@ -9,6 +9,7 @@
 //! - `publishing` sends retries, dead letters and results.
 //! - [`fleet`] answers control requests, and reads cancellations and pauses.
 //! - `host`, `peers` and `rate_limit` help decide whether a task may start.
+//! - `watcher` finds out when the whole job is finished.
 //! - `reporter` and `monitoring` render events and `counters`.
 //!
 //! Components reach the event loop only through its `inbox`.
@@ -33,6 +34,7 @@ mod run_output;
 mod simulator;
 mod slots;
 mod startup;
+mod watcher;
 
 use crate::admin;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, quoted};

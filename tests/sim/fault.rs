@@ -261,6 +261,7 @@ pub fn repair_all(world: &mut World) {
         repair.apply(world);
     }
     world.control.lost_reply_percent = 0;
+    world.control.has_false_zeros = false;
     world.broker.settings.fatal_body = None;
     let whole = Settings::new(world.broker.settings.series).max_message_size;
     if world.broker.settings.max_message_size < whole {

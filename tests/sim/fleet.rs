@@ -14,6 +14,7 @@ pub struct FleetPlan {
     /// Every command that starts in this period fails at once.
     pub broken: Range<Duration>,
     pub start_interval: Option<Duration>,
+    pub until_done: bool,
     /// When the number of slots changes, and to what.
     pub resizes: Vec<(Duration, NonZeroU16)>,
 }
@@ -24,6 +25,7 @@ impl Default for FleetPlan {
             breaker: BreakerMode::Off,
             broken: Duration::ZERO..Duration::ZERO,
             start_interval: None,
+            until_done: false,
             resizes: Vec::new(),
         }
     }
@@ -50,6 +52,7 @@ pub fn extend(scenario: &mut Scenario, seed: u64) {
             breaker,
             broken: outage.clone().or(own_fault).unwrap_or_default(),
             start_interval,
+            until_done: false,
             resizes: (0..random.below(4)).map(|_| resize(random)).collect(),
         };
     }

@@ -50,10 +50,14 @@ pub enum Sabotage {
     ConsumesBeforeReadingPause,
     /// `worker wait` takes one observation without tasks for the end of the job.
     FinishesWithoutSettling,
+    /// An observer believes the zeros of a quorum queue whose leader is slow.
+    TrustsSlowZeros,
+    /// The watcher of `--until-done` ignores the running tasks of other workers.
+    WatcherOverlooksPeers,
 }
 
 impl Sabotage {
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 25] = [
         Self::ForgetsInFlight,
         Self::TreatsNackAsAck,
         Self::IgnoresMultiple,
@@ -77,6 +81,8 @@ impl Sabotage {
         Self::TrustsFailingPeers,
         Self::ConsumesBeforeReadingPause,
         Self::FinishesWithoutSettling,
+        Self::TrustsSlowZeros,
+        Self::WatcherOverlooksPeers,
     ];
 
     /// The name on the command line.

@@ -142,7 +142,7 @@ impl Scenario {
         (scenario, ledger)
     }
 
-    /// The actor that runs `worker wait`.
+    /// The actor that runs `worker wait`. The workers' watchers follow it.
     pub fn waiter(&self) -> ActorId {
         self.senders.len() + self.workers.len()
     }

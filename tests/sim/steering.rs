@@ -51,6 +51,11 @@ pub fn extend(scenario: &mut Scenario, seed: u64) {
         };
         faults.push((at, fault));
     }
+    if random.chance(50) {
+        for worker in &mut scenario.workers {
+            worker.fleet.until_done = !worker.exit_when_empty && random.chance(80);
+        }
+    }
 }
 
 fn time(random: &mut Random, max_seconds: u64) -> Duration {

@@ -72,10 +72,13 @@ fn consuming_before_the_pause_is_known_is_found() {
 
 #[test]
 fn a_premature_finished_decision_is_found() {
-    expect_found_by(
+    for sabotage in [
         Sabotage::FinishesWithoutSettling,
-        "after `wait` has returned",
-    );
+        Sabotage::TrustsSlowZeros,
+        Sabotage::WatcherOverlooksPeers,
+    ] {
+        expect_found_by(sabotage, "after the job was declared finished");
+    }
 }
 
 /// The entry point of `scripts/simulate`.

@@ -60,6 +60,17 @@ impl<'a> Observer<'a> {
         self.delays.guess_again();
     }
 
+    /// The client that queries the workers.
+    pub fn client(&mut self) -> &mut Client {
+        &mut self.client
+    }
+
+    /// Whether tasks are certainly waiting or delayed. This costs no request to the workers.
+    pub fn has_queued_tasks(&mut self, connection: &mut Connection) -> Result<bool, Fault> {
+        Ok(work_queue(connection, &self.config.queue.name)?.ready > 0
+            || self.delays.search(connection)?.tasks() > 0)
+    }
+
     /// [`Self::count_tasks`], with the pause and the counts of the management API.
     pub fn snapshot(
         &mut self,
@@ -112,7 +123,8 @@ impl<'a> Observer<'a> {
         Ok(snapshot)
     }
 
-    fn remember_queues(&mut self, worker: &WorkerStatus) {
+    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    pub fn remember_queues(&mut self, worker: &WorkerStatus) {
         self.delays.hint(&worker.delays_ms);
         let queue = &worker.dead_letter_queue;
         if queue.parse::<QueueName>().is_ok()

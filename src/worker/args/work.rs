@@ -13,6 +13,7 @@ use crate::worker::monitoring::ListenAddress;
 use crate::worker::slots::TaskCommand;
 use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
+use std::hash::{BuildHasher as _, RandomState};
 use std::num::{NonZeroU16, NonZeroU64};
 use std::time::Duration;
 
@@ -56,7 +57,17 @@ pub struct WorkArgs {
     #[arg(long)]
     exit_when_empty: bool,
 
+    /// Exit when the whole queue is finished: no task is waiting, delayed or running on any worker
+    ///
+    /// Use this for a job on several machines, where any worker may have to take over the last
+    /// tasks. The rule is that of `worker wait`. A worker that stops earlier exits with 75. With
+    /// --fail, dead letters in the queue give 1.
+    #[arg(long, conflicts_with_all = ["exit_when_empty", "no_declare"])]
+    until_done: bool,
+
     /// Exit after DUR without a task
+    ///
+    /// The time does not run during a pause, and starts again at the resume.
     #[arg(value_parser = duration, long, value_name = "DUR")]
     idle_timeout: Option<Duration>,
 
@@ -104,6 +115,11 @@ pub struct WorkArgs {
 impl WorkArgs {
     /// A usage error that clap cannot detect.
     pub fn mistake(&self) -> Option<String> {
+        if self.until_done && self.ack == Ack::Never {
+            return Some(
+                "with --ack never no task is ever finished, so --until-done cannot work".to_owned(),
+            );
+        }
         let option = match self.failures.circuit_breaker {
             _ if self.ack == Ack::After => return None,
             _ if self.prefetch == Some(PrefetchOption::Auto) => "--prefetch auto",
@@ -151,6 +167,7 @@ impl WorkArgs {
             max_redeliveries: command.map_or(0, |_| self.failures.max_redeliveries),
             exit: ExitSettings {
                 exit_when_empty: self.exit_when_empty,
+                until_done: self.until_done.then(random_id),
                 idle_timeout: self.idle_timeout,
                 max_tasks: self.max_tasks,
                 grace: self.grace,
@@ -195,6 +212,11 @@ impl WorkArgs {
             _ => Prefetch::AtMost(self.concurrency),
         }
     }
+}
+
+/// A number that is spread evenly over all of `u64`.
+fn random_id() -> u64 {
+    RandomState::new().hash_one(std::process::id())
 }
 
 impl ValueEnum for Ack {

@@ -96,7 +96,6 @@ impl Worker {
     /// Stops an idle worker after `--idle-timeout`, or advances the check for an empty queue.
     pub(super) fn check_for_exit(&mut self) {
         self.idle.forget_retries_older_than(RETRY_OVERDUE, self.now);
-        self.lost_deliveries.expire(self.now);
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now);
         let has_pending_retry = self.idle.has_pending_retry(self.now);
         if is_due(self.idle_timeout_at()) {
@@ -142,6 +141,7 @@ impl Worker {
         let others = (counts.consumers as usize).saturating_sub(own);
         self.long_tasks.record_other_consumers(others, self.now);
         self.idle.is_counting = false;
+        self.lost_deliveries.expire(self.now);
         let check = self.idle.check;
         if self.is_stopping() || matches!(check, EmptyCheck::NotStarted | EmptyCheck::Cancelling) {
             return;

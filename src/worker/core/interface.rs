@@ -60,6 +60,15 @@ pub enum Input {
     Permit {
         expires: Instant,
     },
+    /// The worker with this watcher ID is watching for the end of the job.
+    Watched {
+        by: u64,
+    },
+    /// This watcher has found the job finished. `dead` is the number of dead letters, if known.
+    JobFinished {
+        watcher: u64,
+        dead: Option<u64>,
+    },
     /// Ctrl+C, SIGTERM or SIGHUP.
     Signal,
     /// `worker stop`: acts as the first signal, however often it is repeated.
@@ -143,6 +152,9 @@ pub enum Action {
     CheckPeers,
     /// Wait for a turn under `--rate`.
     RequestPermit,
+    /// Watch for the end of the job, on behalf of all workers with `--until-done`.
+    StartWatching,
+    StopWatching,
     Report(Event),
     /// Close the connection and exit.
     Exit(Exit),
@@ -176,6 +188,8 @@ pub enum StopReason {
     MaxTasks,
     /// The queue is empty (`--exit-when-empty`).
     Empty,
+    /// The job is finished on all workers (`--until-done`).
+    Done,
     /// No task arrived within `--idle-timeout`.
     Idle,
     Failed,

@@ -21,8 +21,8 @@
 //! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `idle`, `lost_deliveries`, `stop` and `auto_ack` decide when and how the worker exits. `snapshot`
-//! describes its state.
+//! `idle`, `lost_deliveries`, `until_done`, `stop` and `auto_ack` decide when and how the worker
+//! exits. `snapshot` describes its state.
 
 mod admission;
 mod arrivals;
@@ -53,6 +53,7 @@ mod stop;
 mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
+mod until_done;
 
 use consumer::Phase;
 use std::collections::{BTreeSet, VecDeque};
@@ -87,6 +88,7 @@ pub struct Worker {
     recently_finished: recently_finished::RecentlyFinished,
     lost_deliveries: lost_deliveries::LostDeliveries,
     idle: idle::Idle,
+    until_done: until_done::UntilDone,
     stop: stop::Stop,
     history: History,
     actions: VecDeque<Action>,
@@ -136,6 +138,7 @@ impl Worker {
             ),
             lost_deliveries: lost_deliveries::LostDeliveries::default(),
             idle: idle::Idle::default(),
+            until_done: until_done::UntilDone::default(),
             stop: stop::Stop::default(),
             history: History::default(),
             actions: VecDeque::from([Action::Connect]),
@@ -199,6 +202,8 @@ impl Worker {
             Input::CountsUnknown => self.on_counts_unknown(),
             Input::Peers(health) => self.on_peers(health),
             Input::Permit { expires } => self.on_permit(expires),
+            Input::Watched { by } => self.on_watched(by),
+            Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),
             Input::Concurrency(slots) => self.on_concurrency(slots),
@@ -207,6 +212,9 @@ impl Worker {
             Input::Connected | Input::Time => {}
         }
         self.step();
+        if !self.stop.has_exited() {
+            self.step_until_done();
+        }
     }
 
     /// When the worker needs an [`Input::Time`] if nothing else happens.
@@ -229,7 +237,8 @@ impl Worker {
             ];
             timers.into_iter().flatten().min()
         };
-        self.stage_deadlines().map(|(_, at)| at).chain(timers).min()
+        let stages = self.stage_deadlines().map(|(_, at)| at);
+        stages.chain(timers).chain(self.starts_watching_at()).min()
     }
 
     /// Makes the decisions that follow from the current state and time.

@@ -68,6 +68,8 @@ pub enum BreakerMode {
 #[derive(Clone, Debug)]
 pub struct ExitSettings {
     pub exit_when_empty: bool,
+    /// With `--until-done`, the worker's random ID as a watcher.
+    pub until_done: Option<u64>,
     pub idle_timeout: Option<Duration>,
     pub max_tasks: Option<NonZeroU64>,
     /// How long a draining worker waits before it terminates its commands.

@@ -36,6 +36,7 @@ pub(super) fn settings() -> Settings {
         max_redeliveries: 3,
         exit: ExitSettings {
             exit_when_empty: false,
+            until_done: None,
             idle_timeout: None,
             max_tasks: None,
             grace: None,

@@ -12,6 +12,7 @@ mod breaker;
 mod cancelling;
 mod deferral;
 mod failing;
+mod false_counts;
 mod missing_program;
 mod next_tasks;
 mod pause;
@@ -21,6 +22,7 @@ mod result_batching;
 mod results;
 mod stopping;
 mod timeouts;
+mod until_done;
 mod working;
 
 /// Drives a worker core, standing in for the broker, the commands and the clock.
@@ -203,6 +205,8 @@ fn describe_action(action: &Action) -> Option<String> {
         Action::Count(queues) => format!("count {}", queues.join(" ")),
         Action::CheckPeers => "check peers".to_owned(),
         Action::RequestPermit => "request permit".to_owned(),
+        Action::StartWatching => "watch".to_owned(),
+        Action::StopWatching => "unwatch".to_owned(),
         Action::Report(event) => return describe_event(event),
         Action::Exit(end) => match &end.fault {
             Some(fault) => format!("end {}: {fault}", <&str>::from(end.reason)),

@@ -70,6 +70,8 @@ impl EventLoop<'_> {
             (Action::Publish(outgoing), _) => self.publish(*outgoing),
             (Action::Withdraw(number), _) => self.publishing.withdraw(number),
             (Action::CheckPeers, _) => self.peers.check(),
+            (Action::StartWatching, _) => self.watcher.start(self.config),
+            (Action::StopWatching, _) => self.watcher.stop(),
             (Action::RequestPermit, _) => {
                 if let Some(limiter) = &self.rate_limiter {
                     limiter.request();

@@ -29,6 +29,7 @@ use super::publishing::Publishing;
 use super::rate_limit::RateLimiter;
 use super::reconnect::Reconnector;
 use super::reporter::{self, Reporter};
+use super::watcher::Watcher;
 use crate::base::{ExitCode, Fault};
 use crate::output::Report;
 use crate::queues::QueueType;
@@ -49,6 +50,7 @@ pub struct EventLoop<'a> {
     publishing: Publishing,
     peers: Peers,
     rate_limiter: Option<RateLimiter>,
+    watcher: Watcher,
     reporter: Reporter<'a>,
     monitoring: Monitoring,
     statistics: Statistics,
@@ -111,6 +113,7 @@ impl<'a> EventLoop<'a> {
                 outbox.clone(),
             ),
             rate_limiter: rate_limiter.transpose()?,
+            watcher: Watcher::new(outbox.clone()),
             reporter: Reporter::new(reporter_settings, report),
             monitoring,
             statistics,

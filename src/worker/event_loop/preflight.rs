@@ -1,6 +1,7 @@
-//! Warnings about likely mistakes, before the worker consumes its first task.
+//! Checks for likely mistakes, before the worker consumes its first task.
 
 use super::EventLoop;
+use crate::admin::check_may_watch;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::queues::{Declare, Destination, inspect};
@@ -23,6 +24,9 @@ impl EventLoop<'_> {
             may_lack_command,
             ..
         } = self.config;
+        if core.exit.until_done.is_some() {
+            check_may_watch(connection, &queue.name)?;
+        }
         if *may_lack_command && core.ack != Ack::Never {
             self.warn_about_forgotten_command(connection)?;
         }

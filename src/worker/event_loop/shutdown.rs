@@ -1,8 +1,9 @@
 //! The steps after the last task: closing persistent commands, the summary and the exit code.
 
 use super::EventLoop;
-use crate::base::{ExitCode, Fault, Kind};
+use crate::base::{ExitCode, Fault, Kind, counted};
 use crate::worker::core::{Exit, Input, StopReason, StopSignal};
+use crate::worker::counters::Counters;
 use crate::worker::inbox::Incoming;
 use crossbeam_channel::{after, select};
 use std::time::{Duration, Instant};
@@ -31,7 +32,7 @@ impl EventLoop<'_> {
         }
         if matches!(
             exit.reason,
-            StopReason::MaxTasks | StopReason::Empty | StopReason::Idle
+            StopReason::MaxTasks | StopReason::Empty | StopReason::Done | StopReason::Idle
         ) && !self.core.was_signalled()
         {
             self.wait_for_rate_interval();
@@ -46,13 +47,24 @@ impl EventLoop<'_> {
             self.reporter.summary(counters, exit.requeued_done);
         }
 
+        if self.config.core.exit.until_done.is_some() {
+            fault = fault.or_else(|| self.judge_job(exit.reason));
+        }
         if fault.is_none() && exit.reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);
         }
         if let Some(fault) = fault.or(self.reporter.write_error()) {
             return Err(fault);
         }
-        if self.config.fail && counters.has_given_up(self.config.core.ack) {
+        // With `--until-done` only the dead letters that are left count: a replay may have fixed ours.
+        let own = match exit.reason {
+            StopReason::Done => Counters {
+                dead_lettered: 0,
+                ..*counters
+            },
+            _ => *counters,
+        };
+        if self.config.fail && own.has_given_up(self.config.core.ack) {
             self.reporter.explain_failure(counters);
             return Ok(ExitCode::FAILURE);
         }
@@ -60,6 +72,24 @@ impl EventLoop<'_> {
             return Ok(ExitCode::FAILURE);
         }
         Ok(ExitCode::DONE)
+    }
+
+    /// Why `--until-done` must not exit with 0.
+    fn judge_job(&self, reason: StopReason) -> Option<Fault> {
+        let queue = &self.config.queue.name;
+        if reason != StopReason::Done {
+            let text = format!("stopped before queue `{queue}` was finished (--until-done)");
+            return Some(Fault::new(Kind::NotAccepted, text));
+        }
+        let letters = match self.core.dead_letters_at_end() {
+            _ if !self.config.fail => return None,
+            Some(0) => return None,
+            Some(count) => format!("with {}", counted(count, "dead letter")),
+            None => "but its dead letters cannot be counted".to_owned(),
+        };
+        let hint = queue.dead_letter_hint(&self.config.core.dead_letters, "dead");
+        let text = format!("queue `{queue}` is finished, {letters} (--fail); see `{hint}`");
+        Some(Fault::new(Kind::Other, text))
     }
 
     /// Waits for persistent commands to exit, and returns their problems.

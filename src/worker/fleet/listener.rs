@@ -12,7 +12,7 @@ use crate::amqp::{
     Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, DIRECT_REPLY_TO, Delivery,
     Prefetch,
 };
-use crate::base::{Fault, spawn};
+use crate::base::{Fault, Kind, spawn};
 use crate::control::{Request, stream};
 use crate::queues::{Auxiliary, QueueName, QueueType};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
@@ -336,7 +336,7 @@ impl Listener {
         if connection.is_alive() {
             self.schedule.refused(duty, &fault, started, Instant::now());
             if duty == Duty::Requests && self.schedule.is_impossible(duty) {
-                (self.notify)(Notice::RequestsRefused(fault.clone()));
+                (self.notify)(Notice::RequestsRefused(self.explain_refusal(&fault)));
             }
         } else {
             self.schedule
@@ -344,6 +344,16 @@ impl Listener {
         }
         (self.notify)(Notice::Failed(fault));
         Closed::Channel
+    }
+
+    fn explain_refusal(&self, fault: &Fault) -> String {
+        let control = Auxiliary::ControlExchange.name(&self.queue);
+        match fault.kind {
+            Kind::Refused => {
+                format!("it needs configure, write and read on `{control}` and `{control}.*`")
+            }
+            _ => "the queue's name is too long".to_owned(),
+        }
     }
 
     fn report(&self, event: StreamEvent) {

@@ -17,6 +17,8 @@ pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan};
 
 use crate::broker::method::Reply as BrokerReply;
 use std::rc::Rc;
+use std::time::Duration;
+use work_queue::amqp::Declared;
 use work_queue::base::{Fault, Kind as FaultKind, Reply};
 use work_queue::publisher::core::Content;
 use work_queue::task::Task;
@@ -29,6 +31,12 @@ impl Content for Payload {
     fn task(&self) -> &Task {
         &self.0
     }
+}
+
+/// Applies the AMQP wrapper's rule to counts that arrived after `elapsed`.
+fn may_be_false(ready: u64, consumers: u64, elapsed: Duration) -> bool {
+    let [ready, consumers] = [ready, consumers].map(|count| count.try_into().unwrap());
+    Declared { ready, consumers }.may_be_false(elapsed, Duration::ZERO)
 }
 
 /// The fault that the AMQP wrapper reports for a closed channel.

@@ -1,20 +1,27 @@
-//! A simulated `worker wait`: observes the broker and the workers, and lets the real core decide.
+//! A simulated `worker wait`, or the watcher of `--until-done`: observes the broker and the workers, and
+//! lets the real core decide.
 
-use crate::broker::Time;
+use super::may_be_false;
 use crate::broker::declaration::{Declaration, DeclareKind, ReplyMode};
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
+use crate::broker::{FalseZeros, Time};
 use crate::fault::WORK;
 use crate::sabotage::Sabotage;
 use crate::world::{ActorEvent, ActorId, ControlEvent, InFlight, Port, Role, World};
 use std::time::Duration;
-use work_queue::control::completion::{Completion, JobState, Observation, OnUnknown};
+use work_queue::control::completion::{
+    Completion, JobState, Observation, OnUnknown, WATCH_INTERVAL,
+};
 use work_queue::control::{self, WorkerStatus};
 
-/// How long a quorum queue reports false zeros. The decision survives them only while they are
-/// shorter than its settle time of 500 ms; with five seconds, the simulation shows it to fail.
-const FALSE_ZERO_TIME: Duration = Duration::from_millis(400);
+/// The causes of false zeros, and how long each lasts at most.
+const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [
+    (FalseZeros::SlowLeader, Duration::from_secs(5)),
+    (FalseZeros::Election, Duration::from_millis(1200)),
+];
 
-/// The percentage of observations that meet false zeros, unless the queue is settling.
+/// The percentage of observations that meet false zeros, while faults are injected and
+/// unless the queue is settling.
 const FALSE_ZERO_PERCENT: u64 = 20;
 
 const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
@@ -24,7 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const BACKLOG_INTERVAL: Duration = Duration::from_secs(8);
 
 pub struct Waiter {
-    port: Port,
+    pub port: Port,
+    /// The watcher's ID, if this is a worker's watcher.
+    pub watcher: Option<u64>,
     completion: Completion,
     pub state: JobState,
     wire: Option<ConnectionId>,
@@ -54,7 +63,11 @@ enum Step {
 /// The observation in progress.
 #[derive(Default)]
 struct Seen {
+    /// The correlation ID of the status request.
+    id: String,
     started: Time,
+    /// When the pending declaration was sent.
+    asked_at: Time,
     consumers: u64,
     listeners: u64,
     workers: Vec<WorkerStatus>,
@@ -62,11 +75,6 @@ struct Seen {
 }
 
 impl Seen {
-    /// The correlation ID of the status request.
-    fn id(&self) -> String {
-        format!("status at {:?}", self.started)
-    }
-
     fn misses_workers(&self) -> bool {
         let consumers = self.workers.iter().map(|worker| worker.consumers).sum();
         self.consumers > consumers || self.listeners > self.workers.len() as u64
@@ -74,16 +82,20 @@ impl Seen {
 }
 
 impl Waiter {
-    pub fn start(actor: ActorId, world: &mut World) -> Self {
+    pub fn start(
+        (actor, generation): (ActorId, u32),
+        watcher: Option<u64>,
+        world: &mut World,
+    ) -> Self {
         let port = Port {
             actor,
-            generation: 0,
+            generation,
             role: Role::Consuming,
         };
-        world.control.observer = Some(port);
         world.connect(port, Duration::ZERO, None);
         Self {
             port,
+            watcher,
             completion: Completion::new(OnUnknown::KeepWaiting),
             state: JobState::Unfinished,
             wire: None,
@@ -122,7 +134,7 @@ impl Waiter {
         world.connect(self.port, POLL_INTERVAL, None);
     }
 
-    fn disconnect(&mut self, world: &mut World) {
+    pub fn disconnect(&mut self, world: &mut World) {
         self.step = Step::Connecting;
         if let Some(wire) = self.wire.take() {
             world.disconnect(wire, InFlight::All);
@@ -130,16 +142,28 @@ impl Waiter {
     }
 
     fn observe(&mut self, world: &mut World) {
-        if self.state == JobState::Unfinished && world.control.random.chance(FALSE_ZERO_PERCENT) {
-            world
-                .trace
-                .note(world.now, || "fault: false zeros".to_owned());
-            world.broker.report_false_zeros(FALSE_ZERO_TIME);
+        let control = &mut world.control;
+        let may_fail = control.has_false_zeros && self.state == JobState::Unfinished;
+        if may_fail && control.random.chance(FALSE_ZERO_PERCENT) {
+            let (cause, longest) = *control.random.pick(&FALSE_ZEROS);
+            let length = control.random.between(longest / 4, longest);
+            let text = || format!("fault: false zeros for {length:?}: {cause:?}");
+            world.trace.note(world.now, text);
+            world.broker.report_false_zeros(cause, length);
         }
+        world.control.observers.remove(&self.seen.id);
         self.seen = Seen {
+            id: format!("status for {} at {:?}", self.port.actor, world.now),
             started: world.now,
             ..Seen::default()
         };
+        world
+            .control
+            .observers
+            .insert(self.seen.id.clone(), self.port);
+        if let Some(watcher) = self.watcher {
+            world.broadcast(&control::Request::Watch { watcher }, "");
+        }
         self.count(world, WORK.to_owned(), Step::CountingConsumers);
     }
 
@@ -147,6 +171,7 @@ impl Waiter {
     fn count(&mut self, world: &mut World, queue: String, step: Step) {
         let Some(wire) = self.wire else { return };
         self.step = step;
+        self.seen.asked_at = world.now;
         self.channel = self.channel % 1000 + 1;
         let declaration = Declaration {
             queue,
@@ -162,6 +187,9 @@ impl Waiter {
         match *reply {
             Reply::Declared { ready, consumers } => {
                 world.send(wire, self.channel, Request::Close);
+                self.seen.counts.has_unknown_count |= world.sabotage
+                    != Some(Sabotage::TrustsSlowZeros)
+                    && may_be_false(ready, consumers, world.now - self.seen.asked_at);
                 self.on_counts(world, ready, consumers);
             }
             Reply::ChannelClosed { .. } if !needs_queue => self.on_counts(world, 0, 0),
@@ -175,7 +203,7 @@ impl Waiter {
             Step::CountingConsumers => {
                 self.seen.consumers = consumers;
                 self.seen.listeners = world.roster();
-                world.broadcast(&control::Request::Status, &self.seen.id());
+                world.broadcast(&control::Request::Status, &self.seen.id);
                 let deadline = world.now + REPLY_TIMEOUT;
                 self.step = Step::Surveying { deadline };
                 world.notify(deadline, self.port, ActorEvent::Wake);
@@ -186,6 +214,7 @@ impl Waiter {
             }
             Step::CountingReady => {
                 self.seen.counts.ready = ready;
+                self.seen.counts.has_no_consumers = consumers == 0;
                 self.count(world, format!("{WORK}.dead"), Step::CountingDead);
             }
             Step::CountingDead => {
@@ -198,7 +227,7 @@ impl Waiter {
 
     fn on_status(&mut self, world: &mut World, event: ControlEvent) {
         match event {
-            ControlEvent::Reply(id, status) if id == self.seen.id() => {
+            ControlEvent::Reply(id, status) if id == self.seen.id => {
                 self.seen.workers.push(*status);
             }
             _ => return,
@@ -228,6 +257,12 @@ impl Waiter {
     }
 
     fn decide(&mut self, world: &mut World) {
+        if self.watcher.is_some() && world.sabotage == Some(Sabotage::WatcherOverlooksPeers) {
+            self.seen
+                .workers
+                .iter_mut()
+                .for_each(|worker| worker.running = 0);
+        }
         let seen = Observation {
             workers: &self.seen.workers,
             misses_workers: self.seen.misses_workers(),
@@ -256,6 +291,7 @@ impl Waiter {
             JobState::Settling { until } => {
                 world.time_of(until).min(self.seen.started + POLL_INTERVAL)
             }
+            JobState::Unfinished if self.watcher.is_some() => self.seen.started + WATCH_INTERVAL,
             JobState::Unfinished => {
                 world.now
                     + world
@@ -264,6 +300,7 @@ impl Waiter {
                         .between(POLL_INTERVAL, BACKLOG_INTERVAL)
             }
         };
+        let until = until.max(world.now);
         self.step = Step::Sleeping { until };
         world.notify(until, self.port, ActorEvent::Wake);
     }

@@ -4,9 +4,12 @@ use super::declaration::{Arguments, Declaration, DeclareKind, Kind, ReplyMode, m
 use super::method::{ChannelId, ConnectionId, Reply};
 use super::queue::{Queue, State};
 use super::timers::Due;
-use super::{Broker, Permissions, Time};
+use super::{Broker, FalseZeros, Permissions, Time};
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// How long the broker waits for the counts of a quorum queue's leader.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Broker {
     pub(super) fn declare(
@@ -22,11 +25,19 @@ impl Broker {
         let Some(queue) = self.queues.get(&declaration.queue) else {
             return;
         };
-        let (ready, consumers) = match queue.kind {
-            Kind::Quorum if self.now < self.false_zeros_until => (0, 0),
-            _ => (queue.len(), queue.subscribed() as u64),
+        if declaration.reply_mode != ReplyMode::Wanted {
+            return;
+        }
+        let (until, cause) = self.false_zeros;
+        let is_false = queue.kind == Kind::Quorum && self.now < until;
+        let (ready, consumers) = if is_false {
+            (0, 0)
+        } else {
+            (queue.len(), queue.subscribed() as u64)
         };
-        if declaration.reply_mode == ReplyMode::Wanted {
+        if is_false && cause == FalseZeros::SlowLeader {
+            self.pause(id, channel, Due::CountTimedOut(id, channel), LEADER_TIMEOUT);
+        } else {
             self.send(id, channel, Reply::Declared { ready, consumers });
         }
     }

@@ -22,6 +22,17 @@ impl Broker {
             Due::Expires(queue) => self.expire(&queue, at),
             Due::FlushDeliveries(id, channel) => self.flush_deliveries(id, channel),
             Due::ResumeChannel(id, channel) => self.resume_channel(id, channel),
+            Due::CountTimedOut(id, channel) => {
+                if self.channel(id, channel).is_some() {
+                    let (ready, consumers) = (0, 0);
+                    self.send(
+                        id,
+                        channel,
+                        super::method::Reply::Declared { ready, consumers },
+                    );
+                }
+                self.resume_channel(id, channel);
+            }
             Due::Fails(id) => {
                 if self.has(id) {
                     self.close_with_error(id, 541, "INTERNAL_ERROR");

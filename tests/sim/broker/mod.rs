@@ -127,9 +127,18 @@ pub struct Broker {
     dropped: Vec<Rc<Task>>,
     /// Messages lost from newly declared queues when the broker was killed.
     lost: Vec<Lost>,
-    /// Quorum queues report neither messages nor consumers before this time.
-    false_zeros_until: Time,
+    /// Quorum queues report neither messages nor consumers before this time, for this reason.
+    false_zeros: (Time, FalseZeros),
     outbox: Vec<Sent>,
+}
+
+/// Why a quorum queue reports neither messages nor consumers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FalseZeros {
+    /// The reply comes when the broker has given up on the leader.
+    SlowLeader,
+    /// There is no leader, and the reply comes at once.
+    Election,
 }
 
 /// Whether there is an alarm.
@@ -175,7 +184,7 @@ impl Broker {
             is_timeout_check_scheduled: false,
             dropped: Vec::new(),
             lost: Vec::new(),
-            false_zeros_until: Time::ZERO,
+            false_zeros: (Time::ZERO, FalseZeros::Election),
             outbox: Vec::new(),
         }
     }

@@ -85,9 +85,9 @@ impl Broker {
         self.power == Power::On && self.alarm == Alarm::Off
     }
 
-    /// Makes quorum queues report zero counts for a while, as RabbitMQ does if a leader is slow.
-    pub fn report_false_zeros(&mut self, duration: Duration) {
-        self.false_zeros_until = self.now + duration;
+    /// Makes quorum queues report zero counts for a while.
+    pub fn report_false_zeros(&mut self, cause: super::FalseZeros, duration: Duration) {
+        self.false_zeros = (self.now + duration, cause);
     }
 
     /// Raises a memory alarm.

@@ -27,6 +27,8 @@ pub enum Due {
     FlushDeliveries(ConnectionId, ChannelId),
     /// A channel resumes after a slow request.
     ResumeChannel(ConnectionId, ChannelId),
+    /// A declaration is answered with zeros, because the queue's leader is slow.
+    CountTimedOut(ConnectionId, ChannelId),
     /// A request fails with an internal error that closes the connection.
     Fails(ConnectionId),
     /// Unsettled deliveries are checked against the consumer timeout.

@@ -1,4 +1,4 @@
-//! The rule that no earlier task runs after `worker wait` has returned.
+//! The rule that no earlier task runs after `worker wait` or `--until-done` has returned.
 
 use super::{Ledger, key};
 use std::rc::Rc;
@@ -23,7 +23,9 @@ impl Ledger {
 
     pub(super) fn check_not_overlooked(&mut self, key: usize) {
         if self.overlooked.remove(&key) {
-            self.violation(format!("task {key} runs after `wait` has returned"));
+            self.violation(format!(
+                "task {key} runs after the job was declared finished"
+            ));
         }
     }
 }

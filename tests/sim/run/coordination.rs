@@ -56,7 +56,7 @@ impl Run {
         );
     }
 
-    fn plan_input(&mut self, at: Duration, worker: usize, input: Input) {
+    pub(super) fn plan_input(&mut self, at: Duration, worker: usize, input: Input) {
         let generation = self.workers[worker].generation();
         self.plan(
             at,

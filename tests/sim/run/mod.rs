@@ -6,7 +6,7 @@ mod operator;
 mod plan;
 mod waiting;
 
-use crate::actors::{Sender, Waiter, WorkerActor};
+use crate::actors::{Sender, WorkerActor};
 use crate::broker::{Broker, Settings, Time};
 use crate::fault::{RESULTS, WORK};
 use crate::ledger::Ledger;
@@ -16,6 +16,7 @@ use crate::scenario::{Scenario, ScheduleKind};
 use crate::world::{ActorEvent, Port, Trace, Turn, World};
 use plan::Plan;
 use std::time::{Duration, Instant, SystemTime};
+use waiting::Waiting;
 
 /// When all faults are repaired.
 const REPAIR_AT: Duration = Duration::from_secs(120);
@@ -75,9 +76,7 @@ struct Run {
     senders: Vec<Sender>,
     workers: Vec<WorkerActor>,
     plans: Vec<Plan>,
-    waiter: Option<Waiter>,
-    /// Since when all faults are repaired and nothing is left to do.
-    quiet_since: Option<Time>,
+    waiting: Waiting,
     events: u64,
     is_repaired: bool,
 }
@@ -148,8 +147,7 @@ impl Run {
             senders,
             workers,
             plans: Vec::new(),
-            waiter: None,
-            quiet_since: None,
+            waiting: Waiting::default(),
             scenario,
             events: 0,
             is_repaired: false,
@@ -187,7 +185,7 @@ impl Run {
                 Turn::Actor(port, event) => self.turn(port, event),
             }
             self.serve_requests();
-            self.start_waiter_if_due();
+            self.update_waiters();
             if self.is_over() {
                 break;
             }
@@ -196,8 +194,8 @@ impl Run {
     }
 
     fn turn(&mut self, port: Port, event: ActorEvent) {
-        if port.actor == self.scenario.waiter() {
-            return self.waiter_turn(event);
+        if port.actor >= self.scenario.waiter() {
+            return self.waiter_turn(port, event);
         }
         let world = &mut self.world;
         let ledger = &mut self.ledger;

@@ -49,9 +49,10 @@ impl Run {
             ProcessState::Running | ProcessState::Crashed | ProcessState::Ended(..) => {}
         }
         let pause = match worker.state {
-            ProcessState::Ended("empty", _) => Duration::from_secs(20),
+            ProcessState::Ended("empty" | "done", _) => Duration::from_secs(20),
             _ => Duration::from_secs(2),
         };
+        self.check_finished_worker(actor - self.senders.len());
         let repair = Repair::StartWorker(actor);
         self.plan(self.world.now + pause, Plan::Repair(repair));
     }

@@ -1,59 +1,128 @@
-//! Runs `worker wait` once the senders are done, and checks its decision.
+//! Runs `worker wait` and the watchers of `--until-done` once the senders are done, and checks their
+//! decisions.
 
 use super::Run;
-use crate::actors::{Sender, Waiter};
+use crate::actors::{ProcessState, Sender, Waiter};
+use crate::broker::Time;
 use crate::fault::WORK;
-use crate::world::ActorEvent;
+use crate::world::{ActorEvent, Port};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use work_queue::control::Request;
 use work_queue::control::completion::JobState;
+use work_queue::worker::core::Input;
 
-/// How long after the last task and the last fault `worker wait` must have returned. This covers
-/// a reconnect, the pause between two observations, and the long settle time.
+/// How long after the last task and the last fault `worker wait` and `--until-done` must have
+/// returned. This covers a reconnect, the pause between two observations, and the long settle time.
 const DECISION_DEADLINE: Duration = Duration::from_secs(30);
 
+/// Those who wait for the end of the job.
+#[derive(Default)]
+pub(super) struct Waiting {
+    wait: Option<Waiter>,
+    /// The watchers by the index of their worker.
+    watchers: BTreeMap<usize, Waiter>,
+    watchers_started: u32,
+    /// The workers that have exited because the job was finished.
+    finished: BTreeSet<usize>,
+    /// Since when all faults are repaired and nothing is left to do.
+    quiet_since: Option<Time>,
+}
+
 impl Run {
-    pub(super) fn start_waiter_if_due(&mut self) {
-        let is_wanted = self.scenario.lost_reply_percent.is_some() && self.waiter.is_none();
-        if is_wanted && self.senders.iter().all(Sender::is_done) {
-            self.waiter = Some(Waiter::start(self.scenario.waiter(), &mut self.world));
+    /// Starts `worker wait`, and starts or stops each worker's watcher as its core has decided.
+    pub(super) fn update_waiters(&mut self) {
+        if self.scenario.lost_reply_percent.is_none() || !self.senders.iter().all(Sender::is_done) {
+            return;
+        }
+        let (waiting, world) = (&mut self.waiting, &mut self.world);
+        let actor = self.scenario.waiter();
+        waiting
+            .wait
+            .get_or_insert_with(|| Waiter::start((actor, 0), None, world));
+        for (index, worker) in self.workers.iter().enumerate() {
+            let running = waiting.watchers.get(&index).and_then(|it| it.watcher);
+            if running == worker.watching() {
+                continue;
+            }
+            if let Some(mut stopped) = waiting.watchers.remove(&index) {
+                stopped.disconnect(world);
+            }
+            if let Some(id) = worker.watching() {
+                waiting.watchers_started += 1;
+                let port = (actor + 1 + index, waiting.watchers_started);
+                waiting
+                    .watchers
+                    .insert(index, Waiter::start(port, Some(id), world));
+            }
         }
     }
 
-    pub(super) fn waiter_turn(&mut self, event: ActorEvent) {
-        let Some(waiter) = self
-            .waiter
-            .as_mut()
-            .filter(|it| it.state != JobState::Finished)
-        else {
+    pub(super) fn waiter_turn(&mut self, port: Port, event: ActorEvent) {
+        let mut all = self
+            .waiting
+            .wait
+            .iter_mut()
+            .chain(self.waiting.watchers.values_mut());
+        let Some(waiter) = all.find(|it| it.port == port && it.state != JobState::Finished) else {
             return;
         };
         waiter.handle(&mut self.world, event);
+        match (waiter.state, waiter.watcher) {
+            (JobState::Finished, None) => self.declare_finished(),
+            (JobState::Finished, Some(watcher)) => {
+                let dead = None;
+                self.world
+                    .broadcast(&Request::Finished { watcher, dead }, "");
+                let worker = port.actor - self.scenario.waiter() - 1;
+                self.plan_input(self.world.now, worker, Input::JobFinished { watcher, dead });
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks the exit of the worker with this index, if that was due to `--until-done`.
+    pub(super) fn check_finished_worker(&mut self, worker: usize) {
+        if self.workers[worker].state == ProcessState::Ended("done", None) {
+            self.waiting.finished.insert(worker);
+            self.declare_finished();
+        }
+    }
+
+    fn declare_finished(&mut self) {
         // The manual says that `wait` cannot see retries that the work queue refuses.
-        if waiter.state == JobState::Finished && !self.world.broker.has_refused_transfers() {
+        if !self.world.broker.has_refused_transfers() {
             let dead = self.world.broker.messages(&format!("{WORK}.dead"));
             self.ledger.declare_finished(&dead);
         }
     }
 
-    /// Whether the run is over: nothing is left to do, and `worker wait` has returned or is overdue.
+    /// Whether the run is over: nothing is left to do, and all who wait have returned or are overdue.
     pub(super) fn is_over(&mut self) -> bool {
         if !(self.is_repaired && self.is_quiet()) {
-            self.quiet_since = None;
+            self.waiting.quiet_since = None;
             return false;
         }
-        if self
-            .waiter
-            .as_ref()
-            .is_none_or(|it| it.state == JobState::Finished)
-        {
+        let Some(who) = self.still_waiting() else {
             return true;
-        }
-        let is_overdue =
-            self.world.now > *self.quiet_since.get_or_insert(self.world.now) + DECISION_DEADLINE;
+        };
+        let quiet_since = *self.waiting.quiet_since.get_or_insert(self.world.now);
+        let is_overdue = self.world.now > quiet_since + DECISION_DEADLINE;
         if is_overdue {
-            let text = format!("`wait` has not returned {DECISION_DEADLINE:?} after the last task");
+            let text =
+                format!("`{who}` has not returned {DECISION_DEADLINE:?} after the last task");
             self.ledger.violation(text);
         }
         is_overdue
+    }
+
+    fn still_waiting(&self) -> Option<&'static str> {
+        if self.waiting.wait.as_ref()?.state != JobState::Finished {
+            return Some("wait");
+        }
+        let mut workers = self.scenario.workers.iter().enumerate();
+        workers
+            .any(|(index, plan)| plan.fleet.until_done && !self.waiting.finished.contains(&index))
+            .then_some("--until-done")
     }
 }

@@ -38,9 +38,11 @@ pub struct Control {
     pub unreadable_until: Time,
     /// The workers that listen for requests, by their consuming connection.
     pub listeners: BTreeMap<ConnectionId, Port>,
-    /// The client that receives the replies to status requests.
-    pub observer: Option<Port>,
+    /// The clients that receive replies, by the correlation ID of their latest request.
+    pub observers: BTreeMap<String, Port>,
     pub lost_reply_percent: u64,
+    /// Whether observers may meet the false zeros of quorum queues.
+    pub has_false_zeros: bool,
     /// Whether the control plane takes time. Otherwise it does not change a schedule.
     pub has_latency: bool,
     /// A generator of its own, which leaves the world's draws unchanged.
@@ -54,8 +56,9 @@ impl Control {
             records: Vec::new(),
             unreadable_until: Time::ZERO,
             listeners: BTreeMap::new(),
-            observer: None,
+            observers: BTreeMap::new(),
             lost_reply_percent: 0,
+            has_false_zeros: true,
             has_latency: false,
             random: Random::new(0),
         }

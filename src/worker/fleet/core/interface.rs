@@ -36,8 +36,8 @@ pub enum Notice {
     NotPaused,
     /// Whether the worker holds tasks although the broker counts no consumer of it.
     Uncounted(bool),
-    /// The broker does not allow the worker to receive requests.
-    RequestsRefused(Fault),
+    /// The broker does not allow the worker to receive requests, for this reason.
+    RequestsRefused(String),
     /// The cancellation with this timestamp has hit a running task.
     Terminated(u64, TerminatedTask),
     /// Time has passed.
@@ -165,6 +165,8 @@ pub struct PendingReply {
 pub(super) enum Outcome {
     Ignored,
     Applied,
+    /// The reply is sent only if the worker holds tasks.
+    IfBusy,
     /// The worker has read the awaited record, which has this timestamp.
     Read {
         at: u64,

@@ -110,7 +110,7 @@ impl Fleet {
             Notice::Paused => self.set_paused(true),
             Notice::NotPaused => self.set_paused(false),
             Notice::Uncounted(is_uncounted) => self.set_uncounted(is_uncounted),
-            Notice::RequestsRefused(fault) => self.warn_unreachable(&fault),
+            Notice::RequestsRefused(reason) => self.warn_unreachable(&reason),
             Notice::Terminated(at, task) => self.receipts.add_terminated(at, task),
             Notice::Time => {
                 self.expire_stream();

@@ -12,6 +12,13 @@ impl Fleet {
         let outcome = match request {
             Request::Status => Outcome::Applied,
             Request::Refresh { record } => return self.refresh(record, reply_to),
+            Request::Watch { watcher } => {
+                self.input(Input::Watched { by: watcher });
+                Outcome::IfBusy
+            }
+            Request::Finished { watcher, dead } => {
+                return self.input(Input::JobFinished { watcher, dead });
+            }
             Request::FreeResources { resource } => {
                 self.free(resource);
                 return;
@@ -78,6 +85,9 @@ impl Fleet {
 
     pub(super) fn reply(&mut self, pending: PendingReply, mut status: WorkerStatus) {
         let PendingReply { to, outcome } = pending;
+        if outcome == Outcome::IfBusy && !status.holds_tasks() {
+            return;
+        }
         status.stream_error = self.stream.error.clone().unwrap_or_default();
         let terminated = match outcome {
             Outcome::Read { at } => self.receipts.terminated_at(at),

@@ -4,7 +4,6 @@
 //! the work queue, and while it does not consume, as one of `Auxiliary::Unlisted`.
 
 use super::Fleet;
-use crate::base::{Fault, Kind};
 use crate::queues::Declare;
 
 #[derive(Default)]
@@ -48,17 +47,11 @@ impl Fleet {
         }
     }
 
-    pub(super) fn warn_unreachable(&mut self, fault: &Fault) {
+    pub(super) fn warn_unreachable(&mut self, reason: &str) {
         self.visibility.is_unlisted = true;
         self.assign_duties();
-        let remedy = match fault.kind {
-            Kind::Refused => {
-                "it needs configure, write and read on `QUEUE.control` and `QUEUE.control.*`"
-            }
-            _ => "the queue's name is too long",
-        };
         self.warn_invisible(format!(
-            "`worker status`, `stop` and `wait` cannot reach this worker: {remedy}"
+            "`worker status`, `stop` and `wait` cannot reach this worker: {reason}"
         ));
     }
 

@@ -1,6 +1,6 @@
 //! Translates broker replies into inputs for the worker core.
 
-use super::super::channel_fault;
+use super::super::{channel_fault, may_be_false};
 use super::{Consuming, Step};
 use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::sabotage::Sabotage;
@@ -94,6 +94,10 @@ impl Consuming {
             });
         }
         let counting = self.counting.as_mut()?;
+        if may_be_false(ready, consumers, world.now - counting.asked_at) {
+            self.counting = None;
+            return Some(Input::CountsUnknown);
+        }
         if counting.channel == Some(channel) {
             counting.delayed += ready;
             world.send(wire, channel, Request::Close);

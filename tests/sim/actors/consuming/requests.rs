@@ -16,6 +16,8 @@ pub struct Counting {
     /// The channel of the pending delay queue count, or `None` while counting the work queue.
     pub channel: Option<ChannelId>,
     pub delayed: u64,
+    /// When the pending declaration was sent.
+    pub asked_at: Time,
     pub deadline: Time,
 }
 
@@ -90,6 +92,7 @@ impl Consuming {
             delays: delays.into(),
             channel: None,
             delayed: 0,
+            asked_at: world.now,
             deadline: world.now + RPC_TIMEOUT,
         });
         self.count_next(world);
@@ -103,6 +106,7 @@ impl Consuming {
         else {
             return;
         };
+        counting.asked_at = world.now;
         let (channel, queue) = if let Some(queue) = counting.delays.pop_front() {
             let channel = self.channels.next();
             world.send(wire, channel, Request::Open);

@@ -28,6 +28,8 @@ impl WorkerActor {
             }
             Action::Start(slot, job) => self.start(world, ledger, slot, &job),
             Action::CheckPeers | Action::RequestPermit => self.requests.push(action),
+            Action::StartWatching => self.is_watching = true,
+            Action::StopWatching => self.is_watching = false,
             Action::Signal(signal) => {
                 self.is_signalled = true;
                 world

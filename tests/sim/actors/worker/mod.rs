@@ -79,6 +79,9 @@ pub struct WorkerActor {
     requests: Vec<Action>,
     /// A permit is being handled and no task has used it.
     has_permit: bool,
+    /// The worker's ID as a watcher, with `--until-done`.
+    watcher: Option<u64>,
+    is_watching: bool,
 }
 
 /// The state of a worker process.
@@ -117,7 +120,8 @@ impl WorkerActor {
             generation,
             role,
         };
-        let settings = settings(&plan, queue);
+        let watcher = plan.fleet.until_done.then(|| world.control.random.next());
+        let settings = settings(&plan, queue, watcher);
         let moment = moment(world);
         let work_type = plan.queue_type.map(type_name);
         let publishing = Publishing::new(
@@ -146,6 +150,8 @@ impl WorkerActor {
             wakes: Wakes::default(),
             requests: Vec::new(),
             has_permit: false,
+            watcher,
+            is_watching: false,
         }
     }
 
@@ -159,6 +165,12 @@ impl WorkerActor {
 
     pub fn port(&self) -> Port {
         self.port
+    }
+
+    /// The worker's ID as a watcher, while it watches for the end of the job.
+    pub fn watching(&self) -> Option<u64> {
+        self.watcher
+            .filter(|_| self.is_watching && self.state == ProcessState::Running)
     }
 
     pub fn take_requests(&mut self) -> Vec<Action> {

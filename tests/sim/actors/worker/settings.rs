@@ -12,7 +12,7 @@ use work_queue::queues::{Declare, QueueType, ReplyPolicy};
 use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
 use work_queue::worker::fleet;
 
-pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
+pub fn settings(plan: &WorkerPlan, queue: &str, until_done: Option<u64>) -> Settings {
     let queue = work_queue(queue, None).name;
     let prefetch = NonZeroU16::new(plan.prefetch);
     Settings {
@@ -34,6 +34,7 @@ pub fn settings(plan: &WorkerPlan, queue: &str) -> Settings {
         max_redeliveries: plan.max_redeliveries,
         exit: ExitSettings {
             exit_when_empty: plan.exit_when_empty,
+            until_done,
             idle_timeout: None,
             max_tasks: None,
             grace: None,

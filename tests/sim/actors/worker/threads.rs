@@ -65,7 +65,8 @@ impl Threads {
             Command::Send(Outbound::Reply { to, reply }) => {
                 let control = &mut world.control;
                 let is_lost = control.random.chance(control.lost_reply_percent);
-                if let Some(observer) = control.observer.filter(|_| !is_lost) {
+                let observer = control.observers.get(&to.correlation_id).copied();
+                if let Some(observer) = observer.filter(|_| !is_lost) {
                     let event = ControlEvent::Reply(to.correlation_id, Box::new(reply.status));
                     world.notify_control(CONTROL_LATENCY, observer, event);
                 }

@@ -1,0 +1,171 @@
+//! `worker wait` on behalf of the workers with `--until-done`, which then all get its verdict.
+//!
+//! A job may wait for one task for hours. So the cheap questions come first, and all workers are asked
+//! for their status only once no task is known to be left.
+
+use super::config::Config;
+use super::observe::Observer;
+use super::wait::{check_permissions, warnings_for};
+use crate::amqp::{Connection, OptionalConnection};
+use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
+use crate::control::Request;
+use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
+use crate::queues::{Auxiliary, QueueName};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// How long a worker with tasks may take to reply to an announcement. It may have to connect first.
+const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The verdict that the job is finished.
+pub struct Finished {
+    /// The number of dead letters, if they can be counted.
+    pub dead: Option<u64>,
+}
+
+/// Observes the queue until the job is finished, or returns `None` once `stop` disconnects.
+///
+/// # Errors
+/// Only those that waiting would not fix, such as a missing permission.
+pub fn watch(
+    config: &Config,
+    watcher: u64,
+    stop: &WhenInterrupted,
+    warn: &dyn Fn(String),
+) -> Result<Option<Finished>, Fault> {
+    let mut watch = Watch {
+        config,
+        watcher,
+        stop,
+        warn,
+        connection: OptionalConnection::default(),
+        observer: Observer::new(config),
+        completion: Completion::new(OnUnknown::KeepWaiting),
+        reconnects: 0,
+        warnings: Vec::new(),
+    };
+    while !is_interrupted(stop) {
+        let next_round = Instant::now() + WATCH_INTERVAL;
+        let next_round = match watch.round() {
+            Ok(ControlFlow::Break(finished)) => return Ok(Some(finished)),
+            Ok(ControlFlow::Continue(due)) => due.map_or(next_round, |due| due.min(next_round)),
+            Err(fault) if fault.is_unavailable() => next_round,
+            // The worker itself reports an outage, and declares a deleted queue again.
+            Err(fault) if fault.is_transient() || fault.kind == Kind::Queue => {
+                if fault.is_limit() {
+                    watch.warn_about(vec![format!("--until-done is waiting: {fault}")]);
+                }
+                watch.connection.discard();
+                watch.reconnects += 1;
+                next_round
+            }
+            Err(fault) => return Err(fault),
+        };
+        let _ = stop.recv_deadline(next_round);
+    }
+    Ok(None)
+}
+
+struct Watch<'a> {
+    config: &'a Config,
+    watcher: u64,
+    stop: &'a WhenInterrupted,
+    warn: &'a dyn Fn(String),
+    connection: OptionalConnection,
+    observer: Observer<'a>,
+    completion: Completion,
+    reconnects: u64,
+    /// The warnings that applied to the last observation.
+    warnings: Vec<String>,
+}
+
+impl Watch<'_> {
+    /// Observes once. Continues with the time for the next observation, if that is special.
+    fn round(&mut self) -> Result<ControlFlow<Finished, Option<Instant>>, Fault> {
+        if self.has_known_tasks()? || is_interrupted(self.stop) {
+            self.completion.record_tasks();
+            return Ok(ControlFlow::Continue(None));
+        }
+        let started = Instant::now();
+        let connection = self.connection.get(&self.config.connector)?;
+        let snapshot = self.observer.count_tasks(connection)?;
+        let seen = snapshot.observation();
+        check_permissions(&snapshot, "")?;
+        let queue = &self.config.queue.name;
+        self.warn_about(warnings_for(queue, &snapshot, OnUnknown::KeepWaiting, ""));
+        match self
+            .completion
+            .handle(started..Instant::now(), self.reconnects, &seen)
+        {
+            JobState::Unfinished => Ok(ControlFlow::Continue(None)),
+            JobState::Settling { until } => {
+                self.observer.guess_delays_again();
+                Ok(ControlFlow::Continue(Some(until)))
+            }
+            JobState::Finished => {
+                let verdict = Request::Finished {
+                    watcher: self.watcher,
+                    dead: seen.dead,
+                };
+                // Workers that miss the verdict elect another watcher.
+                let _ = self.observer.client().broadcast(&verdict, Duration::ZERO);
+                Ok(ControlFlow::Break(Finished { dead: seen.dead }))
+            }
+        }
+    }
+
+    /// Announces the watcher, to which only workers with tasks reply, and counts the queues.
+    fn has_known_tasks(&mut self) -> Result<bool, Fault> {
+        let announcement = Request::Watch {
+            watcher: self.watcher,
+        };
+        let first_reply = |_: &_| ControlFlow::Break(());
+        let client = self.observer.client();
+        let survey = client.broadcast_with(&announcement, BUSY_REPLY_TIMEOUT, first_reply)?;
+        if !survey.replies.is_empty() {
+            // The worker may exit before the next survey, and leave retries in its delay queues.
+            survey
+                .workers()
+                .for_each(|worker| self.observer.remember_queues(worker));
+            return Ok(true);
+        }
+        let connection = self.connection.get(&self.config.connector)?;
+        match self.observer.has_queued_tasks(connection) {
+            // The full observation explains why.
+            Err(fault) if fault.is_unavailable() => Ok(false),
+            result => result,
+        }
+    }
+
+    fn warn_about(&mut self, warnings: Vec<String>) {
+        for warning in warnings.iter().filter(|new| !self.warnings.contains(new)) {
+            (self.warn)(warning.clone());
+        }
+        self.warnings = warnings;
+    }
+}
+
+/// Fails unless the user may watch the queue, and reply to a watcher. Changes nothing.
+pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
+    let control = Auxiliary::ControlExchange.name(queue);
+    let requests = Auxiliary::Requests(0).name(queue);
+    let index = Auxiliary::DelayIndex.name(queue);
+    let channel = connection.channel()?;
+    for (writable, readable) in [
+        (control.as_str(), &control),
+        (&requests, &requests),
+        ("amq.default", &index),
+    ] {
+        channel.probe(writable, readable).map_err(|fault| {
+            if fault.is_transient() {
+                return fault;
+            }
+            let text = format!(
+                "--until-done needs the permissions of `worker wait`, and those to reply to it: {fault}"
+            );
+            Fault::new(fault.kind, text)
+        })?;
+    }
+    connection.spare = Some(channel);
+    Ok(())
+}

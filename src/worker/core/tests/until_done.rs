@@ -1,0 +1,72 @@
+//! Electing a watcher, and exiting on its verdict.
+
+use super::super::testing::task;
+use super::*;
+
+/// With this ID, a worker lets half of the spread pass before it watches.
+const ID: u64 = u64::MAX / 2;
+
+fn idle_worker() -> Script {
+    let mut settings = settings();
+    settings.exit.until_done = Some(ID);
+    Script::new(settings)
+}
+
+fn watcher() -> Script {
+    let mut script = idle_worker();
+    assert_eq!(script.wait(0.84), [""; 0]);
+    assert_eq!(script.wait(0.02), ["watch"]);
+    script
+}
+
+fn finished(watcher: u64) -> Input {
+    let dead = Some(2);
+    Input::JobFinished { watcher, dead }
+}
+
+#[test]
+fn a_watcher_exits_on_its_own_verdict() {
+    let mut script = watcher();
+    assert_eq!(script.on(Input::Watched { by: ID }), [""; 0]);
+    assert_eq!(script.on(finished(ID)), ["unwatch", "draining 0", "cancel"]);
+    assert_eq!(script.on(Input::ConsumerStopped), ["end done"]);
+    assert_eq!(script.worker.dead_letters_at_end(), Some(2));
+}
+
+#[test]
+fn a_watcher_yields_to_a_lower_id_and_to_a_task() {
+    let mut script = watcher();
+    assert_eq!(script.on(Input::Watched { by: ID + 1 }), [""; 0]);
+    assert_eq!(script.on(Input::Watched { by: ID - 1 }), ["unwatch"]);
+    assert_eq!(watcher().deliver(&task("x")), ["start x in 0", "unwatch"]);
+}
+
+#[test]
+fn a_worker_takes_over_only_when_the_announcements_stop() {
+    let mut script = idle_worker();
+    for _ in 0..3 {
+        script.on(Input::Watched { by: u64::MAX });
+        assert_eq!(script.wait(4.7), [""; 0]);
+    }
+    assert_eq!(script.wait_for_timer().1, ["watch"]);
+}
+
+#[test]
+fn a_verdict_counts_only_after_an_announcement_and_for_an_idle_worker() {
+    let mut script = idle_worker();
+    assert_eq!(script.on(finished(7)), [""; 0]);
+    script.on(Input::Watched { by: 7 });
+    script.deliver(&task("x"));
+    assert_eq!(script.on(finished(7)), [""; 0]);
+    script.finish(0, 0);
+    script.on(finished(7));
+    assert_eq!(script.on(Input::ConsumerStopped), ["end done"]);
+}
+
+#[test]
+fn other_workers_ignore_a_verdict() {
+    let mut script = Script::new(settings());
+    script.on(Input::Watched { by: 7 });
+    assert_eq!(script.on(finished(7)), [""; 0]);
+    assert_eq!(script.worker.wakes_at(), None);
+}
