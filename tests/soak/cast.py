@@ -7,6 +7,7 @@ import threading
 import time
 from dataclasses import dataclass
 
+import finished
 import pauses
 from broker import BIN, ENVIRONMENT
 from ledger import SHARED
@@ -119,6 +120,8 @@ class Run:
     ended: float
     task_starts: list
     was_uninformed: bool
+    task_events: list
+    has_finished_job: bool  # it had --until-done, and exited with 0
 
 
 class Worker(threading.Thread):
@@ -142,7 +145,9 @@ class Worker(threading.Thread):
                 log.seek(before)
                 output = log.read()
             starts = pauses.task_starts(output)
-            self.job.runs.append(Run(process.pid, begun, time.time(), starts, pauses.UNINFORMED in output))
+            has_finished_job = "--until-done" in process.args and process.returncode == 0
+            facts = starts, pauses.UNINFORMED in output, finished.task_events(output), has_finished_job
+            self.job.runs.append(Run(process.pid, begun, time.time(), *facts))
             self.judge(process, output)
 
     def start_one(self, log):
@@ -183,6 +188,8 @@ class Worker(threading.Thread):
         # In a job with operators, `worker stop` or an exit condition can end a worker at any time.
         by_itself = [0, 69] if self.job.plan.operators else []
         allowed = {"to work": by_itself, "kill": by_itself, "stop": [0, 69], "force stop": [0, 69, 130]}[told]
+        if "--until-done" in process.args:
+            allowed = [*allowed, 75]
         was_starting = code == -signal.SIGTERM and "stop" in told and not output
         # Some tasks kill their worker.
         if code not in (*allowed, -signal.SIGKILL) and not was_starting:

@@ -6,6 +6,7 @@ import threading
 import time
 from collections import Counter
 
+import finished
 import pauses
 import subcommands
 from broker import BIN, ENVIRONMENT
@@ -62,7 +63,10 @@ class Job:
             self.stop_workers()
         elif self.operators:
             self.prepare_to_finish()
-        self.drain()
+        if self.plan.is_awaited and not self.plan.is_abandoned:
+            self.drain_while_awaited()
+        else:
+            self.drain()
         self.stop_workers()
         figures = self.check()
         self.soak.say(f"{self.queue} ({self.plan.queue_type}, {self.plan.mode or 'one-shot'}): {dict(+figures)}")
@@ -78,6 +82,19 @@ class Job:
                 self.wrong("the queue cannot be resumed")
         self.workers.append(Worker(self, "last", WorkerPlan(["--concurrency", "2"], self.plan.workers[0].retries)))
         self.workers[-1].start()
+
+    def drain_while_awaited(self):
+        """Like `drain`, and checks that `wait` and a worker with --until-done return."""
+        begun = time.time()
+        self.workers.append(Worker(self, "until-done", WorkerPlan(["--until-done"], self.plan.workers[0].retries)))
+        self.workers[-1].start()
+        waiting = threading.Thread(target=subcommands.run, args=(self, ["wait"], 3600), daemon=True)
+        waiting.start()
+        self.drain()
+        finished.await_return(self, "wait", lambda: not waiting.is_alive())
+        finished.await_return(
+            self, "--until-done", lambda: any(run.has_finished_job and run.ended > begun for run in self.runs)
+        )
 
     def stop_workers(self):
         self.drained.set()
@@ -124,6 +141,8 @@ class Job:
         faults += self.ledger.unfit_reasons(self.plan.workers)
         figures["checked_pauses"], broken = pauses.check(self.calls, self.runs)
         faults += broken
+        figures["checked_verdicts"], premature = finished.check(self)
+        faults += premature
         if self.plan.mode:
             counts, wrong = self.ledger.check_results(self.collect())
             figures.update(counts)

@@ -8,7 +8,7 @@ from tasks import KINDS, PERSISTENT_KINDS
 WORKER_OPTIONS = {
     "slots": [[], ["--concurrency", "2"], ["--concurrency", "4"]],
     "prefetch": [[], [], ["--prefetch", "20"], ["--prefetch", "0"]],
-    "exit": [[], [], [], ["--exit-when-empty"], ["--idle-timeout", "1s"], ["--max-tasks", "30"]],
+    "exit": [[], [], [], ["--exit-when-empty"], ["--until-done"], ["--idle-timeout", "1s"], ["--max-tasks", "30"]],
     "breaker": [[], [], ["--circuit-breaker", "off"], ["--circuit-breaker", "2s"]],
 }
 RETRIES = [0, 1, 2, 2]
@@ -32,6 +32,7 @@ class Plan:
     singles: float = float("inf")  # how many tasks are sent one by one, at most
     operators: int = 0  # how many threads run subcommands; without any, the job lasts until the soak ends
     turns: int = 0  # how often each of them does
+    is_awaited: bool = False  # whether `wait` and a worker with --until-done must see its end
     is_abandoned: bool = False  # whether the workers are stopped with tasks left
 
 
@@ -63,6 +64,7 @@ def short_job(random):
         operators=2,
         turns=random.randint(4, 16),
         is_abandoned=random.random() < 0.25,
+        is_awaited=random.random() < 0.3,
     )
 
 
