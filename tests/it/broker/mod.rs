@@ -35,3 +35,9 @@ mod variants;
 
 /// Differences between RabbitMQ versions.
 mod versions;
+
+/// A cluster with one node down.
+mod node_down;
+
+/// The false counts of a quorum queue whose leader is slow.
+mod slow_leader;

@@ -61,6 +61,18 @@ impl Broker {
         Self::start(&["--management", "--tls"])
     }
 
+    /// A private cluster of three nodes. Its `url` lists them all, the first node first.
+    pub fn cluster() -> Self {
+        Self::start(&["--cluster", "3"])
+    }
+
+    /// Kills a node of a cluster, counted from 1.
+    pub fn kill_node(&self, number: u32) {
+        let node = format!("{}-{number}", self.name.as_deref().unwrap());
+        let output = script(Some(&node), &["kill"]);
+        assert!(output.status.success(), "{}", describe(&output));
+    }
+
     /// The URLs of its management API: `http://` and `https://`.
     pub fn management_urls(&self) -> [String; 2] {
         [

@@ -114,14 +114,19 @@ impl Running {
 
     /// Waits for the process to exit.
     pub fn ended(self) -> Ended {
-        self.ended_while(|_| {})
+        self.ended_within(DEADLINE)
+    }
+
+    /// Like [`Self::ended`], for a process that may take longer than most.
+    pub fn ended_within(self, limit: Duration) -> Ended {
+        self.ended_while(limit, |_| {})
     }
 
     /// Waits for the process to exit, and also returns its peak memory in KiB. File-backed pages are excluded,
     /// because a debug binary is large.
     pub fn ended_with_peak(self) -> (Ended, u64) {
         let mut peak = 0;
-        let ended = self.ended_while(|pid| {
+        let ended = self.ended_while(DEADLINE, |pid| {
             // Until it calls exec, the child shares this process's memory.
             let name = std::fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
             if !["new_task", "worker"].contains(&name.trim_end()) {
@@ -139,8 +144,8 @@ impl Running {
         (ended, peak)
     }
 
-    fn ended_while(mut self, mut sample: impl FnMut(u32)) -> Ended {
-        let deadline = Instant::now() + DEADLINE;
+    fn ended_while(mut self, limit: Duration, mut sample: impl FnMut(u32)) -> Ended {
+        let deadline = Instant::now() + limit;
         let status = loop {
             sample(self.child.id());
             match self.child.try_wait().unwrap() {

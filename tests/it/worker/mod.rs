@@ -54,3 +54,6 @@ mod stopping;
 
 /// Work that must not appear to be done.
 mod unfinished_work;
+
+/// `--until-done`: a worker stays until the whole job is finished.
+mod until_done;

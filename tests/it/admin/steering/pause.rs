@@ -155,3 +155,28 @@ fn a_worker_with_a_command_says_when_it_has_created_its_queue() {
     admin.delete();
     assert!(!stderr(&["--exit-when-empty"]).contains("created queue"));
 }
+
+#[test]
+fn a_waiting_sender_names_the_pause() {
+    let (job, _admin) = Job::new(env::shared());
+    job.run(&["pause"]).expect(0);
+    let mut sender = env::spawn(job.command("new_task", &["--wait", "x"]));
+    assert!(sender.message("is paused").contains("resume"));
+    job.run(&["resume"]).expect(0);
+    job.drain();
+    assert!(!sender.ended().expect(0).stderr.contains("no worker"));
+}
+
+#[test]
+fn a_worker_that_is_paused_during_the_last_task_exits_when_empty() {
+    let (job, admin) = Job::new(env::shared());
+    admin.publish(&["x"]);
+    let gate = env::Gate::new();
+    let command = gate.before("true");
+    let mut worker = env::worker_with(env::shared(), &job.queue, &["--exit-when-empty"], &command);
+    worker.event("received");
+    job.run(&["pause"]).expect(0);
+    worker.event("paused");
+    gate.open();
+    assert_eq!(worker.ended().expect(0).bodies("done"), ["x"]);
+}

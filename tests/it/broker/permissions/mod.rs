@@ -8,6 +8,9 @@ mod sending;
 /// Users who steer workers, and workers that can be steered.
 mod steering;
 
+/// Workers and senders that lack the permission to be seen.
+mod visibility;
+
 /// Permissions for workers and administration.
 mod working;
 

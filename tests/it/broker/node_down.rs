@@ -1,0 +1,68 @@
+//! A cluster of three nodes, one of which is down.
+
+use crate::env::{self, Broker, Gate, Running};
+use serde_json::Value;
+use std::time::Duration;
+
+/// Covers the time for which a lost node may hide deliveries.
+const RECOVERY_DEADLINE: Duration = Duration::from_secs(200);
+
+/// The first node has both queues, the index, and the only worker's connection.
+#[test]
+fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
+    let cluster = Broker::cluster();
+    let start = |program: &str, queue: &str, line: &str, command: &[String]| -> Running {
+        let mut process = env::on(program, &cluster.url, queue);
+        process.args(["--log-format", "json"]).args(line.split(' '));
+        process.args(command);
+        env::spawn(process)
+    };
+    let run = |program, queue, line| start(program, queue, line, &[]).ended().expect(0);
+    let status = |queue| -> Value { run("worker", queue, "status").events("status").remove(0) };
+    run("new_task", "classic", "--queue-type classic a");
+    run(
+        "new_task",
+        "job",
+        "--queue-type quorum --delay 10ms --each a b c d",
+    );
+    run("new_task", "other", "--queue-type quorum a");
+    let gate = Gate::new();
+    let mut worker = start(
+        "worker",
+        "job",
+        "-p 4 --until-done --",
+        &gate.before("true"),
+    );
+    let other = start("worker", "other", "-- true", &[]);
+    worker.event("received");
+    env::wait_for("both workers to have their tasks", || {
+        let is_ready = status("job")["waiting"] == 3 && status("other")["done"] == 1;
+        is_ready.then_some(())
+    });
+
+    cluster.kill_node(1);
+    let waiting = start("worker", "job", "wait", &[]);
+    worker.event("reconnected");
+    gate.open();
+    let classic = status("classic");
+    assert!(classic["waiting"].is_null(), "{classic}");
+    let warning = classic["warnings"][0].as_str().unwrap();
+    assert!(warning.contains("`classic` does not respond"), "{classic}");
+    env::wait_for("the other worker to fail over", || {
+        let status = status("other");
+        (status["workers"][0]["state"] == "active" && status["waiting"] == 0).then_some(())
+    });
+    run("worker", "other", "stop").says("a node of the cluster is down");
+    other.ended().expect(0);
+
+    waiting.ended_within(RECOVERY_DEADLINE).expect(0);
+    assert_eq!(status("job")["waiting"], 0);
+    let mut done = worker
+        .ended_within(RECOVERY_DEADLINE)
+        .expect(0)
+        .bodies("done");
+    done.sort();
+    done.dedup();
+    assert_eq!(done, ["a", "b", "c", "d"]);
+    cluster.script("stop");
+}
