@@ -53,11 +53,11 @@ pub struct WorkArgs {
     #[arg(long = "reply-to", value_name = "NAME")]
     reply_to: Vec<QueueName>,
 
-    /// Exit when the queue is empty and this worker has no task running or to retry
+    /// Exit when no task is waiting, and this worker has none running or to retry
     #[arg(long)]
     exit_when_empty: bool,
 
-    /// Exit when the whole queue is finished: no task is waiting, delayed or running on any worker
+    /// Exit when no task is waiting, delayed or running on any worker
     ///
     /// Use this for a job on several machines, where any worker may have to take over the last
     /// tasks. The rule is that of `worker wait`. A worker that stops earlier exits with 75. With
