@@ -4,6 +4,7 @@ After either has found the job finished, no earlier task runs. And both return s
 """
 
 import json
+import re
 import time
 from datetime import datetime
 
@@ -12,16 +13,14 @@ from ledger import SHARED
 # How many seconds after the last task and the last fault both must have returned.
 DEADLINE = 60
 OUTCOMES = ("done", "dead_lettered", "dropped", "cancelled")
+TASK_EVENT = re.compile(rf'{{"time":"[^"]+","event":"(?:received|{"|".join(OUTCOMES)})"[^{{}}\n]*}}')
 
 
 def task_events(output):
     """The time, name and task of a worker's events that start or end a task."""
-    wanted = [f'"event":"{name}"' for name in ("received", *OUTCOMES)]
-    lines = (line for line in output.splitlines() if line.endswith("}") and any(it in line for it in wanted))
-    return [
-        (datetime.fromisoformat(it["time"].replace("Z", "+00:00")).timestamp(), it["event"], it["body"].split()[0])
-        for it in map(json.loads, lines)
-    ]
+    # The log also has stderr, whose last line may be unterminated, and a kill can cut an event short.
+    events = (json.loads(text) for text in TASK_EVENT.findall(output))
+    return [(datetime.fromisoformat(it["time"]).timestamp(), it["event"], it["body"].split()[0]) for it in events]
 
 
 def check(job):
