@@ -74,8 +74,9 @@ fn is_temporarily_unavailable(reply: &Reply) -> bool {
     reply.code == 404 && !PREFIXES.iter().any(|prefix| detail.starts_with(prefix))
 }
 
-/// Whether `reply` is LavinMQ's refusal of a redeclaration, which does not name the difference.
+/// Whether `reply` refuses a redeclaration without naming the difference.
 pub fn is_unexplained_mismatch(reply: &Reply) -> bool {
+    // This is LavinMQ's wording.
     reply.code == 406 && reply.detail().starts_with("Existing queue '")
 }
 
