@@ -145,6 +145,7 @@ impl WorkArgs {
             queue: queue.name.clone(),
             dead_letters: self.dead_letters(&queue.name)?,
             replies: ReplyPolicy::new(&queue.name, self.reply_to.clone()),
+            worker_id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
             slots: self.concurrency.get().into(),
             is_simulated: command.is_none(),

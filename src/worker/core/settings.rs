@@ -13,6 +13,8 @@ pub struct Settings {
     pub dead_letters: QueueName,
     /// The reply addresses that results may be sent to.
     pub replies: ReplyPolicy,
+    /// Unique per process.
+    pub worker_id: String,
     /// The name of this machine.
     pub host: String,
     /// How many tasks run at once; at least 1.

@@ -81,13 +81,14 @@ impl Worker {
             && (!self.is_idle() || self.tasks.has(WAITING))
     }
 
-    /// The core's part of the worker's status. Identity and counters are left at their defaults.
+    /// The core's part of the worker's status. The other fields are left at their defaults.
     pub fn status(&self, now: Instant) -> WorkerStatus {
         let running = self.tasks.iter(IN_SLOT);
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
         tasks.sort_by_key(|task| Reverse(task.age_ms));
         let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
         WorkerStatus {
+            id: self.settings.worker_id.clone(),
             host: self.settings.host.clone(),
             state: self.state(),
             reason: self.state_reason().to_owned(),

@@ -21,6 +21,7 @@ pub(super) fn settings() -> Settings {
         queue: "q".parse().unwrap(),
         dead_letters: "q.dead".parse().unwrap(),
         replies: ReplyPolicy::new(&"q".parse().unwrap(), Vec::new()),
+        worker_id: "self".to_owned(),
         host: "host".to_owned(),
         slots: 1,
         prefetch: Prefetch::AtMost(std::num::NonZeroU16::MIN),

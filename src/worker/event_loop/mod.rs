@@ -97,7 +97,6 @@ impl<'a> EventLoop<'a> {
             pid: std::process::id(),
             obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
         };
-        let statistics = Statistics::new();
         Ok(Self {
             config,
             inbox,
@@ -107,7 +106,7 @@ impl<'a> EventLoop<'a> {
             queue_type: queue.queue_type,
             publishing: Publishing::new(queue.clone(), connector, outbox.clone()),
             peers: Peers::new(
-                statistics.worker_id(),
+                &config.core.worker_id,
                 &queue.name,
                 connector,
                 outbox.clone(),
@@ -116,7 +115,7 @@ impl<'a> EventLoop<'a> {
             watcher: Watcher::new(outbox.clone()),
             reporter: Reporter::new(reporter_settings, report),
             monitoring,
-            statistics,
+            statistics: Statistics::new(),
             fleet: Fleet::new(fleet_settings, Instant::now()),
             fleet_threads: Threads::new(
                 connector.clone(),

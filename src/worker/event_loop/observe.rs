@@ -20,7 +20,6 @@ const QUEUE_LENGTH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Facts about the worker that are only displayed. No task depends on them.
 pub(super) struct Statistics {
-    worker_id: String,
     started_at: Instant,
     counters: Counters,
     throughput: Throughput,
@@ -39,17 +38,12 @@ struct QueueLength {
 impl Statistics {
     pub fn new() -> Self {
         Self {
-            worker_id: uuid::Uuid::now_v7().to_string(),
             started_at: Instant::now(),
             counters: Counters::default(),
             throughput: Throughput::default(),
             used_delays: BTreeSet::new(),
             queue_length: None,
         }
-    }
-
-    pub fn worker_id(&self) -> &str {
-        &self.worker_id
     }
 
     pub fn counters(&self) -> &Counters {
@@ -192,7 +186,6 @@ impl EventLoop<'_> {
         let mut delays = statistics.used_delays.clone();
         delays.extend(self.config.core.policy.retry_delays());
         WorkerStatus {
-            id: statistics.worker_id.clone(),
             pid: std::process::id(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             uptime_ms: milliseconds(statistics.started_at.elapsed()),

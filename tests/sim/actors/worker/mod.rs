@@ -121,7 +121,7 @@ impl WorkerActor {
             role,
         };
         let watcher = plan.fleet.until_done.then(|| world.control.random.next());
-        let settings = settings(&plan, queue, watcher);
+        let settings = settings(&plan, format!("{actor}.{generation}"), queue, watcher);
         let moment = moment(world);
         let work_type = plan.queue_type.map(type_name);
         let publishing = Publishing::new(

@@ -12,13 +12,14 @@ use work_queue::queues::{Declare, QueueType, ReplyPolicy};
 use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
 use work_queue::worker::fleet;
 
-pub fn settings(plan: &WorkerPlan, queue: &str, until_done: Option<u64>) -> Settings {
+pub fn settings(plan: &WorkerPlan, worker_id: String, queue: &str, until_done: Option<u64>) -> Settings {
     let queue = work_queue(queue, None).name;
     let prefetch = NonZeroU16::new(plan.prefetch);
     Settings {
         dead_letters: queue.dead_letters(),
         replies: ReplyPolicy::new(&queue, Vec::new()),
         queue,
+        worker_id,
         host: "host".to_owned(),
         slots: plan.slots,
         prefetch: prefetch.map_or(Prefetch::Unlimited, Prefetch::AtMost),

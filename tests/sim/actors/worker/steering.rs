@@ -87,7 +87,6 @@ impl WorkerActor {
 
     pub fn status(&self, world: &World) -> WorkerStatus {
         WorkerStatus {
-            id: format!("{}.{}", self.port.actor, self.port.generation),
             consumers: self.core.own_consumers(false) as u64,
             deliveries: self.deliveries,
             ..self.core.status(world.instant())
