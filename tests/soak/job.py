@@ -50,6 +50,21 @@ class Job:
     def run(self):
         """Runs the job, and returns its counts."""
         self.log("plan", f"{self.plan}\n")
+        self.work()
+        if self.plan.is_awaited and not self.plan.is_abandoned:
+            self.drain_while_awaited()
+        else:
+            self.drain()
+        self.stop_workers()
+        figures = self.check()
+        self.soak.say(f"{self.queue} ({self.plan.queue_type}, {self.plan.mode or 'one-shot'}): {dict(+figures)}")
+        if not self.is_wrong:
+            subcommands.run(self, ["delete", "--yes"])
+            shutil.rmtree(self.folder)
+        return figures
+
+    def work(self):
+        """Starts the workers, and returns when all tasks are sent and all subcommands have run."""
         for one in self.workers + self.producers + self.operators:
             one.start()
         if not self.operators:
@@ -63,17 +78,6 @@ class Job:
             self.stop_workers()
         elif self.operators:
             self.prepare_to_finish()
-        if self.plan.is_awaited and not self.plan.is_abandoned:
-            self.drain_while_awaited()
-        else:
-            self.drain()
-        self.stop_workers()
-        figures = self.check()
-        self.soak.say(f"{self.queue} ({self.plan.queue_type}, {self.plan.mode or 'one-shot'}): {dict(+figures)}")
-        if not self.is_wrong:
-            subcommands.run(self, ["delete", "--yes"])
-            shutil.rmtree(self.folder)
-        return figures
 
     def prepare_to_finish(self):
         """Ends any pause, and adds a healthy worker that stays."""
