@@ -75,6 +75,8 @@ pub struct Outcome {
     pub result: Vec<u8>,
     /// Whether `result` is only the start of stdout.
     pub is_truncated: bool,
+    /// The command's stdout was the worker's terminal, which was closed during the attempt.
+    pub has_lost_terminal: bool,
 }
 
 impl Outcome {
@@ -93,6 +95,7 @@ impl From<ExitStatus> for Outcome {
             stderr: Vec::new(),
             result: Vec::new(),
             is_truncated: false,
+            has_lost_terminal: false,
         }
     }
 }

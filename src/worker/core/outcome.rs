@@ -31,6 +31,7 @@ impl Worker {
             self.history.started -= 1;
             self.cancel(held);
         } else if self.was_stopped_with_worker(&outcome)
+            || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
             || self.detect_missing_program(&held.job.task, &outcome)
         {
             self.history.started -= 1;

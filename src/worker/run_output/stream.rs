@@ -2,7 +2,7 @@
 
 use crate::output::Report;
 use std::fs::File;
-use std::io::{self, Seek as _, Write};
+use std::io::{self, IsTerminal as _, Seek as _, Write};
 
 /// One of the worker's own output streams.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,6 +18,14 @@ impl OutputStream {
             Self::Stderr
         } else {
             Self::Stdout
+        }
+    }
+
+    /// Whether the stream is a terminal. One that has been closed no longer is.
+    pub fn is_terminal(self) -> bool {
+        match self {
+            Self::Stdout => io::stdout().is_terminal(),
+            Self::Stderr => io::stderr().is_terminal(),
         }
     }
 

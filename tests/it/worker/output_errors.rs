@@ -102,6 +102,26 @@ fn running_tasks_are_finished_and_acknowledged_after_a_hangup() {
 }
 
 #[test]
+fn a_task_is_not_blamed_for_writing_to_a_closed_terminal() {
+    let admin = Admin::new(env::shared(), "closed-terminal");
+    admin.declare();
+    admin.publish(&["good"]);
+    let gate = Gate::new();
+    let script = "touch \"$0.started\"; while [ ! -e \"$0\" ]; do sleep 0.02; done; echo x";
+    let mut command = env::on("worker", &env::shared().url, &admin.queue);
+    command.args(["--retries", "0", "--", "sh", "-c", script, gate.path()]);
+    let (terminal, mut worker) = env::in_terminal(&command, 80, 24);
+    env::wait_for("the command to start", || {
+        std::fs::remove_file(format!("{}.started", gate.path())).ok()
+    });
+    drop(terminal);
+    admin.wait_for_consumers(0);
+    gate.open();
+    assert_eq!(worker.wait().unwrap().exit_code(), 0);
+    assert_eq!(admin.bodies(), [b"good"]);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn a_command_waits_until_there_is_room_for_its_output() {
     use rustix::process::{Pid, Resource, getrlimit, prlimit};

@@ -39,6 +39,7 @@ impl Relay {
 pub struct Capture<'a> {
     plan: &'a OutputPlan,
     wants_result: bool,
+    inherits_stdout: bool,
     stdout: Relay,
     stderr: Relay,
     run: RunOutput,
@@ -47,9 +48,11 @@ pub struct Capture<'a> {
 
 impl<'a> Capture<'a> {
     pub fn new(plan: &'a OutputPlan, job: &Job) -> Self {
+        let wants_result = plan.wants_result(&job.task);
         Self {
             plan,
-            wants_result: plan.wants_result(&job.task),
+            wants_result,
+            inherits_stdout: plan.inherits_stdout() && !wants_result,
             stdout: Relay::default(),
             stderr: Relay::default(),
             run: ExitStatus::Exit(0).into(),
@@ -59,7 +62,7 @@ impl<'a> Capture<'a> {
 
     /// The worker's stream that serves as the command's stdout, if no pipe is needed.
     pub fn inherited_stdout(&self) -> Option<OutputStream> {
-        (self.plan.inherits_stdout() && !self.wants_result).then_some(self.plan.destination())
+        self.inherits_stdout.then_some(self.plan.destination())
     }
 
     /// Buffers all further output, whatever the plan says.
@@ -124,6 +127,7 @@ impl<'a> Capture<'a> {
 
     pub fn finish(mut self, status: ExitStatus) -> RunOutput {
         let outcome = &mut self.run.outcome;
+        outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
         if self.is_stderr_truncated {
             outcome.stderr.splice(..0, *b"[beginning cut] ");

@@ -9,11 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How the output of all commands is handled.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct OutputPlan {
     destination: OutputStream,
     replies: ReplyPolicy,
     is_persistent: bool,
     is_terminal: bool,
+    /// The destination was a terminal when the worker started.
+    had_terminal: bool,
     /// The worker prints lines of its own between the output of tasks.
     prints_lines: bool,
     /// The worker has, or has had, more than one slot.
@@ -28,6 +31,7 @@ impl OutputPlan {
             replies,
             is_persistent: protocol.is_some(),
             is_terminal: report.is_terminal(),
+            had_terminal: OutputStream::of(report).is_terminal(),
             prints_lines: !report.is_quiet() && !report.is_json(),
             is_concurrent: AtomicBool::new(false),
         }
@@ -54,6 +58,11 @@ impl OutputPlan {
         self.destination
     }
 
+    /// Whether the destination is a terminal that has been closed, so that all writes fail.
+    pub(super) fn has_lost_terminal(&self) -> bool {
+        self.had_terminal && !self.destination.is_terminal()
+    }
+
     pub(super) fn wants_result(&self, task: &Task) -> bool {
         let reply_to = task.properties.reply_to();
         reply_to
@@ -68,7 +77,9 @@ impl OutputPlan {
     /// Whether a command may write to the destination directly. Outside a terminal, a worker that prints
     /// lines must see whether the command's last line is complete.
     pub(super) fn inherits_stdout(&self) -> bool {
-        !self.buffers_stdout() && (self.is_terminal || !self.prints_lines)
+        !self.buffers_stdout()
+            && (self.is_terminal || !self.prints_lines)
+            && !self.has_lost_terminal()
     }
 
     /// Whether stdout passes through the worker as it arrives.
