@@ -130,6 +130,14 @@ impl ReplyPolicy {
         let is_allowed = is_ours || self.named.iter().any(|name| name.as_str() == reply_to);
         is_allowed.then(|| Destination::Results(reply_to.to_owned()))
     }
+
+    /// Whether a sender is blocked until a result arrives at `reply_to`. Results that the user has
+    /// named can be collected at any time.
+    pub fn is_awaited(&self, reply_to: &str) -> bool {
+        let results = reply_to.strip_prefix(&self.results);
+        let is_named = results.is_some_and(|name| uuid::Uuid::try_parse(name).is_err());
+        !is_named && self.destination(reply_to).is_some()
+    }
 }
 
 #[cfg(test)]

@@ -7,6 +7,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub const ATTEMPTS: &str = "task-attempts";
 /// How often the task was redelivered since its last finished attempt.
 pub const REDELIVERIES: &str = "task-redeliveries";
+/// The workers on which the task has failed, separated by spaces.
+pub const FAILED_ON: &str = "task-failed-on";
+/// How often a worker has left the task's last attempt to another.
+pub const DEFERRALS: &str = "task-deferrals";
+/// The time of the first deferral, in milliseconds since 1970.
+pub const DEFERRED_AT: &str = "task-deferred-at";
 /// How often the task was replayed from the dead-letter queue.
 pub const REPLAYS: &str = "task-replays";
 /// The time of the last replay, in seconds since 1970.
@@ -30,6 +36,9 @@ pub const QUEUE: &str = "task-queue";
 pub const DELIVERY_COUNT: &str = "x-delivery-count";
 /// Since RabbitMQ 4.3, this header counts all deliveries and [`DELIVERY_COUNT`] omits requeues.
 pub const ACQUIRED_COUNT: &str = "x-acquired-count";
+
+/// How many workers [`FAILED_ON`] names. The earliest are forgotten.
+const MAX_FAILED_ON: usize = 16;
 
 /// Whether a header belongs to the worker or the broker rather than to the user.
 pub fn is_ours(name: &str) -> bool {
@@ -73,6 +82,36 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
 }
 
+/// A worker's name in [`FAILED_ON`]: the random end of its ID.
+fn short_id(worker_id: &str) -> &str {
+    worker_id.rsplit('-').next().unwrap_or(worker_id)
+}
+
+/// Whether an attempt of the task has failed on the worker with this ID.
+pub fn has_failed_on(task: &Task, worker_id: &str) -> bool {
+    let workers = task.properties.header(FAILED_ON).unwrap_or_default();
+    workers.split(' ').any(|id| id == short_id(worker_id))
+}
+
+/// Records that an attempt has failed on the worker with this ID.
+pub fn with_failure_on(mut task: Task, worker_id: &str) -> Task {
+    if !has_failed_on(&task, worker_id) {
+        let earlier = task.properties.header(FAILED_ON).unwrap_or_default();
+        let workers = std::iter::once(short_id(worker_id)).chain(earlier.split_whitespace());
+        let workers: Vec<&str> = workers.take(MAX_FAILED_ON).collect();
+        task.properties = task.properties.with_header(FAILED_ON, workers.join(" "));
+    }
+    task
+}
+
+/// Removes the headers that decide where the last attempt runs.
+pub fn without_placement(mut task: Task) -> Task {
+    for name in [FAILED_ON, DEFERRALS, DEFERRED_AT] {
+        task.properties = task.properties.without_header(name);
+    }
+    task
+}
+
 /// The headers that describe a dead letter's failure, in display order.
 pub const FAILURE_HEADERS: [&str; 6] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR];
 
@@ -89,7 +128,7 @@ pub fn replayed(task: &Task, now: SystemTime) -> Task {
     }
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     properties = properties.with_header(REPLAYED_AT, now.as_secs().to_string());
-    task.with(properties.with_header(REPLAYS, replays.to_string()))
+    without_placement(task.with(properties.with_header(REPLAYS, replays.to_string())))
 }
 
 #[cfg(test)]

@@ -1,18 +1,17 @@
-//! Checks the health of the queue's other workers, for the circuit breaker.
+//! Requests the status of the queue's other workers, for the circuit breaker and for last attempts.
 
-use super::core::{Input, PeerHealth, is_healthy};
+use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, run_with_timeout, spawn};
 use crate::control::{Client, Request};
 use crate::queues::QueueName;
-use std::ops::ControlFlow;
 use std::time::Duration;
 
 /// How long to wait for consumers that do not reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit for a whole check, including connecting. No task starts during the first check.
+/// The limit for a whole check, including connecting. Tasks may be waiting for it.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
@@ -43,29 +42,24 @@ impl Peers {
         let started = spawn("peer check", move || {
             let outbox = peers.outbox.clone();
             let interrupt = peers.connector.options.when_interrupted.clone();
-            let health = run_with_timeout(CHECK_TIMEOUT, &interrupt, move || peers.survey());
+            let survey = run_with_timeout(CHECK_TIMEOUT, &interrupt, move || peers.survey());
             outbox.input(Input::Peers(
-                health.and_then(Result::ok).unwrap_or_default(),
+                survey.and_then(Result::ok).unwrap_or_default(),
             ));
         });
         if started.is_err() {
-            self.outbox.input(Input::Peers(PeerHealth::default()));
+            self.outbox.input(Input::Peers(PeerSurvey::default()));
         }
     }
 
-    /// Collects replies until one comes from a healthy peer.
-    fn survey(self) -> Result<PeerHealth, Fault> {
-        let mut health = PeerHealth::default();
+    fn survey(self) -> Result<PeerSurvey, Fault> {
         let mut client = Client::new(self.connector, self.queue);
-        let survey = client.broadcast_with(&Request::Status, REPLY_TIMEOUT, |reply| {
-            health.replies += 1;
-            if reply.status.id != self.own_id && is_healthy(&reply.status) {
-                health.any_healthy = true;
-                return ControlFlow::Break(());
-            }
-            ControlFlow::Continue(())
-        })?;
-        health.is_conclusive = health.any_healthy || (survey.silent == 0 && survey.alarm.is_none());
-        Ok(health)
+        let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT)?;
+        let is_conclusive = survey.silent == 0 && survey.alarm.is_none();
+        let workers = survey.replies.into_iter().map(|reply| reply.status);
+        Ok(PeerSurvey {
+            peers: workers.filter(|peer| peer.id != self.own_id).collect(),
+            is_conclusive,
+        })
     }
 }

@@ -11,8 +11,12 @@ use work_queue::worker::core::BreakerMode;
 #[derive(Clone, Debug)]
 pub struct FleetPlan {
     pub breaker: BreakerMode,
-    /// Every command that starts in this period fails at once.
+    /// The commands that start in this period fail.
     pub broken: Range<Duration>,
+    /// How long such a command runs.
+    pub fails_after: Duration,
+    /// Only the tasks whose key is a multiple of this number fail.
+    pub fails_every: usize,
     pub start_interval: Option<Duration>,
     pub until_done: bool,
     /// When the number of slots changes, and to what.
@@ -24,6 +28,8 @@ impl Default for FleetPlan {
         Self {
             breaker: BreakerMode::Off,
             broken: Duration::ZERO..Duration::ZERO,
+            fails_after: Duration::from_millis(1),
+            fails_every: 1,
             start_interval: None,
             until_done: false,
             resizes: Vec::new(),
@@ -54,6 +60,7 @@ pub fn extend(scenario: &mut Scenario, seed: u64) {
             start_interval,
             until_done: false,
             resizes: (0..random.below(4)).map(|_| resize(random)).collect(),
+            ..FleetPlan::default()
         };
     }
 }

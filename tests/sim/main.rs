@@ -31,6 +31,9 @@ mod fatal_bodies;
 /// Broken hosts, outages, rate limits and concurrency changes.
 mod fleet;
 
+/// Jobs in which no good task may die on a bad host.
+mod bad_hosts;
+
 /// Pauses, stops and `worker wait`.
 mod steering;
 

@@ -46,6 +46,8 @@ pub enum Sabotage {
     CancelsOthers,
     /// A worker backs off although no peer is healthy, so that all wait for each other.
     TrustsFailingPeers,
+    /// A worker makes the last attempt of a task although a peer is more promising.
+    RunsLastAttemptAnywhere,
     /// A worker starts its consumer before it knows whether the queue is paused.
     ConsumesBeforeReadingPause,
     /// `worker wait` takes one observation without tasks for the end of the job.
@@ -57,7 +59,7 @@ pub enum Sabotage {
 }
 
 impl Sabotage {
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::ForgetsInFlight,
         Self::TreatsNackAsAck,
         Self::IgnoresMultiple,
@@ -79,6 +81,7 @@ impl Sabotage {
         Self::AcksBeforeReply,
         Self::CancelsOthers,
         Self::TrustsFailingPeers,
+        Self::RunsLastAttemptAnywhere,
         Self::ConsumesBeforeReadingPause,
         Self::FinishesWithoutSettling,
         Self::TrustsSlowZeros,

@@ -43,6 +43,8 @@ pub enum ScheduleKind {
     /// The dead-letter queue is full from the start. Everything except dead-lettering must
     /// continue.
     DeadLettersRefused,
+    /// One host fails good tasks, and no other fault occurs. No good task may become a dead letter.
+    BadHost,
 }
 
 impl Scenario {
@@ -99,7 +101,7 @@ impl Scenario {
             (at, Fault::pick(random, senders.len(), workers.len()))
         });
         let faults = match schedule_kind {
-            ScheduleKind::Any => faults.collect(),
+            ScheduleKind::Any | ScheduleKind::BadHost => faults.collect(),
             ScheduleKind::DeadLettersRefused => {
                 let long = Duration::from_secs(1000);
                 vec![(Duration::ZERO, Fault::Fill(Queue::Dead, long))]
@@ -261,7 +263,7 @@ fn sender(
 }
 
 /// Builds a task as `new_task` or another client would publish it.
-fn task(random: &mut Random, key: usize, size: usize, origin: Origin, waits: bool) -> Task {
+pub fn task(random: &mut Random, key: usize, size: usize, origin: Origin, waits: bool) -> Task {
     let mut properties = Properties::persistent();
     if origin != Origin::Foreign {
         let mut rest = [0; 10];

@@ -81,6 +81,11 @@ fn a_premature_finished_decision_is_found() {
     }
 }
 
+#[test]
+fn a_last_attempt_on_a_bad_host_is_found() {
+    expect_found_by(Sabotage::RunsLastAttemptAnywhere, "good task");
+}
+
 /// The entry point of `scripts/simulate`.
 #[test]
 #[ignore = "run by scripts/simulate"]

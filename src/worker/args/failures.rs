@@ -33,6 +33,9 @@ pub struct FailureArgs {
     /// After five new tasks have failed in a row, the worker tries only single tasks, with
     /// exponential backoff up to 30s, until one succeeds. These attempts use up no retries. Without
     /// this option, it does so only while another worker of the queue is healthy.
+    ///
+    /// DUR (default: 30s) also limits how long the last attempt of a task waits for a busy worker on
+    /// which it has not failed.
     #[arg(long, value_name = "DUR", value_parser = breaker_mode)]
     pub circuit_breaker: Option<BreakerMode>,
 

@@ -1,7 +1,7 @@
 //! Decides whether a task may start. Every start goes through [`Worker::may_start`].
 
-use super::tasks::{IN_SLOT, STARTABLE};
-use super::{Ack, Action, Event, HoldCause, PeerHealth, Worker};
+use super::tasks::STARTABLE;
+use super::{Ack, Action, Event, HoldCause, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -33,6 +33,8 @@ enum Permit {
 pub(super) struct Admission {
     /// The active holds, each with its explanation.
     holds: BTreeMap<HoldCause, String>,
+    /// Since when the worker is paused.
+    paused_at: Option<Instant>,
     permit: Permit,
 }
 
@@ -90,6 +92,7 @@ impl Worker {
         let previous = self.admission.holds.insert(cause, reason.clone());
         let is_pause = matches!(cause, HoldCause::Paused | HoldCause::HostBusy);
         if previous.is_none() && is_pause && !self.is_stopping() {
+            self.admission.paused_at.get_or_insert(self.now);
             self.announce_if_due();
             self.idle.restart_check();
             self.report(Event::Paused { reason });
@@ -102,6 +105,10 @@ impl Worker {
         if was_paused && !self.is_paused() && !self.is_stopping() {
             // Time spent paused is not idle time: there may have been work.
             self.idle.reset_timer(self.now);
+            if let Some(paused_at) = self.admission.paused_at.take() {
+                self.breaker.on_resume(paused_at, self.now);
+            }
+            self.peers.restart_clocks(self.now);
             self.report(Event::Resumed);
         }
     }
@@ -142,41 +149,6 @@ impl Worker {
             if let Some(held) = self.tasks.take_first(STARTABLE) {
                 self.release(held);
             }
-        }
-    }
-
-    pub(super) fn on_peers(&mut self, health: PeerHealth) {
-        if !self.is_stopping() {
-            let event = self.breaker.on_peers(health, self.now);
-            self.report_breaker(event);
-        }
-    }
-
-    /// Reports an event of the circuit breaker, and adapts the consumer to its new state.
-    pub(super) fn report_breaker(&mut self, event: Option<Event>) {
-        let Some(event) = event else {
-            return;
-        };
-        if matches!(
-            event,
-            Event::CircuitOpened { .. } | Event::CircuitClosed { .. }
-        ) {
-            // Run times of failing commands say nothing about real work.
-            self.estimator.forget_run_times();
-            self.consumer.request_resize();
-            self.idle.restart_check();
-        }
-        self.report(event);
-    }
-
-    /// Lets the circuit breaker start its next probe, if one is due.
-    pub(super) fn step_breaker(&mut self) {
-        if !self.breaker.is_open() || self.tasks.iter(IN_SLOT).any(|held| held.is_probe) {
-            return;
-        }
-        if self.breaker.allow_probe_if_due(self.now) {
-            self.idle.reset_timer(self.now);
-            self.idle.restart_check();
         }
     }
 }

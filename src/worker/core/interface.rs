@@ -5,7 +5,7 @@ use super::job::Job;
 use super::policy::Disposition;
 use crate::amqp::AckToken;
 use crate::base::Fault;
-use crate::control::TerminatedTask;
+use crate::control::{TerminatedTask, WorkerStatus};
 use crate::publisher::core::Message;
 use crate::queues::Cancellation;
 use crate::task::Task;
@@ -55,7 +55,7 @@ pub enum Input {
     /// The reply to [`Action::Count`] if the broker's counts may be false.
     CountsUnknown,
     /// The reply to [`Action::CheckPeers`].
-    Peers(PeerHealth),
+    Peers(PeerSurvey),
     /// The reply to [`Action::RequestPermit`]: one task may start, unless this time has passed.
     Permit {
         expires: Instant,
@@ -113,15 +113,12 @@ pub struct Counts {
     pub includes_cancelled: bool,
 }
 
-/// What the other workers of the queue replied about their health.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PeerHealth {
-    /// Some other worker takes tasks and does not keep failing.
-    pub any_healthy: bool,
-    /// A healthy worker was found, or all consumers replied.
+/// The replies of the queue's other workers to a status request.
+#[derive(Clone, Debug, Default)]
+pub struct PeerSurvey {
+    pub peers: Vec<WorkerStatus>,
+    /// All consumers replied.
     pub is_conclusive: bool,
-    /// How many workers replied.
-    pub replies: u32,
 }
 
 /// Something that the event loop must do. Actions are executed in order.
@@ -148,7 +145,7 @@ pub enum Action {
     Requeue(AckToken),
     /// Count the tasks in the work queue and in these delay queues.
     Count(Vec<String>),
-    /// Find out whether another worker of the queue is healthy.
+    /// Request the status of the queue's other workers.
     CheckPeers,
     /// Wait for a turn under `--rate`.
     RequestPermit,

@@ -10,12 +10,12 @@
 //! own delivery limit, which discards silently since RabbitMQ 4.0, is not reached either.
 
 use super::settlement::{AttemptReport, Settlement};
-use super::{Disposition, ExitStatus, Job, Settings};
+use super::{BreakerMode, Disposition, ExitStatus, Job, Settings};
 use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::headers::{
-    ATTEMPTS, ERROR, FAILED_AT, FAILURE_ID, HOST, QUEUE, REDELIVERIES, STARTED_AT, STDERR, attempt,
-    redeliveries,
+    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, QUEUE, REDELIVERIES,
+    STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on, without_placement,
 };
 use crate::task::{Task, without_body};
 use bytes::Bytes;
@@ -35,10 +35,19 @@ pub(super) fn next(
 ) -> (Destination, Task) {
     let task = &job.task;
     let dead = || Destination::Dead(settings.dead_letters.clone());
+    let failed_here = |copy| match settings.breaker {
+        BreakerMode::Off => copy,
+        _ => with_failure_on(copy, &settings.worker_id),
+    };
     match (&settlement.reply, settlement.disposition) {
         (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
-        (_, Disposition::Retry(delay)) => (Destination::Delay(delay), with_failed_attempt(task)),
-        (_, Disposition::DeadLetter) if settlement.is_reduced => (dead(), fresh_copy(task)),
+        (_, Disposition::Retry(delay)) => (
+            Destination::Delay(delay),
+            failed_here(with_failed_attempt(task)),
+        ),
+        (_, Disposition::DeadLetter) if settlement.is_reduced => {
+            (dead(), without_placement(fresh_copy(task)))
+        }
         (_, Disposition::DeadLetter) => {
             let letter = dead_letter(settings, task, &settlement.report, now);
             let id = unique_id(settings, task, settlement.number, now);
@@ -51,7 +60,11 @@ pub(super) fn next(
         (_, Disposition::Release) => (Destination::Work, released(task)),
         (_, Disposition::FreeRetry { delay }) => (
             delay.map_or(Destination::Work, Destination::Delay),
-            fresh_copy(task),
+            failed_here(fresh_copy(task)),
+        ),
+        (_, Disposition::Defer { delay }) => (
+            delay.map_or(Destination::Work, Destination::Delay),
+            deferred(task, now),
         ),
         _ => (Destination::Work, with_failed_attempt(task)),
     }
@@ -121,7 +134,7 @@ pub(super) fn dead_letter(
         (QUEUE, settings.queue.as_str().to_owned()),
         (STDERR, report.stderr()),
     ];
-    with_headers(with_failed_attempt(task), failure)
+    with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 
 /// A copy without a redelivery count. It also serves as the dead letter if the failure headers do
@@ -145,6 +158,28 @@ pub fn released(task: &Task) -> Task {
     };
     let properties = copy.properties.with_expiration_of(&task.properties);
     Task { properties, ..copy }
+}
+
+/// A copy that counts one more deferral, and records when the first one was.
+fn deferred(task: &Task, now: SystemTime) -> Task {
+    let deferrals = count(task, DEFERRALS).saturating_add(1);
+    let first = match count(task, DEFERRED_AT) {
+        0 => milliseconds(since_epoch(now)),
+        at => at,
+    };
+    let headers = [(DEFERRALS, deferrals), (DEFERRED_AT, first)];
+    with_headers(
+        released(task),
+        headers.map(|(name, value)| (name, value.to_string())),
+    )
+}
+
+/// The time since the task's first deferral. The clock that recorded it may be ahead of this one.
+pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
+    match count(task, DEFERRED_AT) {
+        0 => Duration::ZERO,
+        at => since_epoch(now).abs_diff(Duration::from_millis(at)),
+    }
 }
 
 /// A copy with this redelivery count.

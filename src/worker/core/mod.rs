@@ -17,7 +17,8 @@
 //! 1. `consumer` sets the prefetch count, using the estimate of `prefetch` and `long_tasks`.
 //!    `deferral` keeps it from starting during a hold.
 //! 2. `arrivals` classifies a delivery as new, redelivered or `recently_finished`.
-//! 3. `admission` decides whether a task may start, and `start` assigns it to a slot.
+//! 3. `admission` decides whether a task may start, and `start` assigns it to a slot. A
+//!    `last_attempt` may be left to one of the `peers` instead.
 //! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
@@ -37,10 +38,12 @@ mod fuzz;
 mod idle;
 mod interface;
 mod job;
+mod last_attempt;
 mod long_tasks;
 mod lost_deliveries;
 pub mod messages;
 mod outcome;
+mod peers;
 mod policy;
 mod prefetch;
 mod recently_finished;
@@ -60,10 +63,9 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Instant, SystemTime};
 use tasks::{Held, POSTPONED, Stage, Tasks};
 
-pub use breaker::is_healthy;
 pub use exit_status::{CannotRun, ExitStatus, Outcome};
 pub use interface::{
-    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Outgoing, PeerHealth,
+    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Outgoing, PeerSurvey,
     PublishOutcome, StopReason, StopSignal, TaskEvent,
 };
 pub use job::Job;
@@ -84,6 +86,7 @@ pub struct Worker {
     long_tasks: long_tasks::LongTasks,
     admission: admission::Admission,
     breaker: breaker::Breaker,
+    peers: peers::Peers,
     cancelled: cancellations::CancelledTasks,
     recently_finished: recently_finished::RecentlyFinished,
     lost_deliveries: lost_deliveries::LostDeliveries,
@@ -101,6 +104,10 @@ struct History {
     started: usize,
     /// Finished attempts that count towards `--max-tasks`.
     finished: usize,
+    /// Attempts that have succeeded.
+    done: u64,
+    /// Attempts that have failed.
+    failed: u64,
     /// The number of the last published message.
     messages: u64,
     /// Finished tasks that could not be acknowledged, since the last successful connection.
@@ -132,6 +139,7 @@ impl Worker {
             long_tasks: long_tasks::LongTasks::default(),
             admission: admission::Admission::default(),
             breaker: breaker::Breaker::new(settings.breaker),
+            peers: peers::Peers::default(),
             cancelled: cancellations::CancelledTasks::default(),
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
@@ -200,7 +208,7 @@ impl Worker {
             Input::Cancelled(cancellation) => self.on_cancellation(cancellation),
             Input::Counts(counts) => self.on_counts(counts),
             Input::CountsUnknown => self.on_counts_unknown(),
-            Input::Peers(health) => self.on_peers(health),
+            Input::Peers(survey) => self.on_peers(survey),
             Input::Permit { expires } => self.on_permit(expires),
             Input::Watched { by } => self.on_watched(by),
             Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
@@ -232,7 +240,7 @@ impl Worker {
                 self.deferral.announce_at,
                 self.idle_deadline(),
                 long_task_check,
-                self.breaker.next_probe(),
+                self.breaker_deadline(),
                 self.permit_wait_deadline(),
             ];
             timers.into_iter().flatten().min()

@@ -1,11 +1,8 @@
 //! Decides the disposition of a task whose attempt has finished.
 
-use super::breaker::Failure;
 use super::settlement::AttemptReport;
 use super::tasks::Held;
-use super::{
-    Ack, Action, Disposition, ExitStatus, Outcome, StopReason, TaskEvent, Worker, messages,
-};
+use super::{Ack, Disposition, ExitStatus, Outcome, StopReason, TaskEvent, Worker, messages};
 use crate::base::{Fault, Kind, escape};
 use crate::task::{Task, headers};
 
@@ -56,7 +53,7 @@ impl Worker {
             .record_run(held.since, pace, self.settings.slots);
         self.idle.reset_timer(self.now);
 
-        let disposition = self.disposition(&held.job.task, &outcome.status);
+        let disposition = self.disposition(&held, &outcome.status);
         let event = match disposition {
             Disposition::Done => TaskEvent::Done { elapsed },
             _ => TaskEvent::Failed {
@@ -66,6 +63,11 @@ impl Worker {
             },
         };
         self.report_task(&held, event);
+        if disposition == Disposition::Done {
+            self.history.done += 1;
+        } else {
+            self.history.failed += 1;
+        }
         if outcome.is_truncated {
             self.warn_about(&held, OUTPUT_CUT);
         }
@@ -87,35 +89,15 @@ impl Worker {
         }
     }
 
-    fn disposition(&self, task: &Task, status: &ExitStatus) -> Disposition {
+    fn disposition(&self, held: &Held, status: &ExitStatus) -> Disposition {
         let policy = &self.settings.policy;
         let may_be_host = *status != ExitStatus::Exit(0) && !policy.blames_task(status);
-        // A free retry needs a copy: a quorum queue discards a task that is requeued too often.
-        if may_be_host && self.breaker.is_open() && !self.history.cannot_copy {
+        if may_be_host && self.is_failure_free(held) {
             return Disposition::FreeRetry {
-                delay: self.breaker.free_retry_delay(task),
+                delay: self.breaker.free_retry_delay(&held.job.task),
             };
         }
-        policy.decide(status, headers::attempt(task))
-    }
-
-    fn update_breaker(&mut self, held: &Held, outcome: &Outcome) {
-        if outcome.status == ExitStatus::Exit(0) {
-            let event = self.breaker.on_success();
-            self.report_breaker(event);
-        } else if !self.settings.policy.blames_task(&outcome.status) {
-            let failure = Failure {
-                task: &held.job.task,
-                outcome,
-                is_probe: held.is_probe,
-                still_running: self.running(),
-            };
-            if self.breaker.on_failure(&failure, self.now) {
-                self.act(Action::CheckPeers);
-            }
-            let hint = self.breaker.take_hint();
-            self.report_breaker(hint);
-        }
+        policy.decide(status, headers::attempt(&held.job.task))
     }
 
     /// Returns whether the attempt may have failed because this host lacks a program, which a shell

@@ -24,6 +24,10 @@ pub enum Disposition {
     FreeRetry {
         delay: Option<Duration>,
     },
+    /// Replace a task by a copy, so that another worker makes its last attempt.
+    Defer {
+        delay: Option<Duration>,
+    },
 }
 
 impl Disposition {
@@ -38,7 +42,8 @@ impl Disposition {
             | Self::Requeue
             | Self::CountRedelivery
             | Self::Release
-            | Self::FreeRetry { .. } => None,
+            | Self::FreeRetry { .. }
+            | Self::Defer { .. } => None,
         }
     }
 
@@ -46,7 +51,7 @@ impl Disposition {
     pub(super) fn ends_attempt(self) -> bool {
         !matches!(
             self,
-            Self::CountRedelivery | Self::Release | Self::FreeRetry { .. }
+            Self::CountRedelivery | Self::Release | Self::FreeRetry { .. } | Self::Defer { .. }
         )
     }
 
@@ -54,7 +59,7 @@ impl Disposition {
     pub fn delay(self) -> Option<Duration> {
         match self {
             Self::Retry(delay) => Some(delay),
-            Self::FreeRetry { delay } => delay,
+            Self::FreeRetry { delay } | Self::Defer { delay } => delay,
             _ => None,
         }
     }
@@ -96,6 +101,16 @@ impl FailurePolicy {
         }
     }
 
+    /// Whether a task gets several attempts, one of which is its last.
+    pub(super) fn has_retries(&self) -> bool {
+        self.on_failure == OnFailure::Retry && self.retries > 0
+    }
+
+    /// Whether the user accepts that a failed task runs again.
+    pub(super) fn repeats_tasks(&self) -> bool {
+        self.has_retries() || self.on_failure == OnFailure::Requeue
+    }
+
     /// Whether a failure with this status is certainly the task's fault, not the host's.
     pub(super) fn blames_task(&self, status: &ExitStatus) -> bool {
         match status {
@@ -121,7 +136,7 @@ impl FailurePolicy {
     }
 
     /// The exponential backoff after `attempt` has failed.
-    fn delay_after(&self, attempt: u64) -> Duration {
+    pub(super) fn delay_after(&self, attempt: u64) -> Duration {
         let doublings = u32::try_from(attempt.saturating_sub(1)).unwrap_or(u32::MAX);
         let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);
         self.backoff.saturating_mul(factor).min(self.backoff_max)

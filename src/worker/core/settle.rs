@@ -97,6 +97,7 @@ impl Worker {
                 Disposition::CountRedelivery | Disposition::Release => {
                     self.on_copy_refused(held, &fault);
                 }
+                Disposition::Defer { .. } => self.on_deferral_refused(held, &fault),
                 _ => self.on_failed_task_refused(held, &fault),
             },
             _ if disposition == Disposition::CountRedelivery => {
@@ -210,7 +211,10 @@ impl Worker {
             ..
         } = std::mem::take(&mut held.settlement);
         let event = match disposition {
-            Disposition::Done | Disposition::Cancel | Disposition::CountRedelivery => None,
+            Disposition::Done
+            | Disposition::Cancel
+            | Disposition::CountRedelivery
+            | Disposition::Defer { .. } => None,
             Disposition::Drop => Some(TaskEvent::Dropped),
             Disposition::Retry(delay) => Some(TaskEvent::Retried { delay }),
             Disposition::Requeue | Disposition::Release | Disposition::FreeRetry { .. } => {

@@ -94,6 +94,8 @@ impl Worker {
             reason: self.state_reason().to_owned(),
             simulated: self.settings.is_simulated,
             slots: self.slots() as u64,
+            done: self.history.done,
+            failed: self.history.failed,
             failures_in_a_row: self.breaker.failed_tasks() as u64,
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,

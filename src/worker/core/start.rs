@@ -2,12 +2,14 @@
 
 use super::admission::Blocker;
 use super::consumer::Phase;
+use super::last_attempt::Placement;
 use super::settlement::AttemptReport;
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
 use crate::control::TerminatedTask;
 use crate::queues::Cancellation;
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 /// How long the executable may be busy or missing, as during a deployment.
@@ -29,6 +31,14 @@ impl Worker {
             };
             let is_cancelled = self.cancelled.has(&next.job.task);
             match self.may_start() {
+                // Deferring a task needs no permit.
+                Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
+                    let placement = self.placement(&next.job.task);
+                    if self.place_first(stages, placement).is_break() {
+                        return;
+                    }
+                    continue;
+                }
                 Ok(_) => {}
                 // Discarding a task needs no permit.
                 Err(Blocker::RateLimit) if is_cancelled => {}
@@ -47,6 +57,36 @@ impl Worker {
         }
     }
 
+    /// Applies a placement to the first task in `stages`. Breaks if no task may start for now.
+    fn place_first(&mut self, stages: &[Stage], placement: Placement) -> ControlFlow<()> {
+        match placement {
+            Placement::Here => {
+                if let Some(held) = self.tasks.first_mut(stages) {
+                    held.is_placed = true;
+                }
+            }
+            _ if self.is_stopping() => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.release(held);
+                }
+            }
+            Placement::Peer => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.defer(held);
+                }
+            }
+            Placement::Unknown => {
+                self.survey_peers();
+                return ControlFlow::Break(());
+            }
+            Placement::Nowhere => {
+                self.open_breaker();
+                return ControlFlow::Break(());
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
     /// The tasks that slots may start by themselves, in order. Valid until the next input.
     pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
         let is_order_certain = self.phase() == Phase::Consuming
@@ -60,8 +100,9 @@ impl Worker {
         };
         self.tasks
             .iter(&[Stage::Ready])
-            .map(|held| &held.job)
             .take(count)
+            .take_while(|held| !self.needs_placement(held))
+            .map(|held| &held.job)
             .take_while(|job| !self.cancelled.has(&job.task))
     }
 
@@ -78,7 +119,7 @@ impl Worker {
         self.stop.on_task_start(self.now);
         held.job.slot = Some(slot);
         held.unstarted_since = None;
-        held.is_probe = self.breaker.on_start();
+        held.is_probe = self.breaker.on_start(slot);
         let job = held.job.clone();
         self.report_task(&held, TaskEvent::Received);
         self.put(Stage::Running, held);

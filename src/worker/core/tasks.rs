@@ -91,6 +91,8 @@ pub(super) struct Held {
     pub is_terminated: bool,
     /// The circuit breaker runs this task to test the host.
     pub is_probe: bool,
+    /// The task's last attempt is to run here.
+    pub is_placed: bool,
     pub settlement: Settlement,
 }
 
@@ -105,6 +107,7 @@ impl Held {
             has_copy: false,
             is_terminated: false,
             is_probe: false,
+            is_placed: false,
             settlement: Settlement::default(),
         }
     }
@@ -175,6 +178,11 @@ impl Tasks {
 
     pub fn first(&self, stages: &'static [Stage]) -> Option<&Held> {
         self.iter(stages).next()
+    }
+
+    pub fn first_mut(&mut self, stages: &[Stage]) -> Option<&mut Held> {
+        let stage = stages.iter().find(|stage| self.has(&[**stage]))?;
+        self.stages[*stage as usize].front_mut()
     }
 
     /// The tasks that a redelivery may duplicate.

@@ -191,8 +191,6 @@ impl EventLoop<'_> {
             uptime_ms: milliseconds(statistics.started_at.elapsed()),
             consumers: self.core.own_consumers(self.is_quorum()) as u64,
             deliveries: counters.deliveries,
-            done: counters.done,
-            failed: counters.failed,
             dead: counters.dead_lettered,
             recent_done: recent.done,
             recent_ms: milliseconds(recent.period),

@@ -6,6 +6,9 @@ mod busy_host;
 /// Broken hosts and outages.
 mod circuit_breaker;
 
+/// Good tasks on a host that fails too few of them for the circuit breaker.
+mod bad_hosts;
+
 /// How commands are run.
 mod command;
 

@@ -48,6 +48,15 @@ impl Ledger {
         }
     }
 
+    /// Checks that no task is a dead letter that would have succeeded on a healthy host.
+    pub fn check_only_bad_tasks_died(&mut self, dead_letters: &[Rc<Task>]) {
+        for key in dead_letters.iter().filter_map(|task| key(task)) {
+            if self.kind(key) != Kind::Fails {
+                self.violation(format!("the good task {key} has died on a bad host"));
+            }
+        }
+    }
+
     /// Checks that every confirmed task that uses the result queue has a result.
     pub fn check_results(&mut self, kept: &BTreeSet<usize>, results: &[Rc<Task>]) {
         let key = |result: &Rc<Task>| result.properties.correlation_id()?.parse().ok();

@@ -61,6 +61,9 @@ impl Run {
         let dropped = self.world.broker.take_dropped();
         let movable = self.scenario.smallest_limit();
         self.ledger.close(&dead, &dropped, movable);
+        if self.scenario.schedule_kind == ScheduleKind::BadHost {
+            self.ledger.check_only_bad_tasks_died(&dead);
+        }
         let results = self.world.broker.messages(RESULTS);
         self.ledger.check_results(&self.scenario.kept(), &results);
         if self.scenario.is_fault_free() && self.ledger.violations().is_empty() {

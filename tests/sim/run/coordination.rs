@@ -5,7 +5,8 @@ use super::plan::Plan;
 use crate::actors::{ProcessState, WorkerActor};
 use crate::sabotage::Sabotage;
 use std::time::Duration;
-use work_queue::worker::core::{Action, Input, PeerHealth, is_healthy};
+use work_queue::control::WorkerStatus;
+use work_queue::worker::core::{Action, Input, PeerSurvey};
 
 impl Run {
     /// Schedules the replies to all pending peer checks and permit requests.
@@ -18,10 +19,8 @@ impl Run {
                     .between(Duration::from_millis(1), Duration::from_secs(2));
                 match request {
                     Action::CheckPeers => {
-                        let mut health = self.peer_health(worker);
-                        health.any_healthy |=
-                            self.world.sabotage == Some(Sabotage::TrustsFailingPeers);
-                        self.plan_input(self.world.now + latency, worker, Input::Peers(health));
+                        let input = Input::Peers(self.survey(worker));
+                        self.plan_input(self.world.now + latency, worker, input);
                     }
                     _ => self.plan_permit(worker, latency),
                 }
@@ -29,19 +28,30 @@ impl Run {
         }
     }
 
-    /// The peers' health now. It is outdated when it arrives, so two workers can trust each other.
-    fn peer_health(&self, requester: usize) -> PeerHealth {
-        let is_helpful = |worker: &WorkerActor| {
-            worker.state == ProcessState::Running && is_healthy(&worker.status(&self.world))
-        };
-        let mut workers = self.workers.iter().enumerate();
-        PeerHealth {
-            any_healthy: workers.any(|(index, worker)| index != requester && is_helpful(worker)),
-            is_conclusive: self
-                .workers
-                .iter()
-                .all(|worker| worker.state == ProcessState::Running),
-            replies: self.workers.len().try_into().unwrap(),
+    /// The peers' status now. It is outdated when it arrives, so two workers can trust each other.
+    fn survey(&self, requester: usize) -> PeerSurvey {
+        let is_running = |worker: &WorkerActor| worker.state == ProcessState::Running;
+        let mut peers: Vec<WorkerStatus> = (self.workers.iter().enumerate())
+            .filter(|(index, worker)| *index != requester && is_running(worker))
+            .map(|(_, worker)| worker.status(&self.world))
+            .collect();
+        match self.world.sabotage {
+            Some(Sabotage::TrustsFailingPeers) => peers.push(WorkerStatus::default()),
+            // Peers stay healthy for the circuit breaker, but none looks better than the requester.
+            Some(Sabotage::RunsLastAttemptAnywhere) => {
+                let own_id = self.workers[requester].status(&self.world).id;
+                for (index, peer) in peers.iter_mut().enumerate() {
+                    peer.id = format!("{index}-{own_id}");
+                    peer.done = 0;
+                    peer.failed += 1;
+                    peer.failures_in_a_row = peer.failures_in_a_row.max(1);
+                }
+            }
+            _ => {}
+        }
+        PeerSurvey {
+            peers,
+            is_conclusive: self.workers.iter().all(is_running),
         }
     }
 

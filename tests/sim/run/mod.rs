@@ -56,7 +56,8 @@ pub struct Report {
 /// Runs the schedule of a seed.
 pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     let mut random = Random::new(seed);
-    let (mut scenario, ledger) = Scenario::new(&mut random);
+    let (mut scenario, mut ledger) = Scenario::new(&mut random);
+    crate::bad_hosts::replace(&mut scenario, &mut ledger, seed);
     crate::fleet::extend(&mut scenario, seed);
     crate::steering::extend(&mut scenario, seed);
     let mut run = Run::new(scenario, ledger, random, sabotage, record);
@@ -159,6 +160,7 @@ impl Run {
             ScheduleKind::DeadLettersRefused => LATE_REPAIR_AT,
             ScheduleKind::Any if run.scenario.is_fault_free() => Duration::ZERO,
             ScheduleKind::Any => REPAIR_AT,
+            ScheduleKind::BadHost => Duration::ZERO,
         };
         run.plan_resizes();
         run.plan(repair_at, Plan::RepairAll);

@@ -39,6 +39,9 @@ impl Run {
             ProcessState::Ended("failed", Some(fault))
                 if fault.contains("could not be acknowledged")
                     || fault.contains("could not be moved") => {}
+            // The worker left its tasks in the queue, for a host on which they can succeed.
+            ProcessState::Ended("failed", Some(fault))
+                if fault.contains("no task has succeeded on this host") => {}
             // An administrator deleted the work queue during a count request.
             ProcessState::Ended("failed", Some(fault))
                 if fault.contains("no queue") && self.scenario.deletes_the_work_queue() => {}

@@ -2,43 +2,42 @@
 //!
 //! After several different tasks fail in a row, the worker checks its peers. If one is healthy, the
 //! fault is probably this host's, and the breaker opens: the worker runs only single probe tasks,
-//! with exponential backoff, until one succeeds.
+//! with exponential backoff, until one succeeds or runs far longer than the failures did.
 //!
 //! Workers never wait for each other in a circle. A worker with an open breaker is not a healthy
 //! peer, and each failed probe repeats the check.
 
+mod effects;
 mod thresholds;
 
 use super::exit_status::Outcome;
-use super::interface::{Event, PeerHealth};
+use super::interface::Event;
 use super::settings::BreakerMode;
-use crate::base::Backoff;
-use crate::control::{WorkerState, WorkerStatus};
+use crate::base::{Backoff, counted};
 use crate::task::Task;
 use humantime::format_duration;
 use std::time::{Duration, Instant};
-use thresholds::{FIRST_ATTEMPTS_TO_TRIP, Streak};
+use thresholds::Streak;
+
+pub(super) use thresholds::FIRST_ATTEMPTS_TO_TRIP;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
-/// A failing worker without a healthy peer checks again after this time, in case one has joined.
-const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// A probe counts as a success when it has run this many times as long as the slowest failure.
+const CONVINCING_FACTOR: u32 = 3;
 
-/// Lengthens the check interval in a large fleet, where every worker replies to every check.
-const CHECK_INTERVAL_PER_PEER: Duration = Duration::from_millis(100);
+/// A busy host can stretch even an instant failure to seconds.
+const MIN_CONVINCING_RUN_TIME: Duration = Duration::from_secs(5);
 
-/// An open breaker stays open through this many inconclusive checks in a row. A slow broker must not
-/// set a broken host loose, but peers that never reply must not block the job either.
-const MAX_INCONCLUSIVE_CHECKS: u32 = 3;
-
-/// Whether a worker with this status can be expected to do the tasks that fail here.
-pub fn is_healthy(peer: &WorkerStatus) -> bool {
-    let will_take_tasks = !matches!(
-        peer.state,
-        WorkerState::BackingOff | WorkerState::Draining | WorkerState::Unknown
-    );
-    will_take_tasks && !peer.simulated && peer.failures_in_a_row < FIRST_ATTEMPTS_TO_TRIP as u64
+/// What a survey says about the other workers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fleet {
+    HasHealthyPeer,
+    /// None is healthy, and tasks have succeeded only on workers that have left.
+    SuccessfulPeersLeft,
+    /// None is healthy, or there is none.
+    AllFail,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,7 +51,9 @@ enum State {
     },
     /// The next task may start as a probe.
     AwaitingProbe,
-    Probing,
+    Probing {
+        slot: usize,
+    },
     /// The probe failed, and the peers have not replied yet.
     ProbeFailed,
 }
@@ -60,18 +61,19 @@ enum State {
 /// The results of the peer checks since the last success.
 #[derive(Debug, Default)]
 struct Checks {
-    /// The earliest time for another check; `None` before the first.
-    next: Option<Instant>,
-    inconclusive_in_a_row: u32,
+    is_any_done: bool,
+    /// See [`Breaker::is_stranded`].
+    is_stranded: bool,
     /// When the worker first found no healthy peer.
     outage_since: Option<Instant>,
 }
 
 /// A failed attempt that may be the host's fault.
-pub(super) struct Failure<'a> {
+struct Failure<'a> {
     pub task: &'a Task,
     pub outcome: &'a Outcome,
-    pub is_probe: bool,
+    pub slot: Option<usize>,
+    pub elapsed: Duration,
     /// How many other tasks are running, and may still succeed.
     pub still_running: usize,
 }
@@ -83,7 +85,7 @@ pub(super) struct Breaker {
     streak: Streak,
     checks: Checks,
     backoff: Backoff,
-    is_checking_peers: bool,
+    awaits_survey: bool,
     has_hinted: bool,
 }
 
@@ -95,7 +97,7 @@ impl Breaker {
             streak: Streak::default(),
             checks: Checks::default(),
             backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
-            is_checking_peers: false,
+            awaits_survey: false,
             has_hinted: false,
         }
     }
@@ -117,7 +119,28 @@ impl Breaker {
         self.streak.last_error()
     }
 
-    pub fn next_probe(&self) -> Option<Instant> {
+    /// Whether the breaker stays open only because the peers that succeeded have left.
+    fn is_stranded(&self) -> bool {
+        self.checks.is_stranded
+    }
+
+    fn awaits_survey(&self) -> bool {
+        self.awaits_survey
+    }
+
+    fn probe_slot(&self) -> Option<usize> {
+        match self.state {
+            State::Probing { slot } => Some(slot),
+            _ => None,
+        }
+    }
+
+    /// How long a probe must run to show that it has not failed like the tasks before it.
+    fn convincing_run_time(&self) -> Duration {
+        MIN_CONVINCING_RUN_TIME.max(self.streak.longest_failure() * CONVINCING_FACTOR)
+    }
+
+    fn next_probe(&self) -> Option<Instant> {
         match self.state {
             State::BackingOff { until } => Some(until),
             _ => None,
@@ -134,11 +157,11 @@ impl Breaker {
     }
 
     /// Returns whether a probe has become due. Must not be called while a probe runs.
-    pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
+    fn allow_probe_if_due(&mut self, now: Instant) -> bool {
         let is_due = match self.state {
             State::BackingOff { until } => until <= now,
             // The last probe proved nothing: it was cancelled, or was itself at fault.
-            State::Probing => true,
+            State::Probing { .. } => true,
             _ => false,
         };
         if is_due {
@@ -147,41 +170,60 @@ impl Breaker {
         is_due
     }
 
-    /// Records that a task starts, and returns whether it is a probe.
-    pub fn on_start(&mut self) -> bool {
+    /// Records that a task starts in `slot`, and returns whether it is a probe.
+    pub fn on_start(&mut self, slot: usize) -> bool {
         let is_probe = self.state == State::AwaitingProbe;
         if is_probe {
-            self.state = State::Probing;
+            self.state = State::Probing { slot };
         }
         is_probe
     }
 
-    pub fn on_success(&mut self) -> Option<Event> {
-        self.streak.record_success();
-        self.checks = Checks::default();
-        self.close("a task succeeded")
+    /// Keeps the pause that began at `paused_at` from counting as a part of an outage.
+    pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
+        if let Some(since) = &mut self.checks.outage_since {
+            *since += now.saturating_duration_since(paused_at.max(*since));
+        }
     }
 
-    /// Records a failure, and returns whether the peers must be checked now.
-    pub fn on_failure(&mut self, failure: &Failure, now: Instant) -> bool {
-        self.streak.record_failure(failure.task, failure.outcome);
+    fn on_success(&mut self) -> Option<Event> {
+        self.reset("a task succeeded")
+    }
+
+    fn on_long_probe(&mut self) -> Option<Event> {
+        self.reset("a task has run much longer than those that failed")
+    }
+
+    fn reset(&mut self, reason: &str) -> Option<Event> {
+        self.streak.record_success();
+        self.checks = Checks::default();
+        self.awaits_survey = false;
+        self.close(reason)
+    }
+
+    /// Records a failure, after which the breaker may await a survey.
+    fn on_failure(&mut self, failure: &Failure, has_fresh_survey: bool) {
+        self.streak
+            .record_failure(failure.task, failure.outcome, failure.elapsed);
         let is_over_threshold = self.streak.is_suspicious(failure.still_running);
         match self.state {
-            State::Probing if failure.is_probe => self.state = State::ProbeFailed,
+            State::Probing { slot } if failure.slot == Some(slot) => {
+                self.state = State::ProbeFailed;
+            }
             State::Closed if is_over_threshold && self.mode != BreakerMode::Off => {
-                match self.checks.next {
-                    None => self.state = State::Tripped,
-                    Some(at) if at <= now => {}
-                    Some(_) => return false,
+                if !self.checks.is_any_done {
+                    self.state = State::Tripped;
+                } else if has_fresh_survey {
+                    return;
                 }
             }
-            _ => return false,
+            _ => return,
         }
-        !std::mem::replace(&mut self.is_checking_peers, true)
+        self.awaits_survey = true;
     }
 
     /// A hint at `--circuit-breaker`, once, after a long run of failures that was not stopped.
-    pub fn take_hint(&mut self) -> Option<Event> {
+    fn take_hint(&mut self) -> Option<Event> {
         let applies =
             self.mode == BreakerMode::Peers && self.state == State::Closed && self.streak.is_long();
         if !applies || self.has_hinted {
@@ -195,44 +237,39 @@ impl Breaker {
         )))
     }
 
-    /// Opens or closes the breaker according to the peers' replies.
-    pub fn on_peers(&mut self, health: PeerHealth, now: Instant) -> Option<Event> {
-        self.is_checking_peers = false;
-        if self.state == State::Closed && self.checks.next.is_none() {
-            // A task succeeded while the check was in progress.
+    /// Opens or closes the breaker, if it has been waiting for this survey.
+    fn on_survey(&mut self, fleet: Fleet, now: Instant) -> Option<Event> {
+        if !std::mem::take(&mut self.awaits_survey) {
             return None;
         }
-        let interval = MIN_CHECK_INTERVAL.max(CHECK_INTERVAL_PER_PEER * health.replies);
-        self.checks.next = Some(now + interval);
-        if health.is_conclusive {
-            self.checks.inconclusive_in_a_row = 0;
-        } else {
-            self.checks.inconclusive_in_a_row += 1;
-        }
-        let may_still_have_peer = self.is_open()
-            && self.checks.outage_since.is_none()
-            && (1..=MAX_INCONCLUSIVE_CHECKS).contains(&self.checks.inconclusive_in_a_row);
-        if health.any_healthy || may_still_have_peer {
+        self.checks.is_any_done = true;
+        self.checks.is_stranded = false;
+        if fleet == Fleet::HasHealthyPeer {
             return self.open(now, MAX_BACKOFF, " here, but not on another worker");
         }
-        match self.mode {
+        let reason = match self.mode {
             BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
                 let since = *self.checks.outage_since.get_or_insert(now);
                 let remaining = (since + limit).saturating_duration_since(now);
                 let limit = format_duration(limit);
-                if remaining.is_zero() {
-                    return self.close(&format!(
-                        "tasks still fail after {limit} (--circuit-breaker)"
-                    ));
+                if !remaining.is_zero() {
+                    let text = format!(", which may be an outage (--circuit-breaker {limit})");
+                    return self.open(now, remaining, &text);
                 }
-                self.open(
-                    now,
-                    remaining,
-                    &format!(", which may be an outage (--circuit-breaker {limit})"),
-                )
+                format!("tasks still fail after {limit} (--circuit-breaker)")
             }
-            _ => self.close("no other worker is healthy"),
+            _ => "no other worker is healthy".to_owned(),
+        };
+        if fleet == Fleet::SuccessfulPeersLeft {
+            self.checks.is_stranded = true;
+            return self.open_left_behind(now);
         }
+        self.close(&reason)
+    }
+
+    fn open_left_behind(&mut self, now: Instant) -> Option<Event> {
+        let text = " here, and the workers on which tasks succeeded have left";
+        self.open(now, MAX_BACKOFF, text)
     }
 
     fn open(&mut self, now: Instant, max_wait: Duration, circumstances: &str) -> Option<Event> {
@@ -241,8 +278,8 @@ impl Breaker {
         self.state = State::BackingOff { until };
         (!was_open).then(|| Event::CircuitOpened {
             reason: format!(
-                "{} tasks failed in a row{circumstances}",
-                self.failed_tasks()
+                "{} failed in a row{circumstances}",
+                counted(self.failed_tasks() as u64, "task")
             ),
             error: self.streak.last_error().to_owned(),
         })

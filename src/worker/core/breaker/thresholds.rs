@@ -5,9 +5,10 @@ use crate::task::{Task, headers};
 use crate::worker::core::exit_status::Outcome;
 use crate::worker::core::messages;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// This many failed first attempts in a row are suspicious, if tasks normally succeed.
-pub(super) const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
+pub const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
 
 /// The threshold for different tasks when retries are included. It is higher because the retries
 /// of bad tasks gather at the end of a job.
@@ -35,6 +36,7 @@ pub(super) struct Streak {
     /// Hashes of the different tasks, up to the threshold.
     tasks: BTreeSet<u64>,
     last_error: String,
+    longest_failure: Duration,
     /// The average length of earlier streaks, times [`AVERAGE_SCALE`].
     usual_length: usize,
 }
@@ -50,6 +52,10 @@ impl Streak {
         &self.last_error
     }
 
+    pub fn longest_failure(&self) -> Duration {
+        self.longest_failure
+    }
+
     pub fn record_success(&mut self) {
         // The cap keeps one outage from looking like a high share of bad tasks.
         let length = self.len().min(FIRST_ATTEMPTS_TO_TRIP + self.allowance());
@@ -57,9 +63,11 @@ impl Streak {
             (self.usual_length * (AVERAGE_SPAN - 1) + length * AVERAGE_SCALE) / AVERAGE_SPAN;
         self.first_attempts = 0;
         self.tasks.clear();
+        self.longest_failure = Duration::ZERO;
     }
 
-    pub fn record_failure(&mut self, task: &Task, outcome: &Outcome) {
+    pub fn record_failure(&mut self, task: &Task, outcome: &Outcome, elapsed: Duration) {
+        self.longest_failure = self.longest_failure.max(elapsed);
         if headers::attempt(task) == 1 {
             self.first_attempts += 1;
         }
@@ -112,7 +120,11 @@ mod tests {
             let mut false_alarms = 0;
             for number in 0..10_000 {
                 if messages::hash(number) % 100 < percent_bad {
-                    streak.record_failure(&task("bad"), &ExitStatus::Exit(1).into());
+                    streak.record_failure(
+                        &task("bad"),
+                        &ExitStatus::Exit(1).into(),
+                        Duration::ZERO,
+                    );
                 } else {
                     false_alarms += u32::from(streak.is_suspicious(0));
                     streak.record_success();

@@ -14,12 +14,24 @@ fn with_breaker(breaker: BreakerMode) -> Settings {
     }
 }
 
-fn peers(any_healthy: bool) -> Input {
-    Input::Peers(PeerHealth {
-        any_healthy,
+/// The status of a peer that takes tasks and has finished none.
+pub(super) fn peer() -> WorkerStatus {
+    WorkerStatus {
+        id: "peer".to_owned(),
+        state: WorkerState::Active,
+        ..WorkerStatus::default()
+    }
+}
+
+pub(super) fn survey(peers: impl IntoIterator<Item = WorkerStatus>) -> Input {
+    Input::Peers(PeerSurvey {
+        peers: peers.into_iter().collect(),
         is_conclusive: true,
-        replies: 2,
     })
+}
+
+fn peers(any_healthy: bool) -> Input {
+    survey(any_healthy.then(peer))
 }
 
 impl Script {
@@ -62,7 +74,7 @@ impl Script {
 fn tripped(settings: Settings) -> Script {
     let mut script = Script::new(settings);
     let checks = ["a", "b", "c", "d", "e"].map(|body| script.fails(&task(body)));
-    assert_eq!(checks, [false, false, false, false, true]);
+    assert_eq!(checks.iter().filter(|has_checked| **has_checked).count(), 1);
     script
 }
 
@@ -131,7 +143,6 @@ fn a_lone_worker_continues_and_notices_a_peer_that_joins() {
 #[test]
 fn the_circuit_closes_when_the_peers_fail_too() {
     let mut script = opened(with_breaker(BreakerMode::Peers), true);
-    assert!(!is_healthy(&script.worker.status(script.now.instant)));
     script.probes(&task("probe"));
     script.probe_fails();
     assert_eq!(script.on(peers(false)), ["circuit closed", "consume"]);
@@ -144,7 +155,7 @@ fn the_circuit_stays_open_through_a_few_unanswered_checks() {
         script.probes(&task("probe"));
         script.probe_fails();
         script
-            .on(Input::Peers(PeerHealth::default()))
+            .on(Input::Peers(PeerSurvey::default()))
             .contains(&"circuit closed".to_owned())
     });
     assert_eq!(closes, [false, false, false, true]);
@@ -207,18 +218,95 @@ fn a_cancelled_probe_is_replaced_at_once() {
 }
 
 #[test]
-fn simulating_and_draining_workers_are_not_healthy_peers() {
-    let active = WorkerStatus {
-        state: WorkerState::Active,
-        ..WorkerStatus::default()
+fn peers_that_simulate_drain_back_off_or_keep_failing_are_not_healthy() {
+    let changes: [fn(&mut WorkerStatus); 4] = [
+        |peer| peer.simulated = true,
+        |peer| peer.state = WorkerState::Draining,
+        |peer| peer.state = WorkerState::BackingOff,
+        |peer| peer.failures_in_a_row = 5,
+    ];
+    for change in changes {
+        let mut script = tripped(with_breaker(BreakerMode::Peers));
+        let mut peer = peer();
+        change(&mut peer);
+        assert_eq!(script.on(survey([peer])), [""; 0]);
+    }
+}
+
+#[test]
+fn a_long_probe_reopens_the_other_slots_and_its_failure_stays_free() {
+    let settings = Settings {
+        breaker: BreakerMode::Outage(MINUTE),
+        ..slots(4)
     };
-    assert!(is_healthy(&active));
-    assert!(!is_healthy(&WorkerStatus {
-        simulated: true,
-        ..active.clone()
-    }));
-    assert!(!is_healthy(&WorkerStatus {
-        state: WorkerState::Draining,
-        ..active
-    }));
+    let mut script = opened(settings, false);
+    script.probes(&task("long"));
+    let (waited, actions) = script.wait_for_timer();
+    assert_eq!(waited, Duration::from_secs(5));
+    assert_eq!(actions, ["circuit closed", "consume"]);
+    assert_eq!(script.worker.prefetch(), prefetch(4));
+    assert_eq!(script.probe_fails().to, Destination::Work);
+}
+
+#[test]
+fn a_probe_must_outlive_slow_failures_by_far() {
+    let mut script = opened(with_breaker(BreakerMode::Peers), true);
+    script.probes(&task("slow"));
+    script.advance_clock(4.0);
+    script.probe_fails();
+    script.on(peers(true));
+    script.probes(&task("long"));
+    assert_eq!(script.wait_for_timer().0, Duration::from_secs(12));
+}
+
+#[test]
+fn a_pause_does_not_count_as_a_part_of_an_outage() {
+    let mut script = opened(with_breaker(BreakerMode::Outage(MINUTE)), false);
+    script.on(Input::Hold(HoldCause::Paused, "p".to_owned()));
+    script.wait(3600.0);
+    script.on(Input::EndHold(HoldCause::Paused));
+    script.on(Input::Consuming);
+    script.deliver(&task("probe"));
+    script.on(Input::ConsumerStopped);
+    script.probe_fails();
+    script.on(peers(false));
+    assert_eq!(script.worker.state(), WorkerState::BackingOff);
+}
+
+#[test]
+fn a_probe_repeats_a_task_without_retries_only_if_the_user_gave_a_duration() {
+    for (on_failure, retries) in [
+        (OnFailure::Retry, 0),
+        (OnFailure::DeadLetter, 3),
+        (OnFailure::Drop, 3),
+    ] {
+        for breaker in [BreakerMode::Peers, BreakerMode::Outage(MINUTE)] {
+            let mut settings = with_breaker(breaker);
+            settings.policy.on_failure = on_failure;
+            settings.policy.retries = retries;
+            let mut script = opened(settings, true);
+            script.probes(&task("probe"));
+            let actions = script.finish(0, 1);
+            let is_repeated = actions.iter().any(|action| action.ends_with("to work"));
+            assert_eq!(is_repeated, breaker != BreakerMode::Peers, "{actions:?}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_that_never_succeeded_is_not_trusted_because_its_peer_has_left() {
+    for exit_when_empty in [false, true] {
+        let mut script = tripped(with_breaker(BreakerMode::Peers));
+        script.on(survey([WorkerStatus { done: 1, ..peer() }]));
+        script.on(Input::ConsumerStopped);
+        script.probes(&task("probe"));
+        script.probe_fails();
+        script.worker.settings.exit.exit_when_empty = exit_when_empty;
+        let actions = script.on(peers(false));
+        if exit_when_empty {
+            assert!(actions[0].starts_with("end failed: no task has succeeded"));
+        } else {
+            assert_eq!(script.worker.state(), WorkerState::BackingOff);
+        }
+    }
 }

@@ -118,8 +118,9 @@ impl WorkerActor {
         if self.plan.is_persistent {
             took /= 100;
         }
-        if self.plan.fleet.broken.contains(&world.now) {
-            took = Duration::from_millis(1);
+        let fleet = &self.plan.fleet;
+        if fleet.broken.contains(&world.now) && key.unwrap_or(0) % fleet.fails_every == 0 {
+            took = fleet.fails_after;
             outcome = Some(ExitStatus::Exit(1).into());
         }
         if self.is_signalled {

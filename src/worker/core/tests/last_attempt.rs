@@ -1,0 +1,175 @@
+//! Where the last attempt of a task runs.
+
+use super::super::testing::{task, task_with_reply_to};
+use super::breaker::{peer, survey};
+use super::*;
+use crate::control::{WorkerState, WorkerStatus};
+use crate::queues::ResultsName;
+use crate::task::headers;
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+fn worker(breaker: BreakerMode) -> Script {
+    Script::new(Settings {
+        breaker,
+        ..settings()
+    })
+}
+
+fn successful_worker(breaker: BreakerMode) -> Script {
+    let mut script = worker(breaker);
+    script.deliver(&task("good"));
+    script.finish(0, 0);
+    script
+}
+
+/// The last attempt of a task that has failed on the worker with this ID.
+fn failed_on(worker_id: &str, task: &Task) -> Task {
+    headers::with_failure_on(messages::with_failed_attempt(task), worker_id)
+}
+
+fn successful_peer(done: u64) -> WorkerStatus {
+    WorkerStatus { done, ..peer() }
+}
+
+impl Script {
+    /// Delivers a task, and returns the copy that defers it; `None` if the task has started.
+    fn defers(&mut self, task: &Task, peer: WorkerStatus) -> Option<Outgoing> {
+        let delivery = self.delivery(task, false);
+        self.worker.handle(self.now, delivery);
+        while let Some(action) = self.worker.poll() {
+            match action {
+                Action::CheckPeers => self.worker.handle(self.now, survey([peer.clone()])),
+                Action::Publish(copy) => {
+                    self.confirmed(copy.number);
+                    return Some(*copy);
+                }
+                _ => {}
+            }
+        }
+        assert_eq!(self.worker.running(), 1);
+        None
+    }
+
+    /// Offers a task once a second, and returns when it starts; `None` if not within an hour.
+    fn starts_after(&mut self, task: &Task, peer: fn(u64) -> WorkerStatus) -> Option<u64> {
+        let mut task = failed_on("self", task);
+        (0..HOUR.as_secs()).find(|second| match self.defers(&task, peer(*second)) {
+            Some(copy) => {
+                task = copy.payload;
+                self.advance_clock(1.0);
+                false
+            }
+            None => true,
+        })
+    }
+}
+
+#[test]
+fn deferrals_use_no_retry_share_one_survey_and_slow_down() {
+    let mut script = worker(BreakerMode::Peers);
+    let mut task = failed_on("self", &task("x"));
+    for number in 0..12 {
+        // A second survey would end the deferrals.
+        let peer = WorkerStatus {
+            simulated: number > 0,
+            ..peer()
+        };
+        let copy = script.defers(&task, peer).unwrap();
+        assert_eq!(copy.to == Destination::Work, number < 10);
+        assert_eq!(headers::attempt(&copy.payload), 2);
+        task = copy.payload;
+    }
+}
+
+#[test]
+fn a_last_attempt_runs_here_unless_a_peer_is_more_promising() {
+    let task = failed_on("self", &task("x"));
+    let draining = WorkerStatus {
+        state: WorkerState::Draining,
+        ..peer()
+    };
+    let everywhere = headers::with_failure_on(task.clone(), "peer");
+    for (task, peer) in [(&task, draining), (&everywhere, successful_peer(1))] {
+        let mut script = successful_worker(BreakerMode::Peers);
+        assert!(script.defers(task, peer).is_none());
+    }
+    assert_eq!(worker(BreakerMode::Off).deliver(&task), ["start x in 0"]);
+}
+
+#[test]
+fn a_worker_that_has_only_succeeded_asks_nobody() {
+    let mut script = successful_worker(BreakerMode::Peers);
+    let task = failed_on("peer", &task("x"));
+    assert_eq!(script.deliver(&task), ["start x in 0"]);
+}
+
+#[test]
+fn a_restarted_worker_defers_to_one_that_has_succeeded() {
+    let mut script = worker(BreakerMode::Peers);
+    let task = failed_on("predecessor", &task("x"));
+    assert!(script.defers(&task, successful_peer(1)).is_some());
+}
+
+#[test]
+fn a_peer_that_completes_nothing_is_waited_for_only_so_long() {
+    let outage = BreakerMode::Outage(Duration::from_secs(600));
+    let plain = task("x");
+    let results = |name: ResultsName| {
+        let queue = name.queue(&settings().queue).unwrap();
+        plain.with(plain.properties.clone().with_reply_to(queue))
+    };
+    let awaited = results(ResultsName::unique());
+    let collected = results("nightly".parse().unwrap());
+    let direct = task_with_reply_to("x");
+    for (mut script, task, seconds) in [
+        (successful_worker(BreakerMode::Peers), &plain, Some(30)),
+        (successful_worker(outage), &plain, Some(600)),
+        (successful_worker(outage), &awaited, Some(30)),
+        (worker(BreakerMode::Peers), &plain, None),
+        (worker(BreakerMode::Peers), &collected, None),
+        (worker(BreakerMode::Peers), &awaited, Some(30)),
+        (worker(BreakerMode::Peers), &direct, Some(30)),
+    ] {
+        let busy = |_| WorkerStatus {
+            running: 1,
+            ..peer()
+        };
+        assert_eq!(script.starts_after(task, busy), seconds);
+    }
+}
+
+#[test]
+fn a_peer_on_standby_is_not_waited_for_for_ever() {
+    let mut script = worker(BreakerMode::Peers);
+    assert_eq!(script.starts_after(&task("x"), |_| peer()), Some(30));
+}
+
+#[test]
+fn a_peer_that_completes_tasks_is_waited_for() {
+    let mut script = successful_worker(BreakerMode::Peers);
+    let peer = |second| successful_peer(second / 20);
+    assert_eq!(script.starts_after(&task("x"), peer), None);
+}
+
+#[test]
+fn a_worker_that_is_left_behind_makes_no_last_attempt() {
+    let mut script = worker(BreakerMode::Peers);
+    let task = task("x");
+    script.deliver(&task);
+    assert!(script.finish(0, 1).contains(&"check peers".to_owned()));
+    script.confirmed(1);
+    script.on(survey([successful_peer(1)]));
+    script.advance_clock(1.0);
+    assert_eq!(script.deliver(&failed_on("self", &task)), ["check peers"]);
+    assert_eq!(script.on(survey([])), ["circuit opened", "cancel"]);
+}
+
+#[test]
+fn a_task_whose_copy_is_refused_runs_here() {
+    let mut script = worker(BreakerMode::Peers);
+    script.deliver(&failed_on("self", &task("x")));
+    assert_eq!(script.on(survey([peer()])), ["publish 1 x to work"]);
+    let actions = script.refused(1, frame_too_large());
+    assert_eq!(actions.last().unwrap(), "start x in 0");
+}
