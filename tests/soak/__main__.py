@@ -1,9 +1,10 @@
-"""Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py and
-pauses.py. scripts/soak says how to use it."""
+"""Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
+pauses.py and bad_hosts.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
 import json
+import math
 import random
 import shutil
 import signal
@@ -12,7 +13,9 @@ import threading
 import time
 import traceback
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 
+import bad_hosts
 import plan
 import trouble
 from broker import ROOT, Site
@@ -20,6 +23,8 @@ from job import Job
 
 # How many short jobs run at once.
 LANES = 3
+# How many jobs with a bad host follow for each started minute.
+BAD_HOST_JOBS = 4
 
 
 class Soak:
@@ -88,12 +93,20 @@ class Soak:
     def run_jobs(self, numbers, draw):
         """Runs one job after another until the soak ends."""
         while not self.ended.is_set():
-            job = Job(self, next(numbers), draw)
-            self.jobs.append(job)
-            self.figures.append(job.run())
-            self.jobs.remove(job)
+            self.run_job(Job(self, next(numbers), draw))
 
-    def run(self, make_trouble, draw, lanes):
+    def run_job(self, job):
+        self.jobs.append(job)
+        self.figures.append(job.run())
+        self.jobs.remove(job)
+
+    def run_bad_host_jobs(self, count):
+        draws = bad_hosts.draws(self.chance("bad hosts"), count)
+        jobs = [bad_hosts.BadHostJob(self, f"-host{number}", draw) for number, draw in enumerate(draws)]
+        with ThreadPoolExecutor(len(bad_hosts.HEALTH)) as pool:
+            list(pool.map(self.run_job, jobs))
+
+    def run(self, make_trouble, draw, lanes, bad_host_jobs=0):
         numbers = itertools.count(1)
         threads = [threading.Thread(target=self.run_jobs, args=(numbers, draw), daemon=True) for _ in range(lanes)]
         for thread in threads:
@@ -105,6 +118,7 @@ class Soak:
         self.say("no more trouble")
         for thread in threads:
             thread.join()
+        self.run_bad_host_jobs(bad_host_jobs)
         total = Counter()
         for figures in self.figures:
             total.update(figures)
@@ -132,7 +146,8 @@ try:
     if arguments.cluster:
         soak.run(trouble.acts, plan.cluster_job, lanes=1)
     else:
-        soak.run(trouble.at_random(arguments.minutes), plan.short_job, LANES)
+        bad_host_jobs = BAD_HOST_JOBS * math.ceil(arguments.minutes)
+        soak.run(trouble.at_random(arguments.minutes), plan.short_job, LANES, bad_host_jobs)
 finally:
     soak.ended.set()
     for job in list(soak.jobs):

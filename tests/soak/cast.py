@@ -165,6 +165,10 @@ class Worker(threading.Thread):
         process.told = "to work"
         return process
 
+    def has_connected(self):
+        log = self.job.folder / f"{self.name}.log"
+        return log.exists() and '"waiting"' in log.read_text()
+
     def disturb(self, what):
         """Signals the worker. Returns False if none is running normally."""
         process = self.process  # another thread may replace it
@@ -191,6 +195,7 @@ class Worker(threading.Thread):
         if "--until-done" in process.args:
             allowed = [*allowed, 75]
         was_starting = code == -signal.SIGTERM and "stop" in told and not output
+        was_left_behind = code == 75 and "no task has succeeded on this host" in output
         # Some tasks kill their worker.
-        if code not in (*allowed, -signal.SIGKILL) and not was_starting:
+        if code not in (*allowed, -signal.SIGKILL) and not was_starting and not was_left_behind:
             self.job.wrong(f"{self.name} was told: {told}, and ended with {code}: {output[-600:]}")

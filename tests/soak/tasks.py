@@ -8,6 +8,7 @@ from pathlib import Path
 KINDS = {
     "quick": (703, None),
     "nap": (139, None),
+    "long": (0, None),  # only in jobs with a bad host
     "big": (20, None),  # its command reads only the beginning
     "once": (70, None),  # fails, and succeeds when it is tried again
     "late_once": (3, None),
@@ -40,7 +41,9 @@ IFS=' ' read -r id _
 [ -n "$id" ] || exit 1 # its worker was killed before it could hand the task over
 id=${TASK_HEADER_NAME:-$id}
 case $HEALTH:$id in broken:* | half-broken:*[02468]-${id##*-}) exit 7 ;; esac
+case $HEALTH in slowly-broken) sleep 0.3; exit 7 ;; hanging) exec sleep 20 ;; esac
 case $id in
+*-long) sleep 0.6 ;;
 *-nap) sleep "0.0$(($$ % 9 + 1))" ;;
 *-once) if [ "$TASK_ATTEMPT" = 1 ]; then echo "not yet: $id" >&2; exit 1; fi ;;
 *-late_once) if [ "$TASK_ATTEMPT" = 1 ]; then exec sleep 20; fi ;;
