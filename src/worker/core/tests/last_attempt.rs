@@ -34,7 +34,7 @@ fn successful_peer(done: u64) -> WorkerStatus {
 
 impl Script {
     /// Delivers a task, and returns the copy that defers it; `None` if the task has started.
-    fn defers(&mut self, task: &Task, peer: WorkerStatus) -> Option<Outgoing> {
+    fn defers(&mut self, task: &Task, peer: &WorkerStatus) -> Option<Outgoing> {
         let delivery = self.delivery(task, false);
         self.worker.handle(self.now, delivery);
         while let Some(action) = self.worker.poll() {
@@ -54,7 +54,7 @@ impl Script {
     /// Offers a task once a second, and returns when it starts; `None` if not within an hour.
     fn starts_after(&mut self, task: &Task, peer: fn(u64) -> WorkerStatus) -> Option<u64> {
         let mut task = failed_on("self", task);
-        (0..HOUR.as_secs()).find(|second| match self.defers(&task, peer(*second)) {
+        (0..HOUR.as_secs()).find(|second| match self.defers(&task, &peer(*second)) {
             Some(copy) => {
                 task = copy.payload;
                 self.advance_clock(1.0);
@@ -75,7 +75,7 @@ fn deferrals_use_no_retry_share_one_survey_and_slow_down() {
             simulated: number > 0,
             ..peer()
         };
-        let copy = script.defers(&task, peer).unwrap();
+        let copy = script.defers(&task, &peer).unwrap();
         assert_eq!(copy.to == Destination::Work, number < 10);
         assert_eq!(headers::attempt(&copy.payload), 2);
         task = copy.payload;
@@ -92,7 +92,7 @@ fn a_last_attempt_runs_here_unless_a_peer_is_more_promising() {
     let everywhere = headers::with_failure_on(task.clone(), "peer");
     for (task, peer) in [(&task, draining), (&everywhere, successful_peer(1))] {
         let mut script = successful_worker(BreakerMode::Peers);
-        assert!(script.defers(task, peer).is_none());
+        assert!(script.defers(task, &peer).is_none());
     }
     assert_eq!(worker(BreakerMode::Off).deliver(&task), ["start x in 0"]);
 }
@@ -108,7 +108,7 @@ fn a_worker_that_has_only_succeeded_asks_nobody() {
 fn a_restarted_worker_defers_to_one_that_has_succeeded() {
     let mut script = worker(BreakerMode::Peers);
     let task = failed_on("predecessor", &task("x"));
-    assert!(script.defers(&task, successful_peer(1)).is_some());
+    assert!(script.defers(&task, &successful_peer(1)).is_some());
 }
 
 #[test]
