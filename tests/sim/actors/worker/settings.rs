@@ -12,7 +12,12 @@ use work_queue::queues::{Declare, QueueType, ReplyPolicy};
 use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
 use work_queue::worker::fleet;
 
-pub fn settings(plan: &WorkerPlan, worker_id: String, queue: &str, until_done: Option<u64>) -> Settings {
+pub fn settings(
+    plan: &WorkerPlan,
+    worker_id: String,
+    queue: &str,
+    until_done: Option<u64>,
+) -> Settings {
     let queue = work_queue(queue, None).name;
     let prefetch = NonZeroU16::new(plan.prefetch);
     Settings {
