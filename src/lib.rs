@@ -14,6 +14,7 @@
 //!   `worker::event_loop` carries them out; `worker::slots` run the commands; `worker::fleet`
 //!   receives pauses, cancellations and requests.
 //! - [`admin`]: the subcommands of `worker`, such as `status`, `wait`, `pause` and `dead`.
+//! - [`history`]: writes and reads the record of a job, which `--history` turns on.
 //! - [`control`]: the requests, replies and stored records between `admin` and the workers.
 //! - [`publisher`]: gets messages confirmed, for all three programs. `publisher::core` makes the
 //!   decisions, without I/O; `publisher::driver` carries them out.
@@ -30,6 +31,7 @@ pub mod amqp;
 pub mod base;
 pub mod cli;
 pub mod control;
+pub mod history;
 pub mod new_task;
 pub mod output;
 pub mod publisher;

@@ -5,6 +5,7 @@ mod cancel;
 mod config;
 mod dead;
 mod delete;
+mod history;
 pub mod management;
 mod not_obeying;
 mod observe;
@@ -21,6 +22,7 @@ pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
+pub use history::Filter;
 pub use steer::Steering;
 pub use watch::{check_may_watch, watch};
 
@@ -40,6 +42,8 @@ pub enum Action {
     ListDead(Selection),
     ReplayDead(Selection),
     DropDead(Selection, Consent),
+    SummarizeHistory,
+    ListHistory(Filter),
     Purge(Consent),
     Delete(Consent),
 }
@@ -56,6 +60,8 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::ListDead(selection) => dead::list(config, &selection, report),
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),
         Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
+        Action::SummarizeHistory => history::summarize(config, report),
+        Action::ListHistory(filter) => history::list(config, &filter, report),
         Action::Purge(consent) => purge::run(config, consent, report),
         Action::Delete(consent) => delete::run(config, consent, report),
     };

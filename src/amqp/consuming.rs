@@ -121,6 +121,19 @@ impl Channel {
         self.start_consumer(connection, stream, options, arguments)
     }
 
+    /// Like [`Self::consume_stream`], from the message with this offset, or else the nearest one.
+    pub fn consume_stream_at(
+        &self,
+        connection: &Connection,
+        stream: &str,
+        offset: u64,
+    ) -> Result<Consuming<'_>, Fault> {
+        let options = ConsumeOptions::new(STREAM_PREFETCH);
+        let offset = i64::try_from(offset).unwrap_or(i64::MAX);
+        let arguments = QueueArguments::default().with_number("x-stream-offset", offset);
+        self.start_consumer(connection, stream, options, arguments)
+    }
+
     /// Behaves as a consumer that was cancelled: it receives nothing, but notices a lost connection.
     pub fn without_consumer(&self, connection: &Connection) -> Consuming<'_> {
         Consuming {

@@ -86,6 +86,13 @@ pub struct Common {
     #[arg(long, conflicts_with_all = ["queue_type", "max_priority"], help_heading = "Queue")]
     no_declare: bool,
 
+    /// Record what is sent and run, for `worker history`
+    ///
+    /// Give it to all senders and workers of the queue. The records go to the stream QUEUE.history,
+    /// which keeps the latest 64 MB, and contain the start of each body.
+    #[arg(long, help_heading = "Queue")]
+    history: bool,
+
     /// Print events as text or as JSON objects, one per line
     #[arg(
         long,
@@ -138,6 +145,13 @@ impl Common {
                 Declare::Yes
             },
         }
+    }
+
+    /// Whether to record a history. Other values of the variable are no error, because a script may
+    /// use that name for a purpose of its own.
+    pub fn records_history(&self) -> bool {
+        let value = std::env::var("TASK_HISTORY").unwrap_or_default();
+        self.history || ["1", "true", "yes"].contains(&value.as_str())
     }
 
     /// The credential files that are read, each with the name of its option.

@@ -167,6 +167,7 @@ impl Reply {
         for task in &mut status.tasks {
             truncate(&mut task.id);
             truncate(&mut task.body);
+            task.log.iter_mut().for_each(truncate);
             task.age_ms = task.age_ms.min(MAX_NUMBER);
         }
         self.terminated.truncate(MAX_LISTED_TASKS);
@@ -248,6 +249,7 @@ mod tests {
         let running = RunningTask {
             id: text.clone(),
             body: text.clone(),
+            log: Some(text.clone()),
             ..RunningTask::default()
         };
         reply.status.tasks = vec![running; 1000];

@@ -34,6 +34,8 @@ pub struct WorkerStatus {
     /// Tasks done in the last `recent_ms` milliseconds, for the throughput.
     pub recent_done: u64,
     pub recent_ms: u64,
+    /// How many attempts the worker has recorded; `None` without `--history`.
+    pub history_records: Option<u64>,
     /// Different tasks that have failed since the last success.
     pub failures_in_a_row: u64,
     /// Tasks that were delivered and have not started.
@@ -85,4 +87,8 @@ pub struct RunningTask {
     pub age_ms: u64,
     /// The task was cancelled, and its command is being terminated.
     pub cancelled: bool,
+    /// Counted from 0.
+    pub slot: usize,
+    /// The file under `--log-dir`.
+    pub log: Option<String>,
 }

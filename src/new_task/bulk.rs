@@ -119,6 +119,7 @@ fn open<'a>(
     let parts = Components {
         pending: Pending::list(chunks, size, &config.task),
         recorder: Recorder::new(unsent, sent_log),
+        history: None,
         printer,
         reporter,
     };

@@ -61,6 +61,7 @@ pub struct SendConfig {
     pub confirm_timeout: Duration,
     pub max_backlog: Option<NonZeroU32>,
     pub backlog_timeout: Duration,
+    pub records_history: bool,
 }
 
 /// How results are requested and awaited.

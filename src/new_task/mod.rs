@@ -3,7 +3,7 @@
 //! - `args` parses the command line and converts it to the plain structs of `config`.
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code.
 //! - `send` connects the components to the event loop of [`crate::publisher`].
-//! - The components: `input` yields tasks, `recorder` counts and stores their outcomes, `results`
+//! - The components: `input` yields tasks, `recorder` and `history` store their outcomes, `results`
 //!   prints what workers return, and `reporter` renders messages.
 
 mod args;
@@ -14,6 +14,7 @@ mod config;
 mod counts;
 mod halt;
 mod hints;
+mod history;
 mod input;
 mod joblog;
 mod metrics_file;

@@ -287,6 +287,10 @@ impl<'a> Reporter<'a> {
         self.report.flush();
     }
 
+    pub fn host(&self) -> &str {
+        self.report.host()
+    }
+
     pub fn warn(&self, text: &str) {
         self.bar.suspend(|| self.report.warn(text));
     }

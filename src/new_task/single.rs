@@ -26,6 +26,7 @@ pub fn run(
     let mut parts = Components {
         pending: Pending::single(body, &config.task),
         recorder: Recorder::default(),
+        history: None,
         printer: Printer::open(&config.printer, report)?,
         reporter: Reporter::new(&config.reporter, report),
     };

@@ -44,6 +44,8 @@ pub enum Auxiliary<'a> {
     StreamExchange,
     /// The lock for replacing [`Self::StreamExchange`].
     StreamLock,
+    /// Stores the records of `--history`.
+    History,
     /// The fanout exchange that carries requests to all workers.
     ///
     /// The exchange must not be auto-delete. If RabbitMQ 4.3.6 deletes an exchange while a queue is
@@ -107,12 +109,13 @@ pub enum Permission {
 impl Auxiliary<'_> {
     /// The objects that every work queue has at most once, in the order of deletion. The indexes
     /// come last, so that an interrupted deletion can be repeated.
-    pub const SINGLETONS: [Self; 11] = [
+    pub const SINGLETONS: [Self; 12] = [
         Self::StreamExchange,
         Self::ControlExchange,
         Self::DeadLetters,
         Self::Stream,
         Self::StreamLock,
+        Self::History,
         Self::Roster,
         Self::Paused,
         Self::Unlisted,
@@ -132,6 +135,7 @@ impl Auxiliary<'_> {
             Self::ResultsLock => format!("{parent}.lock"),
             Self::Stream | Self::StreamExchange => format!("{parent}.cancelled"),
             Self::StreamLock => format!("{parent}.cancelled.sync"),
+            Self::History => format!("{parent}.history"),
             Self::ControlExchange => format!("{parent}.control"),
             Self::Requests(number) => format!("{parent}.control.{number:016x}"),
             Self::Roster => format!("{parent}.control.workers"),
@@ -155,7 +159,7 @@ impl Auxiliary<'_> {
         match self {
             Self::Delay(_) => ObjectType::Queue(QueueType::Quorum),
             Self::DeadLetters | Self::Results(_) | Self::ResultsState => ObjectType::LikeWorkQueue,
-            Self::Stream => ObjectType::Stream,
+            Self::Stream | Self::History => ObjectType::Stream,
             Self::StreamExchange | Self::ControlExchange | Self::SyncExchange => {
                 ObjectType::Exchange
             }
@@ -190,6 +194,11 @@ impl Auxiliary<'_> {
                 .with_text("x-queue-type", "stream")
                 .with_text("x-max-age", "90D")
                 .with_number("x-stream-max-segment-size-bytes", 1_000_000),
+            // A stream drops only whole segments.
+            Self::History => none
+                .with_text("x-queue-type", "stream")
+                .with_number("x-max-length-bytes", 64_000_000)
+                .with_number("x-stream-max-segment-size-bytes", 2_000_000),
             // A frozen worker must not accumulate requests.
             Self::Requests(_) => classic
                 .with_number("x-max-length", 100)
@@ -221,6 +230,7 @@ impl Auxiliary<'_> {
             Self::Delay(_)
             | Self::DeadLetters
             | Self::Stream
+            | Self::History
             | Self::StreamExchange
             | Self::ControlExchange
             | Self::Rate
@@ -249,6 +259,7 @@ impl Auxiliary<'_> {
             | Self::DeadLetters
             | Self::Results(_)
             | Self::ResultsState
+            | Self::History
             | Self::Roster
             | Self::Paused
             | Self::Unlisted

@@ -29,6 +29,10 @@ pub const FAILED_AT: &str = "task-failed-at";
 pub const FAILURE_ID: &str = "task-failure-id";
 /// The start of the last attempt, in milliseconds since 1970. Only results have it.
 pub const STARTED_AT: &str = "task-started-at";
+/// The last attempt's file under `--log-dir`, on its host.
+pub const LOG: &str = "task-log";
+/// A generated ID that identifies a task in the history, if the user chose the task's own ID.
+pub const KEY: &str = "task-key";
 /// The work queue of a dead letter.
 pub const QUEUE: &str = "task-queue";
 
@@ -113,7 +117,7 @@ pub fn without_placement(mut task: Task) -> Task {
 }
 
 /// The headers that describe a dead letter's failure, in display order.
-pub const FAILURE_HEADERS: [&str; 6] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR];
+pub const FAILURE_HEADERS: [&str; 7] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR, LOG];
 
 /// The task to publish when a dead letter is replayed. The replay count keeps workers from mistaking
 /// it for a redelivery of the attempt that they have finished.

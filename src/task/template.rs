@@ -1,5 +1,6 @@
 //! Creates new tasks and their IDs.
 
+use super::headers;
 use super::message::Task;
 use super::user_header::{Header, ShortString};
 use crate::amqp::Properties;
@@ -18,6 +19,8 @@ pub struct TaskOptions {
     pub headers: Vec<Header>,
     /// The task ID; `None` generates one per task.
     pub id: Option<ShortString>,
+    /// Whether a task with a given ID also gets a generated one, for the history.
+    pub has_key: bool,
     /// The content type.
     pub content_type: Option<ShortString>,
 }
@@ -26,6 +29,7 @@ pub struct TaskOptions {
 #[derive(Clone, Debug)]
 pub struct Template {
     id: Option<ShortString>,
+    has_key: bool,
     /// The batch ID: the last 48 bits of every generated task ID.
     batch: u64,
     /// How many IDs have been generated.
@@ -52,6 +56,7 @@ impl Template {
         }
         Self {
             id: options.id.clone(),
+            has_key: options.has_key && options.id.is_some(),
             // The low 48 bits of a UUID v7 are random.
             batch: Uuid::now_v7().as_u64_pair().1 & 0xffff_ffff_ffff,
             count: Cell::new(0),
@@ -85,7 +90,10 @@ impl Template {
             Some(id) => id.0.clone(),
             None => self.new_id(),
         };
-        let properties = self.properties.clone().with_id(id);
+        let mut properties = self.properties.clone().with_id(id);
+        if self.has_key {
+            properties = properties.with_header(headers::KEY, self.new_id());
+        }
         let properties = properties.with_timestamp(seconds_since_1970());
         Task {
             body: body.into(),

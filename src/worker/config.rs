@@ -19,4 +19,5 @@ pub struct Config {
     pub fail: bool,
     pub metrics: Option<ListenAddress>,
     pub host: HostLimits,
+    pub records_history: bool,
 }

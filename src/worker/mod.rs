@@ -10,7 +10,7 @@
 //! - [`fleet`] answers control requests, and reads cancellations and pauses.
 //! - `host`, `peers` and `rate_limit` help decide whether a task may start.
 //! - `watcher` finds out when the whole job is finished.
-//! - `reporter` and `monitoring` render events and `counters`.
+//! - `reporter` and `monitoring` render events and `counters`; `recorder` writes the history.
 //!
 //! Components reach the event loop only through its `inbox`.
 
@@ -29,6 +29,7 @@ mod peers;
 mod publishing;
 mod rate_limit;
 mod reconnect;
+mod recorder;
 mod reporter;
 mod run_output;
 mod simulator;

@@ -7,7 +7,7 @@ use super::event_loop::EventLoop;
 use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
-use super::slots::{Slots, TaskCommand};
+use super::slots::{LogDir, Slots, TaskCommand};
 use crate::amqp::connector::RetryFor;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, spawn};
 use crate::output::Report;
@@ -30,19 +30,23 @@ pub fn run(
     let name = format!("worker {}", report.worker_id());
     let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
     let connector = args.common.connector(name, retry_for, interrupt, None)?;
-    let queue = args.common.work_queue();
     let config = args
         .work
-        .config(queue, connector, command.as_ref(), report.host())?;
+        .config(&args.common, connector, command.as_ref(), report.host())?;
     warn_about_ack_mode(config.core.ack, report);
 
-    let executor = start_executor(&config, command, report, outbox.clone())?;
+    let logs = args.command.log_dir.as_deref();
+    let logs = logs
+        .map(|path| LogDir::open(path, outbox.clone()))
+        .transpose()?;
+    let executor = start_executor(&config, command, logs, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, outbox, &inbox)?.run()?)
 }
 
 fn start_executor(
     config: &Config,
     command: Option<TaskCommand>,
+    logs: Option<LogDir>,
     report: &Report,
     outbox: Outbox,
 ) -> Result<Executor, Fault> {
@@ -58,6 +62,7 @@ fn start_executor(
         count,
         command,
         config.core.replies.clone(),
+        logs,
         other_files,
         report,
         outbox,

@@ -1,6 +1,7 @@
 //! The part of `worker`'s command line that selects an administrative command.
 
 mod flags;
+mod history;
 mod subcommands;
 
 pub use flags::AdminFlags;

@@ -1,5 +1,6 @@
 //! The subcommands of `worker`.
 
+use super::history::HistoryCommand;
 use crate::admin::{
     Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
     is_batch_id,
@@ -83,6 +84,20 @@ pub enum AdminCommand {
         selection: SelectionArgs,
     },
 
+    /// Summarize a job that ran with --history, or list its attempts
+    ///
+    /// Shows what was sent and what became of it, the times of tasks, and the work of each host. A
+    /// task is unaccounted for if it has no recorded outcome and is not in the queue. Reading
+    /// changes nothing.
+    #[command(
+        subcommand_value_name = "SUBCOMMAND",
+        subcommand_help_heading = "Subcommands"
+    )]
+    History {
+        #[command(subcommand)]
+        command: Option<HistoryCommand>,
+    },
+
     /// Discard the waiting tasks
     ///
     /// Running, prefetched and delayed tasks are not affected.
@@ -90,8 +105,8 @@ pub enum AdminCommand {
 
     /// Delete the queue and everything that belongs to it
     ///
-    /// That includes delayed tasks, dead letters, named results, cancellations and a pause. Refuses
-    /// while workers are connected.
+    /// That includes delayed tasks, dead letters, named results, the history, cancellations and a
+    /// pause. Refuses while workers are connected.
     Delete(ConsentArgs),
 }
 
@@ -199,6 +214,9 @@ impl AdminCommand {
                     Some(DeadCommand::Replay) => Action::ReplayDead(selection),
                     Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
                 }
+            }
+            Self::History { command } => {
+                command.map_or(Action::SummarizeHistory, HistoryCommand::into_action)
             }
             Self::Purge(args) => Action::Purge(consent(args.yes)),
             Self::Delete(args) => Action::Delete(consent(args.yes)),

@@ -62,6 +62,9 @@ impl Entry {
         if let Some(stderr) = header(headers::STDERR).filter(|text| !text.is_empty()) {
             details = format!("{details}\n    stderr: {stderr}");
         }
+        if let Some(log) = header(headers::LOG) {
+            details = format!("{details}\n    log: {log}");
+        }
         let heading = format!("{failed_at} {}", escape(task.id().as_bytes()));
         Self { heading, details }
     }

@@ -19,6 +19,8 @@ pub struct History {
     anonymous: usize,
     /// Finished tasks by worker ID, so that progress does not fall back when a worker exits.
     done: HashMap<String, u64>,
+    /// The done tasks according to `--history`.
+    recorded: Option<Count>,
 }
 
 impl History {
@@ -48,14 +50,19 @@ impl History {
         &self.unresponsive
     }
 
-    /// The tasks done by all workers that were ever seen.
+    pub fn set_recorded(&mut self, done: Option<Count>) {
+        self.recorded = done;
+    }
+
+    /// The done tasks of the job if it has a history, or else of all workers that were ever seen.
     pub fn done(&self) -> Count {
         let done = self.done.values().copied().fold(0, u64::saturating_add);
         let all_reply = self.anonymous == 0 && self.done.len() == self.replying.len();
-        if all_reply && !self.done.is_empty() {
-            Count::Exactly(done)
-        } else {
-            Count::AtLeast(done)
+        match self.recorded {
+            Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(done)),
+            Some(recorded) => recorded,
+            None if all_reply && !self.done.is_empty() => Count::Exactly(done),
+            None => Count::AtLeast(done),
         }
     }
 }

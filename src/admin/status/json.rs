@@ -67,6 +67,7 @@ fn task_fields(worker: &WorkerStatus, task: &RunningTask) -> Fields {
         "attempt": task.attempt,
         "age_ms": task.age_ms,
         "cancelled": task.cancelled,
+        "log": task.log,
         "host": worker.host,
         "pid": worker.pid,
     })

@@ -1,6 +1,6 @@
 //! `worker status`: progress, workers and running tasks, once or as a live view.
 
-mod columns;
+pub(super) mod columns;
 mod history;
 mod json;
 mod screen;
@@ -9,6 +9,7 @@ mod view;
 mod worker_table;
 
 use super::config::{Config, Refresh};
+use super::history::Follower;
 use super::observe::{Observer, Poller, repeat};
 use crate::base::Fault;
 use crate::output::Report;
@@ -16,6 +17,7 @@ use console::Term;
 use history::History;
 use screen::Layout;
 use std::time::Instant;
+pub(super) use task_table::task_label;
 use view::View;
 
 const CURSOR_HOME: &str = "\x1b[H";
@@ -27,10 +29,15 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     let mut poller = Poller::new(config);
     let mut observer = Observer::new(config);
     let mut history = History::default();
+    let mut follower = Follower::new(&config.queue.name);
     let mut is_first = true;
     let alert = report.highlight_style();
     repeat(config, refresh, || {
-        let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
+        let snapshot = poller.poll(report, |connection| {
+            let snapshot = observer.snapshot(connection, report)?;
+            history.set_recorded(follower.done(connection, &snapshot));
+            Ok(snapshot)
+        })?;
         history.update(&snapshot, Instant::now());
         let view = View {
             queue: &config.queue.name,
@@ -60,7 +67,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
 }
 
 /// The rows and columns of stdout that can be filled without scrolling or wrapping.
-fn terminal_size() -> Option<(usize, usize)> {
+pub(super) fn terminal_size() -> Option<(usize, usize)> {
     if std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
         return None;
     }

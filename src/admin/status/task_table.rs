@@ -49,7 +49,7 @@ pub fn task_table(view: &View, width: usize, max_rows: usize) -> Vec<String> {
 
 /// The body or, for a JSON object such as a CSV row, only its values. The keys are the same in every
 /// task, and would fill the column.
-fn task_label(body: &str) -> String {
+pub fn task_label(body: &str) -> String {
     let Ok(Value::Object(fields)) = serde_json::from_str(body) else {
         return body.to_owned();
     };

@@ -5,6 +5,7 @@ use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, Delivery};
 use crate::base::{Fault, Kind};
 use crate::queues::{Auxiliary, QueueName, inspect};
 use crossbeam_channel::{Receiver, never};
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 /// How long the broker may take to deliver a record that is known to exist.
@@ -67,6 +68,33 @@ pub fn pause_state(connection: &mut Connection, work: &QueueName) -> Result<Opti
     Ok(pause)
 }
 
+/// Passes the offset and body of each message of any stream to `on_message`, from `start` or the
+/// oldest one to the present end.
+pub fn read_from(
+    connection: &mut Connection,
+    name: &str,
+    start: Option<u64>,
+    mut on_message: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
+) -> Result<(), Fault> {
+    let channel = connection.channel()?;
+    let end = end_offset(connection, &channel, name)?;
+    if end.is_none() || end < start {
+        return Ok(());
+    }
+    let mut consumer = match start {
+        Some(start) => channel.consume_stream_at(connection, name, start)?,
+        None => channel.consume_stream(connection, name, "first")?,
+    };
+    loop {
+        let delivery =
+            receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?.ok_or_else(timed_out)?;
+        let position = offset(&delivery);
+        if on_message(position.unwrap_or(0), &delivery.body).is_break() || position >= end {
+            return Ok(());
+        }
+    }
+}
+
 /// The offset of the last message, or `None` if the stream is empty.
 fn end_offset(
     connection: &Connection,
@@ -98,6 +126,10 @@ fn receive<T>(
     timeout: Duration,
 ) -> Result<Option<Delivery>, Fault> {
     match consumer.wait(wake, timeout) {
+        // An acknowledgement would remove the message from an ordinary queue of that name.
+        ConsumerEvent::Delivery(delivery) if offset(&delivery).is_none() => {
+            Err(Fault::new(Kind::Queue, "the queue is not a stream"))
+        }
         ConsumerEvent::Delivery(delivery) => {
             consumer.channel().ack_all([delivery.token])?;
             Ok(Some(delivery))

@@ -68,6 +68,7 @@ impl NewTaskArgs {
             confirm_timeout: self.confirm_timeout,
             max_backlog: self.max_backlog,
             backlog_timeout: self.backlog_timeout,
+            records_history: self.common.records_history(),
         };
         Config {
             mode,
@@ -138,6 +139,7 @@ impl NewTaskArgs {
             ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),
             headers,
             id: self.id.clone(),
+            has_key: send.records_history,
             content_type: self.content_type.clone(),
         }
     }

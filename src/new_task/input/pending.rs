@@ -155,6 +155,11 @@ impl Pending {
         self.generates_ids.then(|| self.template.batch())
     }
 
+    /// The batch ID in the history, which a task has even if the user chose its ID.
+    pub fn recorded_batch(&self) -> String {
+        self.template.batch()
+    }
+
     /// The bytes read and the input's size, if that is known.
     pub fn position(&self) -> Option<(u64, u64)> {
         self.size.map(|size| (self.received.bytes, size))

@@ -8,6 +8,7 @@ mod sender;
 pub use sender::Components;
 
 use super::config::{ResultMode, ResultsConfig, SendConfig};
+use super::history::BatchHistory;
 use super::input::PendingTask;
 use super::reporter::Reporter;
 use super::results::{ResultKey, journal};
@@ -27,8 +28,17 @@ pub fn run(
     connector: &Connector,
     parts: &mut Components<'_>,
 ) -> Result<(), Fault> {
+    if config.records_history {
+        let (batch, host) = (parts.pending.recorded_batch(), parts.reporter.host());
+        parts.history = Some(BatchHistory::start(batch, host, &config.queue, connector)?);
+    }
     let outcome = publish(config, results, connector, parts);
     parts.reporter.clear_bar();
+    if let Some(history) = parts.history.take() {
+        if let Err(fault) = history.close(parts.recorder.counts(), &parts.pending) {
+            parts.reporter.warn(&fault.to_string());
+        }
+    }
     outcome
 }
 

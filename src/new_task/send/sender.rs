@@ -8,6 +8,7 @@ use crate::amqp::{AckToken, Declared, Delivery};
 use crate::base::{Fault, counted};
 use crate::new_task::config::{ResultsConfig, SendConfig};
 use crate::new_task::halt::HaltMode;
+use crate::new_task::history::BatchHistory;
 use crate::new_task::input::{Chunk, Pending, PendingTask};
 use crate::new_task::recorder::Recorder;
 use crate::new_task::reporter::Reporter;
@@ -34,6 +35,8 @@ const ORDERED_AHEAD: usize = 10_000;
 pub struct Components<'r> {
     pub pending: Pending,
     pub recorder: Recorder,
+    /// Present during the run, with `--history`.
+    pub history: Option<BatchHistory>,
     pub printer: Printer,
     pub reporter: Reporter<'r>,
 }
@@ -267,6 +270,9 @@ impl MessageSource for Sender<'_, '_> {
         now: Instant,
     ) -> Result<Option<Instant>, Fault> {
         self.parts.recorder.flush()?;
+        if let Some(history) = &mut self.parts.history {
+            history.update(self.parts.recorder.counts(), &self.parts.pending);
+        }
         self.last_progress = core.progress();
         let mut redraw = None;
         if self.parts.reporter.has_bar() {

@@ -74,6 +74,13 @@ pub struct CommandArgs {
     #[arg(long, requires = "command")]
     pass_url: bool,
 
+    /// Also write each attempt's stdout and stderr to a file in DIR, as they are produced
+    ///
+    /// The file is ID.ATTEMPT.log. `worker status`, `history list` and `dead list` name it. COMMAND's stdout is
+    /// then a pipe, never the terminal. Nothing removes old files.
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "command")]
+    pub log_dir: Option<PathBuf>,
+
     /// Print the command that a task with this body would run, quoted for a shell, then exit
     #[arg(long, value_name = "BODY", requires = "command")]
     pub dry_run: Option<OsString>,

@@ -4,8 +4,8 @@ use super::failures::FailureArgs;
 use crate::amqp::Prefetch;
 use crate::amqp::connector::Connector;
 use crate::base::{Fault, Kind, duration};
-use crate::cli::positive;
-use crate::queues::{QueueName, ReplyPolicy, WorkQueue};
+use crate::cli::{Common, positive};
+use crate::queues::{QueueName, ReplyPolicy};
 use crate::worker::config::Config;
 use crate::worker::core::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
 use crate::worker::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
@@ -136,11 +136,12 @@ impl WorkArgs {
     /// The configuration of a worker on the machine named `host`.
     pub fn config(
         &self,
-        queue: WorkQueue,
+        common: &Common,
         connector: Connector,
         command: Option<&TaskCommand>,
         host: &str,
     ) -> Result<Config, Fault> {
+        let queue = common.work_queue();
         let core = Settings {
             queue: queue.name.clone(),
             dead_letters: self.dead_letters(&queue.name)?,
@@ -185,6 +186,7 @@ impl WorkArgs {
             may_lack_command: command.is_none() && self.dot.is_none(),
             fail: self.failures.fail,
             metrics: self.metrics.clone(),
+            records_history: common.records_history(),
             host: HostLimits {
                 max_load: self.max_load,
                 min_memory: self.min_memory,

@@ -77,11 +77,13 @@ pub struct Outcome {
     pub is_truncated: bool,
     /// The command's stdout was the worker's terminal, which was closed during the attempt.
     pub has_lost_terminal: bool,
+    /// The file under `--log-dir`.
+    pub log: Option<String>,
 }
 
 impl Outcome {
     /// The last line of stderr that is not empty, which usually names the error.
-    pub(super) fn last_stderr_line(&self) -> Option<&[u8]> {
+    pub fn last_stderr_line(&self) -> Option<&[u8]> {
         let mut lines = self.stderr.rsplit(|byte| *byte == b'\n');
         lines.find(|line| !line.is_empty())
     }
@@ -96,6 +98,7 @@ impl From<ExitStatus> for Outcome {
             result: Vec::new(),
             is_truncated: false,
             has_lost_terminal: false,
+            log: None,
         }
     }
 }

@@ -14,7 +14,7 @@ use super::{BreakerMode, Disposition, ExitStatus, Job, Settings};
 use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::headers::{
-    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, QUEUE, REDELIVERIES,
+    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, LOG, QUEUE, REDELIVERIES,
     STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on, without_placement,
 };
 use crate::task::{Task, without_body};
@@ -134,6 +134,11 @@ pub(super) fn dead_letter(
         (QUEUE, settings.queue.as_str().to_owned()),
         (STDERR, report.stderr()),
     ];
+    let log = report
+        .outcome
+        .as_ref()
+        .and_then(|outcome| outcome.log.clone());
+    let failure = failure.into_iter().chain(log.map(|path| (LOG, path)));
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 

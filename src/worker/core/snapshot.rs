@@ -115,6 +115,8 @@ fn running_task(held: &Held, now: Instant) -> RunningTask {
         attempt: headers::attempt(task),
         age_ms: milliseconds(now.saturating_duration_since(started)),
         cancelled: held.is_terminated,
+        slot: held.job.slot.unwrap_or_default(),
+        log: None,
     }
 }
 

@@ -28,6 +28,7 @@ use super::peers::Peers;
 use super::publishing::Publishing;
 use super::rate_limit::RateLimiter;
 use super::reconnect::Reconnector;
+use super::recorder::Recorder;
 use super::reporter::{self, Reporter};
 use super::watcher::Watcher;
 use crate::base::{ExitCode, Fault};
@@ -53,6 +54,7 @@ pub struct EventLoop<'a> {
     watcher: Watcher,
     reporter: Reporter<'a>,
     monitoring: Monitoring,
+    recorder: Option<Recorder>,
     statistics: Statistics,
     fleet: Fleet,
     fleet_threads: Threads,
@@ -97,6 +99,9 @@ impl<'a> EventLoop<'a> {
             pid: std::process::id(),
             obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
         };
+        let recorder = config
+            .records_history
+            .then(|| Recorder::start(config, outbox.clone()));
         Ok(Self {
             config,
             inbox,
@@ -115,6 +120,7 @@ impl<'a> EventLoop<'a> {
             watcher: Watcher::new(outbox.clone()),
             reporter: Reporter::new(reporter_settings, report),
             monitoring,
+            recorder: recorder.transpose()?,
             statistics: Statistics::new(),
             fleet: Fleet::new(fleet_settings, Instant::now()),
             fleet_threads: Threads::new(
@@ -158,7 +164,12 @@ impl<'a> EventLoop<'a> {
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));
                 self.set_concurrency(slots.unwrap_or(NonZeroU16::MIN));
             }
-            Incoming::LimitReached(fault) => self.steer(Notice::Failed(fault)),
+            Incoming::LimitReached(fault) => {
+                if let Some(recorder) = &self.recorder {
+                    recorder.writer().release_connection();
+                }
+                self.steer(Notice::Failed(fault));
+            }
             Incoming::Fleet(notice) => self.steer(notice),
             Incoming::CommandClosed(_) => {}
         }

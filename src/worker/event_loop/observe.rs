@@ -1,4 +1,4 @@
-//! Counts the core's events and passes them to the reporter, monitoring and `worker status`.
+//! Counts the core's events and passes them to the reporter, monitoring, the history and `worker status`.
 
 use super::EventLoop;
 use crate::base::{Fault, milliseconds};
@@ -86,6 +86,9 @@ impl EventLoop<'_> {
             Event::Resumed | Event::CircuitClosed { .. } => self.statistics.throughput.reset(),
             _ => {}
         }
+        if let Some(recorder) = &mut self.recorder {
+            recorder.event(&event);
+        }
         if let Some(notice) = Notice::of(&event) {
             self.fleet.handle(Instant::now(), notice);
         }
@@ -101,6 +104,9 @@ impl EventLoop<'_> {
     /// Prints a command's output, after the events that preceded its exit.
     pub(super) fn forward_output(&mut self, slot: usize, output: RunOutput) -> Outcome {
         self.report_pending_events();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.command_ended(slot, &output.outcome);
+        }
         self.reporter.command_output(slot, output)
     }
 
@@ -185,6 +191,13 @@ impl EventLoop<'_> {
         let recent = statistics.throughput.recent(counters.done, now);
         let mut delays = statistics.used_delays.clone();
         delays.extend(self.config.core.policy.retry_delays());
+        let mut status = self.core.status(now);
+        for task in &mut status.tasks {
+            task.log = self
+                .executor
+                .slots()
+                .and_then(|slots| slots.log_file(task.slot));
+        }
         WorkerStatus {
             pid: std::process::id(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -196,7 +209,8 @@ impl EventLoop<'_> {
             recent_ms: milliseconds(recent.period),
             delays_ms: delays.into_iter().map(milliseconds).collect(),
             dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
-            ..self.core.status(now)
+            history_records: self.recorder.as_ref().map(|it| it.writer().count()),
+            ..status
         }
     }
 }

@@ -14,10 +14,15 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(1);
 /// A longer wait for the end of the rate interval is explained to the user.
 const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
 
+/// How long the exit waits for the last records of the history, and how long after a forced stop.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
+const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
+
 impl EventLoop<'_> {
     pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.refresh();
         self.reporter.hide_progress();
+        self.close_history(exit.reason);
         let mut fault = exit.fault;
         let mut was_command_killed = false;
         for problem in self.close_persistent_commands() {
@@ -90,6 +95,16 @@ impl EventLoop<'_> {
         let hint = queue.dead_letter_hint(&self.config.core.dead_letters, "dead");
         let text = format!("queue `{queue}` is finished, {letters} (--fail); see `{hint}`");
         Some(Fault::new(Kind::Other, text))
+    }
+
+    fn close_history(&mut self, reason: StopReason) {
+        let timeout = match reason {
+            StopReason::Interrupted => HURRIED_HISTORY_TIMEOUT,
+            _ => HISTORY_TIMEOUT,
+        };
+        if let Some(Err(fault)) = self.recorder.take().map(|recorder| recorder.close(timeout)) {
+            self.reporter.warn(&fault.to_string());
+        }
     }
 
     /// Waits for persistent commands to exit, and returns their problems.

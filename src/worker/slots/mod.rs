@@ -21,6 +21,7 @@ mod template;
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use environment::is_task_variable;
+pub use output::LogDir;
 pub use process::watchdog::run_if_watchdog;
 pub use template::{ScriptMistake, Syntax, literal_placeholder_hints, script_mistake};
 
@@ -57,11 +58,12 @@ impl Slots {
         count: usize,
         command: TaskCommand,
         replies: ReplyPolicy,
+        logs: Option<LogDir>,
         other_files: u64,
         report: &Report,
         outbox: Outbox,
     ) -> Result<Self, Fault> {
-        let output = OutputPlan::new(command.protocol(), replies, report);
+        let output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);
         let watchdog = Watchdog::start().inspect_err(|error| {
             report.warn(&format!(
                 "cannot start the watchdog: {error}; commands will keep running if this worker is killed"
@@ -136,6 +138,11 @@ impl Slots {
             // The receiving thread lives as long as its sender.
             let _ = sender.send(request);
         }
+    }
+
+    /// The file under `--log-dir` of the attempt that runs in `slot`.
+    pub fn log_file(&self, slot: usize) -> Option<String> {
+        self.shared.output.logs()?.file_in(slot)
     }
 
     /// Puts tasks in the ready queue. Returns whether the queue holds any.

@@ -114,7 +114,7 @@ impl Slot {
 
     /// Creates the collector for a job's output.
     pub fn capture(&self, job: &Job) -> Capture<'_> {
-        Capture::new(&self.shared.output, job)
+        Capture::new(&self.shared.output, self.index, job)
     }
 
     /// Starts the command. Its stdout is a pipe unless it inherits one of the worker's streams.

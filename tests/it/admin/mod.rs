@@ -12,6 +12,9 @@ mod delay_index;
 /// `worker purge` and `worker delete`.
 mod delete;
 
+/// `--history` and `worker history`.
+mod history;
+
 /// `worker --status --management URL`: the counts that AMQP does not report.
 mod management;
 

@@ -54,8 +54,9 @@ fn no_stream_is_created_on_amazon_mq() {
     }
     let resumed = run(&url, &admin, "worker resume").expect(0);
     assert!(resumed.stdout.contains("not paused"), "{resumed}");
-    run(&url, &admin, "worker --exit-when-empty -- true")
+    run(&url, &admin, "worker --history --exit-when-empty -- true")
         .expect(0)
+        .says("Amazon MQ")
         .says("1 done");
 
     // A pause in an existing stream can still be ended.

@@ -268,7 +268,14 @@ impl Admin {
 
 impl Drop for Admin {
     fn drop(&mut self) {
-        for suffix in ["", ".dead", ".cancelled", ".index.delays", ".index.results"] {
+        for suffix in [
+            "",
+            ".dead",
+            ".cancelled",
+            ".history",
+            ".index.delays",
+            ".index.results",
+        ] {
             self.delete_queue(&format!("{}{suffix}", self.queue));
         }
         if let Ok(channel) = self.connection.borrow_mut().open_channel(None) {

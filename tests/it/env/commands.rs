@@ -15,6 +15,7 @@ pub fn command(name: &str) -> Command {
         "AMQP_URL",
         "AMQP_MANAGEMENT_URL",
         "TASK_QUEUE",
+        "TASK_HISTORY",
         "NO_COLOR",
         "SSL_CERT_FILE",
         "SSL_CERT_DIR",

@@ -24,6 +24,9 @@ mod forgotten_options;
 /// Persistent commands.
 mod lines;
 
+/// `--log-dir`.
+mod log_dir;
+
 /// Metrics and health probes over HTTP (`worker --metrics`).
 mod metrics;
 

@@ -1,5 +1,6 @@
 //! Collects the output of one task.
 
+use super::log::AttemptLog;
 use super::plan::OutputPlan;
 use crate::worker::core::{ExitStatus, Job};
 use crate::worker::run_output::{CommandOutput, OutputStream, RunOutput};
@@ -44,10 +45,11 @@ pub struct Capture<'a> {
     stderr: Relay,
     run: RunOutput,
     is_stderr_truncated: bool,
+    log: Option<AttemptLog<'a>>,
 }
 
 impl<'a> Capture<'a> {
-    pub fn new(plan: &'a OutputPlan, job: &Job) -> Self {
+    pub fn new(plan: &'a OutputPlan, slot: usize, job: &Job) -> Self {
         let wants_result = plan.wants_result(&job.task);
         Self {
             plan,
@@ -57,6 +59,7 @@ impl<'a> Capture<'a> {
             stderr: Relay::default(),
             run: ExitStatus::Exit(0).into(),
             is_stderr_truncated: false,
+            log: plan.logs().and_then(|logs| logs.begin(slot, &job.task)),
         }
     }
 
@@ -72,6 +75,7 @@ impl<'a> Capture<'a> {
     }
 
     pub fn stdout(&mut self, bytes: &[u8]) {
+        self.write_log(bytes);
         let RunOutput {
             outcome, output, ..
         } = &mut self.run;
@@ -95,6 +99,7 @@ impl<'a> Capture<'a> {
     }
 
     pub fn stderr(&mut self, bytes: &[u8]) {
+        self.write_log(bytes);
         let RunOutput {
             outcome, output, ..
         } = &mut self.run;
@@ -104,6 +109,12 @@ impl<'a> Capture<'a> {
         output.stderr.push(buffered);
         if !relayed.is_empty() {
             let _ = OutputStream::Stderr.write(None, relayed);
+        }
+    }
+
+    fn write_log(&mut self, bytes: &[u8]) {
+        if let Some(log) = &mut self.log {
+            log.write(bytes);
         }
     }
 
@@ -129,6 +140,7 @@ impl<'a> Capture<'a> {
         let outcome = &mut self.run.outcome;
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
+        outcome.log = self.log.map(AttemptLog::finish);
         if self.is_stderr_truncated {
             outcome.stderr.splice(..0, *b"[beginning cut] ");
         }

@@ -1,7 +1,9 @@
-//! Forwards a command's output to the worker's streams, to the task's result and to its dead letter.
+//! Forwards a command's output to the worker's streams, and to the task's log, result and dead letter.
 
 mod capture;
+mod log;
 mod plan;
 
 pub(super) use capture::Capture;
+pub use log::LogDir;
 pub(super) use plan::OutputPlan;

@@ -1,5 +1,6 @@
 //! Decides whether output is inherited, relayed as it arrives, or buffered until its task ends.
 
+use super::log::LogDir;
 use crate::output::Report;
 use crate::queues::ReplyPolicy;
 use crate::task::Task;
@@ -8,7 +9,6 @@ use crate::worker::slots::config::Protocol;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How the output of all commands is handled.
-#[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct OutputPlan {
     destination: OutputStream,
@@ -21,6 +21,7 @@ pub struct OutputPlan {
     prints_lines: bool,
     /// The worker has, or has had, more than one slot.
     is_concurrent: AtomicBool,
+    logs: Option<LogDir>,
 }
 
 impl OutputPlan {
@@ -34,7 +35,16 @@ impl OutputPlan {
             had_terminal: OutputStream::of(report).is_terminal(),
             prints_lines: !report.is_quiet() && !report.is_json(),
             is_concurrent: AtomicBool::new(false),
+            logs: None,
         }
+    }
+
+    pub fn with_logs(self, logs: Option<LogDir>) -> Self {
+        Self { logs, ..self }
+    }
+
+    pub fn logs(&self) -> Option<&LogDir> {
+        self.logs.as_ref()
     }
 
     #[cfg(test)]
@@ -78,6 +88,7 @@ impl OutputPlan {
     /// lines must see whether the command's last line is complete.
     pub(super) fn inherits_stdout(&self) -> bool {
         !self.buffers_stdout()
+            && self.logs.is_none()
             && (self.is_terminal || !self.prints_lines)
             && !self.has_lost_terminal()
     }

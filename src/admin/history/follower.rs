@@ -1,0 +1,78 @@
+//! The number of done tasks for `worker status`, from a history that it reads bit by bit.
+
+use super::balance::Balance;
+use crate::admin::observe::{Count, Snapshot};
+use crate::amqp::Connection;
+use crate::history::{Gap, Reader};
+use crate::queues::QueueName;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// How often a missing history is looked for. Each look leaves a line in the broker's log.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+
+pub struct Follower {
+    reader: Reader,
+    missed_at: Option<Instant>,
+    /// The tasks that were known to be sent at the previous call.
+    sent: Option<u64>,
+}
+
+impl Follower {
+    pub fn new(queue: &QueueName) -> Self {
+        Self {
+            reader: Reader::new(queue),
+            missed_at: None,
+            sent: None,
+        }
+    }
+
+    /// The tasks done by all workers so far, or `None` without a history. A status does not fail
+    /// because the history cannot be read.
+    pub fn done(&mut self, connection: &mut Connection, snapshot: &Snapshot) -> Option<Count> {
+        let workers = &snapshot.workers;
+        let is_expected = workers.iter().any(|it| it.history_records.is_some());
+        if !is_expected
+            && self
+                .missed_at
+                .is_some_and(|at| at.elapsed() < SEARCH_INTERVAL)
+        {
+            return None;
+        }
+        let read = self
+            .reader
+            .read(connection, |_, _| ControlFlow::Continue(()));
+        let ledger = self.reader.ledger();
+        let is_missing = match &read {
+            Ok(exists) => !exists,
+            Err(fault) => !fault.is_transient(),
+        };
+        self.missed_at = is_missing.then(Instant::now);
+        if is_missing || (read.is_err() && self.sent.is_none()) {
+            return None;
+        }
+        let sent = ledger.account(&[]).0.sent;
+        let balance = Balance::new(
+            ledger,
+            Some(snapshot),
+            self.sent.replace(sent).unwrap_or(sent),
+        );
+        let late = ledger.late_successes(workers);
+        let done = balance.totals.done.saturating_add(late);
+        // Records that a worker has lost are of no account if every task has an outcome.
+        let is_harmless = |gap: &Gap| match gap {
+            Gap::WorkerGone(_) | Gap::Lost(..) => balance.unaccounted == Count::Exactly(0),
+            Gap::Late(..) => true,
+            _ => !gap.hides_outcomes(),
+        };
+        // A task without an outcome may have been done by a worker without `--history`.
+        let is_exact = balance.unaccounted.minimum() == 0
+            && balance.gaps.iter().all(is_harmless)
+            && snapshot.is_complete();
+        Some(if is_exact && read.is_ok() {
+            Count::Exactly(done)
+        } else {
+            Count::AtLeast(done)
+        })
+    }
+}

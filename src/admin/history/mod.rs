@@ -1,0 +1,109 @@
+//! `worker history`: the record of a job, as a summary or as a list of attempts.
+
+mod balance;
+mod follower;
+mod list;
+mod statistics;
+mod summary;
+
+pub(super) use follower::Follower;
+pub use list::Filter;
+pub(super) use list::list;
+pub(super) use summary::summarize;
+
+use super::config::Config;
+use super::observe::Observer;
+use crate::amqp::Connection;
+use crate::base::{Fault, Kind};
+use crate::history::{Attempt, Gap, Header, Reader};
+use crate::output::Report;
+use balance::Balance;
+use std::cell::RefCell;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// How long to wait for the records that running workers have not written yet, and how often to look.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Passes each attempt to `on_attempt`, and then compares the history with the queue as it is now.
+fn read(
+    config: &Config,
+    report: &mut Report,
+    mut on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
+) -> Result<Balance, Fault> {
+    let queue = &config.queue.name;
+    let report = RefCell::new(report);
+    let mut reader = Reader::new(queue);
+    let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
+        let exists = reader.read(connection, |header, attempt| {
+            let mut report = report.borrow_mut();
+            on_attempt(&mut report, header, attempt);
+            report
+                .failure()
+                .map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+        })?;
+        report.borrow().result()?;
+        exists.then_some(()).ok_or_else(|| {
+            let text = format!(
+                "queue `{queue}` has no history; to record one, give --history to new_task and \
+                 to every worker, or set TASK_HISTORY=1"
+            );
+            Fault::new(Kind::Queue, text)
+        })
+    };
+    let mut compare = |connection: &mut Connection| {
+        read_new(&mut reader, connection)?;
+        let sent_before = reader.ledger().account(&[]).0.sent;
+        let snapshot = match Observer::new(config).snapshot(connection, &report.borrow()) {
+            Ok(snapshot) => Some(snapshot),
+            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
+                return Err(fault);
+            }
+            // A user may be allowed to read the history and nothing else.
+            Err(_) => None,
+        };
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        loop {
+            read_new(&mut reader, connection)?;
+            let balance = Balance::new(reader.ledger(), snapshot.as_ref(), sent_before);
+            let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+            if !is_late || Instant::now() >= deadline {
+                return Ok(balance);
+            }
+            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+        }
+    };
+    let balance = |mut connection: Connection| {
+        let mut balance = compare(&mut connection)?;
+        // A worker that is just starting or exiting has records but does not reply.
+        if balance
+            .gaps
+            .iter()
+            .any(|gap| matches!(gap, Gap::WorkerGone(_)))
+        {
+            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+            balance = compare(&mut connection)?;
+        }
+        let _ = connection.close();
+        Ok(balance)
+    };
+    let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
+    config.connector.connect_with(None, balance, retrying)
+}
+
+/// A duration with about three digits.
+fn precise(microseconds: u64) -> String {
+    let seconds = microseconds as f64 / 1e6;
+    match microseconds {
+        0..9_950 => format!("{:.1}ms", seconds * 1000.0),
+        9_950..999_500 => format!("{:.0}ms", seconds * 1000.0),
+        999_500..59_950_000 => format!("{seconds:.1}s"),
+        _ => super::status::columns::compact(Duration::from_micros(microseconds)),
+    }
+}
+
+/// A time from a record, whose range was checked when it was decoded.
+fn time(milliseconds: u64) -> std::time::SystemTime {
+    std::time::UNIX_EPOCH + Duration::from_millis(milliseconds)
+}

@@ -1,0 +1,249 @@
+//! `worker history`: how a job went, on one screen.
+
+use super::balance::Balance;
+use super::statistics::{Host, Span, Statistics};
+use super::{precise, read, time};
+use crate::admin::config::Config;
+use crate::admin::observe::Count;
+use crate::admin::status::columns::{self, Column};
+use crate::admin::status::{task_label, terminal_size};
+use crate::base::{Fault, counted, escape};
+use crate::output::{Fields, Report};
+use crate::queues::QueueName;
+use anstyle::Style;
+use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
+use serde_json::json;
+
+const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+
+/// The width of the chart, which leaves the other columns room on a line of 80.
+const CHART_WIDTH: usize = 28;
+
+/// A host is marked if its median time is this many times that of the typical host.
+const SLOW_FACTOR: f64 = 1.5;
+
+/// The text lists this many gaps, and counts the rest.
+const MAX_GAPS: usize = 4;
+
+pub fn summarize(config: &Config, report: &mut Report) -> Result<(), Fault> {
+    let mut statistics = Statistics::default();
+    let balance = read(config, report, |_, header, attempt| {
+        statistics.add(header, attempt);
+    })?;
+    let queue = &config.queue.name;
+    let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
+    let alert = report.highlight_style();
+    let text = || {
+        let mut lines = counts(queue, &balance);
+        lines.extend(times(&statistics, balance.totals.retried));
+        lines.extend(host_table(&statistics, width, alert));
+        lines.extend(slowest_table(&statistics, width));
+        lines.extend(remarks(&balance, alert));
+        Some(lines.join("\n"))
+    };
+    report.event("history", text, || fields(queue, &balance, &statistics));
+    Ok(())
+}
+
+fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
+    let totals = &balance.totals;
+    let left = match balance.left {
+        Count::Exactly(0) => "nothing left".to_owned(),
+        left => format!("{left} waiting, running or delayed"),
+    };
+    let dropped = match totals.dropped {
+        0 => String::new(),
+        count => format!(", dropped {count}"),
+    };
+    let outcomes = format!(
+        "sent {}, done {}, dead {}{dropped}, cancelled {}, unaccounted for {}",
+        balance.sent(),
+        totals.done,
+        totals.dead,
+        totals.cancelled,
+        balance.unaccounted
+    );
+    vec![format!("queue {queue}: {left}"), outcomes]
+}
+
+fn times(statistics: &Statistics, retried: u64) -> Vec<String> {
+    let Some(Span { start_ms, end_ms }) = statistics.span else {
+        return Vec::new();
+    };
+    let [start, end] = [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)));
+    let wall = precise((end_ms - start_ms) * 1000);
+    let attempts = counted(statistics.attempts, "attempt");
+    let retried = counted(retried, "task");
+    let mut attempts = format!(
+        "{attempts}, {} failed, {retried} retried",
+        statistics.failed()
+    );
+    if let [Some(median), Some(slow)] = [50, 95].map(|it| statistics.percentile_us(it).map(precise))
+    {
+        attempts = format!("{attempts}; median {median}, 95th percentile {slow}");
+    }
+    vec![format!("from {start} to {end}, wall time {wall}"), attempts]
+}
+
+fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String> {
+    let Some(span) = statistics.span.filter(|_| !statistics.hosts.is_empty()) else {
+        return Vec::new();
+    };
+    let hosts = &statistics.hosts;
+    let charts: Vec<_> = hosts
+        .values()
+        .map(|host| host.throughput(span, CHART_WIDTH))
+        .collect();
+    // One scale for all hosts, so that half the speed is half the height.
+    let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
+    let typical = statistics.typical_host_us();
+    let slowness: Vec<_> = hosts.values().map(|host| slowness(host, typical)).collect();
+    let rows = hosts
+        .iter()
+        .zip(&charts)
+        .zip(&slowness)
+        .map(|(((name, host), chart), slowness)| {
+            [
+                name.clone(),
+                host.done().to_string(),
+                host.failed.to_string(),
+                host.median_us().map_or_else(|| "-".to_owned(), precise),
+                chart.iter().map(|tasks| bar(tasks / peak)).collect(),
+                slowness
+                    .map(|factor| format!("{factor:.1}× slower"))
+                    .unwrap_or_default(),
+            ]
+        });
+    let columns = [
+        ("HOST", Column::Name(10)),
+        ("DONE", Column::Number),
+        ("FAILED", Column::Number),
+        ("MEDIAN", Column::Number),
+        ("THROUGHPUT", Column::Text(CHART_WIDTH)),
+        ("", Column::Text(12)),
+    ];
+    let mut lines = columns::render(columns, rows, width);
+    for (line, _) in lines
+        .iter_mut()
+        .skip(1)
+        .zip(&slowness)
+        .filter(|(_, it)| it.is_some())
+    {
+        *line = format!("{alert}{line}{alert:#}");
+    }
+    lines.insert(0, String::new());
+    lines
+}
+
+fn slowness(host: &Host, typical_us: Option<u64>) -> Option<f64> {
+    let factor = host.median_us()? as f64 / typical_us.filter(|it| *it > 0)? as f64;
+    (factor >= SLOW_FACTOR).then_some(factor)
+}
+
+/// The bar nearest to `share` of the full height. Only no work at all is blank.
+fn bar(share: f64) -> char {
+    let reaches = |level: &usize| share * 8.0 >= *level as f64 - 0.5;
+    BARS[(2..BARS.len())
+        .rfind(reaches)
+        .unwrap_or(usize::from(share > 0.0))]
+}
+
+fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
+    if statistics.slowest.is_empty() {
+        return Vec::new();
+    }
+    let columns = [
+        ("TIME", Column::Number),
+        ("HOST", Column::Name(10)),
+        ("SLOWEST TASKS", Column::Name(30)),
+    ];
+    let rows = statistics.slowest.iter();
+    let rows = rows.map(|task| {
+        [
+            precise(task.duration_us),
+            task.host.clone(),
+            task_label(&task.body),
+        ]
+    });
+    let mut lines = vec![String::new()];
+    lines.extend(columns::render(columns, rows, width));
+    lines
+}
+
+/// What the numbers do not say, and where the history is incomplete.
+fn remarks(balance: &Balance, alert: Style) -> Vec<String> {
+    let mut alerts = Vec::new();
+    let gaps = &balance.gaps;
+    alerts.extend(
+        gaps.iter()
+            .take(MAX_GAPS)
+            .map(|gap| format!("incomplete: {gap}")),
+    );
+    if gaps.len() > MAX_GAPS {
+        let more = gaps.len() - MAX_GAPS;
+        alerts.push(format!(
+            "incomplete: and {more} more; --log-format json lists all"
+        ));
+    }
+    if balance.unaccounted.minimum() > 0 {
+        alerts.push(
+            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
+        );
+    }
+    let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
+    let mut lines: Vec<_> = alerts
+        .map(|text| format!("{alert}! {text}{alert:#}"))
+        .collect();
+    if let Some(count) = balance
+        .dead_letters
+        .filter(|count| *count < balance.totals.dead)
+    {
+        lines.push(format!(
+            "the dead-letter queue holds {count} now; replays and drops are not recorded"
+        ));
+    }
+    if !lines.is_empty() {
+        lines.insert(0, String::new());
+    }
+    lines
+}
+
+/// The JSON event. An unknown value is `null`.
+fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
+    let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
+    let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();
+    let hosts = statistics.hosts.iter().map(|(name, host)| {
+        json!({ "host": name, "done": host.done(), "failed": host.failed, "median_ms": ms(host.median_us()) })
+    });
+    let slowest = statistics.slowest.iter().map(|task| {
+        json!({ "id": task.id, "body": task.body, "host": task.host, "duration_ms": ms(Some(task.duration_us)) })
+    });
+    let (totals, span) = (&balance.totals, statistics.span);
+    json!({
+        "queue": queue.as_str(),
+        "sent": balance.sent().exact(),
+        "done": totals.done,
+        "dead": totals.dead,
+        "dropped": totals.dropped,
+        "cancelled": totals.cancelled,
+        "left": balance.left.exact(),
+        "unaccounted": balance.unaccounted.exact(),
+        "at_least": {
+            "sent": totals.sent,
+            "left": balance.left.minimum(),
+            "unaccounted": balance.unaccounted.minimum(),
+        },
+        "incomplete": balance.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "dead_letters": balance.dead_letters,
+        "attempts": statistics.attempts,
+        "failed": statistics.failed(),
+        "retried": totals.retried,
+        "started": span.map(|span| at(span.start_ms)),
+        "ended": span.map(|span| at(span.end_ms)),
+        "wall_ms": span.map(|span| span.end_ms - span.start_ms),
+        "median_ms": ms(statistics.percentile_us(50)),
+        "p95_ms": ms(statistics.percentile_us(95)),
+        "hosts": hosts.collect::<Vec<_>>(),
+        "slowest": slowest.collect::<Vec<_>>(),
+    })
+}

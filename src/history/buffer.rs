@@ -1,0 +1,114 @@
+//! The records that wait to be written, in bounded memory.
+
+use super::record::{Attempt, Batch, Header, now_ms, push_line};
+use std::collections::VecDeque;
+
+/// A message is closed at this size: about 1,500 records, which cost the broker under 1 µs each.
+const MESSAGE_BYTES: usize = 256 << 10;
+
+/// Further records are dropped while this much waits.
+const MAX_BYTES: usize = 8 << 20;
+
+/// The attempts of one message, numbered from `first` to before `end`.
+struct Chunk {
+    first: u64,
+    end: u64,
+    lines: Vec<u8>,
+}
+
+pub(super) struct Buffer {
+    header: Header,
+    chunks: Vec<Chunk>,
+    bytes: usize,
+    /// How many attempts were recorded, including the dropped ones.
+    count: u64,
+    /// Whether a message is due even without attempts.
+    has_news: bool,
+}
+
+impl Buffer {
+    /// The first message is due at once, so that readers know of a writer that is killed early.
+    pub fn new(header: Header) -> Self {
+        Self {
+            header,
+            chunks: Vec::new(),
+            bytes: 0,
+            count: 0,
+            has_news: true,
+        }
+    }
+
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Whether the records should be written before their time, so that none has to be dropped.
+    pub fn is_filling(&self) -> bool {
+        self.bytes >= MAX_BYTES / 4
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.header.last
+    }
+
+    pub fn push(&mut self, attempt: &Attempt<'_>) {
+        if self.bytes < MAX_BYTES {
+            self.open_chunk();
+            if let Some(chunk) = self.chunks.last_mut() {
+                let before = chunk.lines.len();
+                push_line(&mut chunk.lines, attempt);
+                chunk.end += 1;
+                self.bytes += chunk.lines.len() - before;
+            }
+        }
+        self.count += 1;
+        self.has_news = true;
+    }
+
+    pub fn set_batch(&mut self, batch: Batch) {
+        self.has_news |= self.header.batch.as_ref() != Some(&batch);
+        self.header.batch = Some(batch);
+    }
+
+    pub fn finish(&mut self) {
+        self.has_news |= !self.header.last;
+        self.header.last = true;
+    }
+
+    /// Empties the buffer, and returns its messages in order.
+    pub fn take(&mut self) -> VecDeque<Vec<u8>> {
+        if !std::mem::take(&mut self.has_news) {
+            return VecDeque::new();
+        }
+        // After dropped records, the number of an empty message tells readers how many they were.
+        self.open_chunk();
+        self.bytes = 0;
+        let chunks = std::mem::take(&mut self.chunks);
+        let last = chunks.len() - 1;
+        let messages = chunks.into_iter().enumerate().map(|(index, chunk)| {
+            let header = Header {
+                time_ms: now_ms(),
+                first: chunk.first,
+                last: self.header.last && index == last,
+                ..self.header.clone()
+            };
+            let mut message = Vec::new();
+            push_line(&mut message, &header);
+            message.extend_from_slice(&chunk.lines);
+            message
+        });
+        messages.collect()
+    }
+
+    /// Makes the last chunk one that can take the next attempt.
+    fn open_chunk(&mut self) {
+        let is_open = |chunk: &Chunk| chunk.end == self.count && chunk.lines.len() < MESSAGE_BYTES;
+        if !self.chunks.last().is_some_and(is_open) {
+            self.chunks.push(Chunk {
+                first: self.count,
+                end: self.count,
+                lines: Vec::new(),
+            });
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The record of a job in the stream `QUEUE.history`, which `--history` turns on.
+//!
+//! - `record` is the stored format.
+//! - `writer` sends the records of one worker or sender, which wait in a `buffer`.
+//! - `reader` reads the stream, and later only what is new.
+//! - `ledger` counts the tasks in the records, and finds what is missing.
+//!
+//! No task depends on the history. Records may be lost, but the ledger must then be able to say so.
+
+mod buffer;
+mod ledger;
+mod reader;
+mod record;
+mod writer;
+
+pub use ledger::{Gap, Ledger, Totals};
+pub use reader::Reader;
+pub use record::{Attempt, Batch, Header, Outcome, body_start, now_ms};
+pub use writer::{Origin, Writer};

@@ -1,0 +1,234 @@
+//! The format of the history. A message is JSON lines: a [`Header`], then one [`Attempt`] per line.
+//!
+//! Anyone who may send tasks can write to the stream, so decoding bounds every line and number.
+
+use crate::base::milliseconds;
+use crate::task::{Task, headers};
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::time::{SystemTime, UNIX_EPOCH};
+use uuid::Uuid;
+
+pub(super) const VERSION: u32 = 1;
+
+/// How many bytes of a body a record holds.
+const BODY_BYTES: usize = 256;
+
+/// Fits the longest texts of a record, even if JSON escapes each of their bytes.
+const MAX_LINE_BYTES: usize = 64 << 10;
+const MAX_NAME_BYTES: usize = 255;
+
+/// The largest count or time in milliseconds. As a date, it is in the year 2527.
+const MAX_NUMBER: u64 = 1 << 44;
+
+/// The low bits of a generated task ID, which are its batch ID.
+pub(super) const BATCH_BITS: u32 = 48;
+
+/// The first line of a message.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    pub version: u32,
+    /// Unique per process. For a worker, it is the ID in its status.
+    pub writer: String,
+    pub host: String,
+    pub pid: u32,
+    pub time_ms: u64,
+    /// How many attempts the writer recorded before this message, stored or not. It shows a reader
+    /// both missing records and repeated messages.
+    pub first: u64,
+    /// The writer will record nothing more.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last: bool,
+    /// What a sender has sent so far.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub batch: Option<Batch>,
+}
+
+/// The tasks of one `new_task`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Batch {
+    pub id: String,
+    /// Tasks that may have reached the broker, including the confirmed ones.
+    pub published: u64,
+    pub confirmed: u64,
+}
+
+/// What became of an attempt.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Serialize,
+    Deserialize,
+    strum::AsRefStr,
+)]
+#[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
+pub enum Outcome {
+    /// The worker gave the task back without judging it, usually because it was stopped.
+    #[default]
+    Interrupted,
+    /// The task runs again.
+    Failed,
+    Cancelled,
+    /// The attempt failed, and the task was discarded.
+    Dropped,
+    /// The broker has confirmed the task's dead letter.
+    Dead,
+    Done,
+}
+
+impl Outcome {
+    pub fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::Dropped | Self::Dead)
+    }
+}
+
+/// One attempt, or a task that was cancelled or dead-lettered without one. No text is escaped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt<'a> {
+    #[serde(borrow)]
+    pub id: Cow<'a, str>,
+    /// Identifies the task if `new_task` did not generate its ID.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub key: Option<String>,
+    #[serde(borrow)]
+    pub body: Cow<'a, str>,
+    /// The size of the body in bytes, if the record holds only its start.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub size: Option<u64>,
+    pub attempt: u64,
+    /// How often the task had been replayed from the dead-letter queue.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub replays: u64,
+    pub outcome: Outcome,
+    pub start_ms: u64,
+    /// Absent, like the slot, if the task did not run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub duration_us: Option<u64>,
+    /// Counted from 1.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub slot: Option<u64>,
+    /// Absent if it is 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub exit_code: Option<i32>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub signal: Option<i32>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub error: Option<String>,
+    /// The last line of stderr, or its last lines after a failure.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stderr: Option<String>,
+    /// The file under `--log-dir`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub log: Option<String>,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+impl Header {
+    /// Returns `None` for a line that is malformed, too large or of another version.
+    pub(super) fn decode(line: &[u8]) -> Option<Self> {
+        let header: Self = decode(line)?;
+        let counts = header.batch.iter();
+        let counts = counts.flat_map(|batch| [batch.published, batch.confirmed]);
+        let mut numbers = counts.chain([header.time_ms, header.first]);
+        let is_valid = header.version == VERSION
+            && header.writer.len().max(header.host.len()) <= MAX_NAME_BYTES
+            && numbers.all(|number| number <= MAX_NUMBER);
+        is_valid.then_some(header)
+    }
+}
+
+impl<'a> Attempt<'a> {
+    /// A record that names `task` and says nothing else yet.
+    pub fn of(task: &'a Task) -> Self {
+        let (body, size) = body_start(&task.body);
+        let key = task.properties.header(headers::KEY);
+        let key = key
+            .filter(|key| Uuid::try_parse(key).is_ok())
+            .or_else(|| (!task.has_generated_id()).then(|| fingerprint(task)));
+        Self {
+            id: task.id().into(),
+            key,
+            body,
+            size,
+            attempt: headers::attempt(task),
+            replays: headers::count(task, headers::REPLAYS),
+            ..Self::default()
+        }
+    }
+
+    /// Returns `None` for a line that is malformed or too large.
+    pub(super) fn decode(line: &'a [u8]) -> Option<Self> {
+        let attempt: Self = decode(line)?;
+        (attempt.start_ms.max(attempt.duration_ms()) <= MAX_NUMBER).then_some(attempt)
+    }
+
+    /// A number that all attempts of one task share. It ends in the batch ID, or in zeros if the
+    /// task has no batch. Equal tasks without a batch share their number too.
+    pub(super) fn task_number(&self) -> u128 {
+        let key = self.key.as_deref().unwrap_or(&self.id);
+        Uuid::try_parse(key).map_or_else(
+            |_| u128::from(stable_hash(key)) << BATCH_BITS,
+            |uuid| uuid.as_u128(),
+        )
+    }
+
+    /// The ID of the task's batch, if it has one.
+    pub fn batch(&self) -> Option<String> {
+        let batch = batch_of(self.task_number());
+        (batch != 0).then(|| format!("{batch:012x}"))
+    }
+
+    pub fn duration_ms(&self) -> u64 {
+        self.duration_us.unwrap_or(0) / 1000
+    }
+}
+
+pub(super) fn batch_of(task_number: u128) -> u64 {
+    u64::try_from(task_number % (1 << BATCH_BITS)).unwrap_or_default()
+}
+
+/// The part of `body` that a record holds, and the size of the body if that is not all.
+pub fn body_start(body: &[u8]) -> (Cow<'_, str>, Option<u64>) {
+    let size = (body.len() > BODY_BYTES).then_some(body.len() as u64);
+    let start = &body[..body.len().min(BODY_BYTES)];
+    (String::from_utf8_lossy(start), size)
+}
+
+/// The milliseconds since 1970.
+pub fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    milliseconds(now.unwrap_or_default())
+}
+
+/// A hash of what stays the same in all retries and replays of a task.
+fn fingerprint(task: &Task) -> String {
+    let properties = &task.properties;
+    let origin = (properties.timestamp(), properties.correlation_id());
+    format!("{:016x}", stable_hash((task.id(), origin, &task.body)))
+}
+
+fn stable_hash(value: impl std::hash::Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+fn decode<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Option<T> {
+    (line.len() <= MAX_LINE_BYTES).then(|| serde_json::from_slice(line).ok())?
+}
+
+/// Appends a header or an attempt to a message.
+pub(super) fn push_line(message: &mut Vec<u8>, record: &impl Serialize) {
+    // Serializing plain structs to memory cannot fail.
+    let _ = serde_json::to_writer(&mut *message, record);
+    message.push(b'\n');
+}

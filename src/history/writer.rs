@@ -1,0 +1,241 @@
+//! Writes the records of one process on a thread and a connection of its own, so that neither an
+//! alarm nor an outage holds up a task.
+
+use super::buffer::Buffer;
+use super::record::{Attempt, Batch, Header, VERSION};
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::{OptionalConnection, Properties, check_name};
+use crate::base::{Fault, Kind, spawn};
+use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, never};
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval where each write opens a connection, or the last one was refused.
+const SLOW_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A message that is not confirmed in this time is sent again. During an alarm, each copy stays in
+/// the broker's socket, and is stored afterwards.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How often, and how far apart, the last records are tried.
+const FINAL_TRIES: u32 = 3;
+const FINAL_RETRY_DELAY: Duration = Duration::from_millis(150);
+
+/// The process whose records these are.
+pub struct Origin {
+    /// Unique per process.
+    pub id: String,
+    pub host: String,
+}
+
+struct Shared {
+    buffer: Buffer,
+    is_suspended: bool,
+    keeps_connection: bool,
+}
+
+/// The handle through which a process records. Only [`Self::close`] waits for the broker.
+pub struct Writer {
+    shared: Arc<Mutex<Shared>>,
+    wake: Sender<()>,
+    closed: Receiver<Result<(), Fault>>,
+}
+
+impl Writer {
+    /// Starts a suspended writer. `on_refusal` is called the first time that the broker refuses it.
+    pub fn start(
+        origin: Origin,
+        queue: &WorkQueue,
+        connector: &Connector,
+        on_refusal: impl FnOnce(&Fault) + Send + 'static,
+    ) -> Result<Self, Fault> {
+        let shared = Arc::new(Mutex::new(Shared {
+            buffer: Buffer::new(Header {
+                version: VERSION,
+                writer: origin.id,
+                host: origin.host,
+                pid: std::process::id(),
+                ..Header::default()
+            }),
+            is_suspended: true,
+            keeps_connection: true,
+        }));
+        let mut connector = connector.clone();
+        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        // The last records are written after a signal too.
+        connector.options.when_interrupted = never();
+        connector.options.connection_name += " history";
+        let (wake, woken) = bounded(1);
+        let (report, closed) = bounded(1);
+        let (thread_shared, queue) = (Arc::clone(&shared), queue.clone());
+        spawn("history", move || {
+            let mut sink = Sink {
+                shared: thread_shared,
+                queue,
+                connector,
+                connection: OptionalConnection::default(),
+                messages: VecDeque::new(),
+            };
+            let result = sink.run(&woken, on_refusal);
+            drop(sink);
+            let _ = report.send(result);
+        })?;
+        Ok(Self {
+            shared,
+            wake,
+            closed,
+        })
+    }
+
+    pub fn record(&self, attempt: &Attempt<'_>) {
+        let buffer = &mut lock(&self.shared).buffer;
+        let was_filling = buffer.is_filling();
+        buffer.push(attempt);
+        if buffer.is_filling() && !was_filling {
+            self.wake();
+        }
+    }
+
+    /// How many attempts were recorded, written or not.
+    pub fn count(&self) -> u64 {
+        lock(&self.shared).buffer.count()
+    }
+
+    pub fn set_batch(&self, batch: Batch) {
+        lock(&self.shared).buffer.set_batch(batch);
+    }
+
+    /// Gives up the connection until [`Self::resume`]. Under a limit on connections, the one that
+    /// carries tasks must come first.
+    pub fn suspend(&self) {
+        lock(&self.shared).is_suspended = true;
+        self.wake();
+    }
+
+    pub fn resume(&self) {
+        if std::mem::take(&mut lock(&self.shared).is_suspended) {
+            self.wake();
+        }
+    }
+
+    /// From now on, holds a connection only while writing, and writes less often.
+    pub fn release_connection(&self) {
+        if std::mem::take(&mut lock(&self.shared).keeps_connection) {
+            self.wake();
+        }
+    }
+
+    /// Starts to write the last message.
+    pub fn finish(&self) {
+        lock(&self.shared).buffer.finish();
+        self.wake();
+    }
+
+    /// Waits at most `timeout` for the broker to confirm the last message.
+    pub fn close(self, timeout: Duration) -> Result<(), Fault> {
+        self.finish();
+        let result = self.closed.recv_timeout(timeout).unwrap_or_else(|_| {
+            let text = "the broker did not confirm the last records in time";
+            Err(Fault::new(Kind::NotAccepted, text))
+        });
+        result
+            .map_err(|fault| Fault::new(fault.kind, format!("the history is incomplete: {fault}")))
+    }
+
+    fn wake(&self) {
+        let _ = self.wake.try_send(());
+    }
+}
+
+/// The writer's thread.
+struct Sink {
+    shared: Arc<Mutex<Shared>>,
+    queue: WorkQueue,
+    connector: Connector,
+    connection: OptionalConnection,
+    /// The messages that were taken from the buffer and are not confirmed yet.
+    messages: VecDeque<Vec<u8>>,
+}
+
+impl Sink {
+    /// Writes until the last message, or until the handle is dropped.
+    fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
+        let mut on_refusal = Some(on_refusal);
+        let mut interval = INTERVAL;
+        while woken.recv_timeout(interval) != Err(RecvTimeoutError::Disconnected) {
+            let shared = lock(&self.shared);
+            if shared.buffer.is_finished() {
+                drop(shared);
+                return self.write_last();
+            }
+            let (is_suspended, keeps_connection) = (shared.is_suspended, shared.keeps_connection);
+            drop(shared);
+            let fault = if is_suspended {
+                None
+            } else {
+                self.write().err()
+            };
+            let refusal = fault.filter(|fault| !fault.is_transient() || fault.is_limit());
+            if is_suspended || !keeps_connection {
+                self.connection = OptionalConnection::default();
+            }
+            let is_usual = keeps_connection && refusal.is_none();
+            interval = if is_usual { INTERVAL } else { SLOW_INTERVAL };
+            if let Some((fault, on_refusal)) = refusal.and_then(|it| Some((it, on_refusal.take()?)))
+            {
+                on_refusal(&fault);
+            }
+        }
+        Ok(())
+    }
+
+    fn write_last(&mut self) -> Result<(), Fault> {
+        for _ in 1..FINAL_TRIES {
+            match self.write() {
+                Err(fault) if fault.is_transient() => thread::sleep(FINAL_RETRY_DELAY),
+                result => return result,
+            }
+        }
+        self.write()
+    }
+
+    /// Writes what an earlier failure has left, and then the buffer.
+    fn write(&mut self) -> Result<(), Fault> {
+        let result = self.publish_all().and_then(|()| {
+            self.messages = lock(&self.shared).buffer.take();
+            self.publish_all()
+        });
+        if result.is_err() {
+            // The next connection declares the stream again.
+            self.connection = OptionalConnection::default();
+        }
+        result
+    }
+
+    fn publish_all(&mut self) -> Result<(), Fault> {
+        let name = Auxiliary::History.name(&self.queue.name);
+        check_name(&name)?;
+        while let Some(message) = self.messages.front() {
+            let is_new = !self.connection.current().is_some_and(|it| it.is_alive());
+            let connection = self.connection.get(&self.connector)?;
+            if is_new && self.queue.declare == Declare::Yes {
+                declare_stream(connection, Auxiliary::History, &self.queue.name)?;
+            }
+            if !connection.publish(&name, Properties::persistent(), message, CONFIRM_TIMEOUT)? {
+                let kind = if is_new { Kind::Queue } else { Kind::Lost };
+                return Err(Fault::new(kind, format!("there is no stream `{name}`")));
+            }
+            self.messages.pop_front();
+        }
+        Ok(())
+    }
+}
+
+fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

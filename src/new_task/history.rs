@@ -1,0 +1,67 @@
+//! Records in the history how many tasks of this run were confirmed.
+
+use super::counts::SendCounts;
+use super::input::Pending;
+use crate::amqp::connector::Connector;
+use crate::base::Fault;
+use crate::history::{Batch, Origin, Writer};
+use crate::queues::WorkQueue;
+use std::time::Duration;
+
+/// How long the exit waits for the last record.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct BatchHistory {
+    writer: Writer,
+    batch: Batch,
+}
+
+impl BatchHistory {
+    pub fn start(
+        batch: String,
+        host: &str,
+        queue: &WorkQueue,
+        connector: &Connector,
+    ) -> Result<Self, Fault> {
+        let origin = Origin {
+            id: uuid::Uuid::now_v7().to_string(),
+            host: host.to_owned(),
+        };
+        // `close` reports a refusal that lasts.
+        let writer = Writer::start(origin, queue, connector, |_| {})?;
+        // A sender has little to record, and its publisher may need the connection.
+        writer.release_connection();
+        let batch = Batch {
+            id: batch,
+            ..Batch::default()
+        };
+        Ok(Self { writer, batch })
+    }
+
+    /// Passes on the counts. Writing begins after the first confirm, when the publisher has its
+    /// connection. The last record does not wait for the results of `--wait`.
+    pub fn update(&mut self, counts: SendCounts, input: &Pending) {
+        if counts.confirmed == 0 {
+            return;
+        }
+        if (counts.sent, counts.confirmed) != (self.batch.published, self.batch.confirmed) {
+            self.batch.published = counts.sent;
+            self.batch.confirmed = counts.confirmed;
+            self.writer.set_batch(self.batch.clone());
+        }
+        if input.is_finished() && counts.sent == counts.confirmed + counts.failed {
+            self.writer.finish();
+        } else {
+            self.writer.resume();
+        }
+    }
+
+    /// Writes the last record, unless nothing was sent.
+    pub fn close(mut self, counts: SendCounts, input: &Pending) -> Result<(), Fault> {
+        if counts.confirmed == 0 {
+            return Ok(());
+        }
+        self.update(counts, input);
+        self.writer.close(CLOSE_TIMEOUT)
+    }
+}
