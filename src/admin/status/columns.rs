@@ -19,6 +19,8 @@ pub enum Column {
     Text(usize),
     /// Loses its middle, down to this width: hosts and paths tend to differ at the end.
     Name(usize),
+    /// Is left out.
+    Hidden,
 }
 
 /// The heading, then one line per row. Cells are escaped.
@@ -32,8 +34,8 @@ pub fn render<const N: usize>(
     let columns = columns.map(|(_, column)| column);
     let widths = widths(columns, &cells, width);
     let line = |row: &[String; N]| {
-        let padded: [String; N] = std::array::from_fn(|at| fit(&row[at], columns[at], widths[at]));
-        padded.join(GAP).trim_end().to_owned()
+        let padded = (0..N).filter_map(|at| fit(&row[at], columns[at], widths[at]));
+        padded.collect::<Vec<_>>().join(GAP).trim_end().to_owned()
     };
     cells.iter().map(line).collect()
 }
@@ -42,10 +44,11 @@ pub fn render<const N: usize>(
 fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: usize) -> [usize; N] {
     let widest = |at: usize| cells.iter().map(|row| measure_text_width(&row[at])).max();
     let mut widths: [usize; N] = std::array::from_fn(|at| widest(at).unwrap_or(0));
-    let total = widths.iter().sum::<usize>() + GAP.len() * (N - 1);
-    for _ in limit..total {
+    let shown = (0..N).filter(|at| !matches!(columns[*at], Column::Hidden));
+    let total: usize = shown.map(|at| widths[at] + GAP.len()).sum();
+    for _ in limit..total.saturating_sub(GAP.len()) {
         let slack = |at: &usize| match columns[*at] {
-            Column::Number => 0,
+            Column::Number | Column::Hidden => 0,
             Column::Text(minimum) | Column::Name(minimum) => widths[*at].saturating_sub(minimum),
         };
         match (0..N).filter(|at| slack(at) > 0).max_by_key(slack) {
@@ -56,13 +59,31 @@ fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: us
     widths
 }
 
-fn fit(cell: &str, column: Column, width: usize) -> String {
+fn fit(cell: &str, column: Column, width: usize) -> Option<String> {
     let (text, alignment) = match column {
+        Column::Hidden => return None,
         Column::Number => (cell.to_owned(), Alignment::Right),
         Column::Text(_) => (without_end(cell, width), Alignment::Left),
         Column::Name(_) => (without_middle(cell, width), Alignment::Left),
     };
-    pad_str(&text, width, alignment, None).into_owned()
+    Some(pad_str(&text, width, alignment, None).into_owned())
+}
+
+/// Breaks `text` into lines of at most `width` columns.
+pub fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    let (mut line, mut used) = (String::new(), 0);
+    for c in text.chars() {
+        let needed = c.width().unwrap_or(0);
+        if used + needed > width && used > 0 {
+            lines.push(std::mem::take(&mut line));
+            used = 0;
+        }
+        line.push(c);
+        used += needed;
+    }
+    lines.push(line);
+    lines
 }
 
 /// Shortens `text`, which may contain styles, to `width` columns.

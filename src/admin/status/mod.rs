@@ -4,6 +4,7 @@ pub(super) mod columns;
 mod history;
 mod json;
 mod screen;
+mod speed;
 mod task_table;
 mod view;
 mod worker_table;

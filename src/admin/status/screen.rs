@@ -3,7 +3,7 @@
 use super::columns::{self, TABLE_OVERHEAD, compact};
 use super::task_table::task_table;
 use super::view::View;
-use super::worker_table::{worker_rows, worker_table};
+use super::worker_table::{error_lines, worker_rows, worker_table};
 use crate::admin::not_obeying;
 use crate::base::{counted, escape};
 use anstyle::Style;
@@ -22,6 +22,15 @@ pub enum Layout {
     Live { width: usize, height: usize },
 }
 
+impl Layout {
+    pub fn width(self) -> usize {
+        match self {
+            Self::Unlimited => usize::MAX,
+            Self::Scrolling { width } | Self::Live { width, .. } => width,
+        }
+    }
+}
+
 /// The lines of the status. Problems are printed in the `alert` style.
 pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
     let mut lines = vec![title(view), counts(view), progress(view)];
@@ -33,22 +42,24 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
             .iter()
             .map(|text| format!("{alert}! {text}{alert:#}")),
     );
-    let workers = worker_rows(view);
+    let workers = worker_rows(view, layout);
     match layout {
         Layout::Unlimited => {
-            lines.extend(worker_table(workers, usize::MAX, usize::MAX, alert));
-            lines.extend(task_table(view, usize::MAX, usize::MAX));
+            lines.extend(worker_table(workers, layout, usize::MAX, alert));
+            lines.extend(task_table(view, layout, usize::MAX));
         }
-        Layout::Scrolling { width } => {
-            lines.extend(worker_table(workers, usize::MAX, usize::MAX, alert));
-            lines.extend(task_table(view, width, SCROLLING_TASKS + 1));
+        Layout::Scrolling { .. } => {
+            lines.extend(worker_table(workers, layout, usize::MAX, alert));
+            lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
         }
         Layout::Live { width, height } => {
+            let errors = error_lines(&workers, width).into_iter();
+            lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
             let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
             let for_tasks = view.tasks().len().min(room * 2 / 5);
-            lines.extend(worker_table(workers, width, room - for_tasks, alert));
+            lines.extend(worker_table(workers, layout, room - for_tasks, alert));
             let room = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
-            lines.extend(task_table(view, width, room));
+            lines.extend(task_table(view, layout, room));
             lines.truncate(height);
             for line in &mut lines {
                 *line = columns::without_end(line, width);

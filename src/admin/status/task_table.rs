@@ -1,50 +1,73 @@
 //! The table of running tasks in a status.
 
 use super::columns::{self, Column, compact};
+use super::screen::Layout;
 use super::view::View;
 use super::worker_table::address;
+use crate::base::escape;
+use crate::control::RunningTask;
+use console::measure_text_width;
 use serde_json::Value;
 use std::time::Duration;
 
-/// The width of a task ID that `new_task` generated. It stays whole, to be copied.
-const ID_WIDTH: usize = 36;
-
-pub fn task_table(view: &View, width: usize, max_rows: usize) -> Vec<String> {
+/// The oldest tasks, in at most `max_rows` rows. The task comes first: its ID is shown only where
+/// nothing has to be cut for it, and otherwise below the row if the terminal can scroll.
+pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
     let mut tasks = view.tasks();
     if tasks.is_empty() || max_rows == 0 {
         return Vec::new();
     }
+    // The live view has room for one log: that of the task most likely to be stuck.
+    let is_live = matches!(layout, Layout::Live { .. });
+    let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
     let running = view.snapshot.running().minimum().max(tasks.len() as u64);
-    if running > max_rows as u64 {
-        tasks.truncate(max_rows - 1);
+    if running > (max_rows - live_logs) as u64 {
+        tasks.truncate(max_rows - live_logs - 1);
     }
-    let columns = [
-        ("AGE", Column::Number),
-        ("TASK", Column::Name(18)),
-        ("WORKER", Column::Name(12)),
-        ("ID", Column::Name(ID_WIDTH)),
-    ];
-    let rows = tasks.iter().map(|(worker, task)| {
-        let label = task_label(&task.body);
-        let body = match task.attempt {
-            _ if task.cancelled => format!("{label} (cancelled)"),
-            0 | 1 => label,
-            attempt => format!("{label} (#{attempt})"),
-        };
-        [
-            compact(Duration::from_millis(task.age_ms)),
-            body,
-            address(worker),
-            task.id.clone(),
-        ]
-    });
-    let mut lines = vec![String::new()];
-    lines.extend(columns::render(columns, rows, width));
+    let table = |id_column, width| {
+        let columns = [
+            ("AGE", Column::Number),
+            ("TASK", Column::Name(40)),
+            ("WORKER", Column::Name(12)),
+            ("ID", id_column),
+        ];
+        let rows = tasks.iter().map(|(worker, task)| {
+            let age = compact(Duration::from_millis(task.age_ms));
+            [age, label(task), address(worker), task.id.clone()]
+        });
+        columns::render(columns, rows, width)
+    };
+    let mut rows = table(Column::Text(0), usize::MAX);
+    let width = layout.width();
+    let has_ids = rows.iter().all(|row| measure_text_width(row) <= width);
+    if !has_ids {
+        rows = table(Column::Hidden, width);
+    }
+    let mut rows = rows.into_iter();
+    let mut lines: Vec<_> = [String::new()].into_iter().chain(rows.next()).collect();
+    for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
+        lines.push(row);
+        let id = (!has_ids && !is_live && !task.id.is_empty()).then_some(("ID", &task.id));
+        let log = task.log.as_ref().filter(|_| !is_live || index < live_logs);
+        let details = id.into_iter().chain(log.map(|log| ("log", log)));
+        lines.extend(
+            details.map(|(name, text)| format!("     {name}: {}", escape(text.as_bytes()))),
+        );
+    }
     let hidden = running - tasks.len() as u64;
     if hidden > 0 {
         lines.push(format!("… and {hidden} more"));
     }
     lines
+}
+
+fn label(task: &RunningTask) -> String {
+    let label = task_label(&task.body);
+    match task.attempt {
+        _ if task.cancelled => format!("{label} (cancelled)"),
+        0 | 1 => label,
+        attempt => format!("{label} (#{attempt})"),
+    }
 }
 
 /// The body or, for a JSON object such as a CSV row, only its values. The keys are the same in every

@@ -1,16 +1,24 @@
 //! The table of workers in a status.
 
 use super::columns::{self, Column, TABLE_OVERHEAD, compact};
+use super::screen::Layout;
+use super::speed::TypicalSpeed;
 use super::view::View;
+use crate::base::escape;
 use crate::control::{WorkerState, WorkerStatus};
 use anstyle::Style;
 use std::collections::BTreeMap;
+
+/// How many different errors of faulty workers the live view spells out, and in how many lines each.
+const MAX_ERRORS: usize = 2;
+const LINES_PER_ERROR: usize = 3;
 
 /// How urgently a worker needs attention, most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Health {
     Unresponsive,
     Faulty,
+    Slow,
     Held,
     Normal,
 }
@@ -23,7 +31,15 @@ pub struct WorkerRow<'a> {
 }
 
 impl<'a> WorkerRow<'a> {
-    fn new(worker: &'a WorkerStatus) -> Self {
+    fn new(worker: &'a WorkerStatus, typical: Option<TypicalSpeed>) -> Self {
+        if let Some(share) = typical.and_then(|speed| speed.share_if_slow(worker)) {
+            return Self {
+                worker,
+                health: Health::Slow,
+                state: "slow",
+                reason: format!("{:.0}% of the median speed", share * 100.0),
+            };
+        }
         let (health, state) = match worker.state {
             WorkerState::Active if worker.simulated => (Health::Normal, "simulating"),
             WorkerState::Active if worker.running == 0 && worker.prefetched == 0 => {
@@ -73,28 +89,57 @@ pub fn address(worker: &WorkerStatus) -> String {
     format!("{}:{}", worker.host, worker.pid)
 }
 
-pub fn worker_rows<'a>(view: &View<'a>) -> Vec<WorkerRow<'a>> {
+pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
     let unresponsive = view.history.unresponsive().iter().map(|last| WorkerRow {
         worker: &last.status,
         health: Health::Unresponsive,
         state: "no reply",
         reason: format!("last seen {} ago", compact(last.at.elapsed())),
     });
+    // Scripts that read a pipe expect a slow worker to be `working`.
+    let typical = TypicalSpeed::of(view.snapshot).filter(|_| !matches!(layout, Layout::Unlimited));
+    let replying = view.snapshot.workers.iter();
     unresponsive
-        .chain(view.snapshot.workers.iter().map(WorkerRow::new))
+        .chain(replying.map(|worker| WorkerRow::new(worker, typical)))
         .collect()
+}
+
+/// The errors of faulty workers in full, since the table has room only for their start.
+pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
+    let mut faulty: Vec<_> = rows
+        .iter()
+        .filter(|row| row.health == Health::Faulty)
+        .collect();
+    faulty.retain(|row| !row.reason.is_empty());
+    faulty.sort_by_key(|row| &row.reason);
+    faulty.dedup_by_key(|row| &row.reason);
+    let errors = faulty.iter().take(MAX_ERRORS).flat_map(|row| {
+        let text = format!("! {}: {}", address(row.worker), row.reason);
+        columns::wrap(&escape(text.as_bytes()), width)
+            .into_iter()
+            .take(LINES_PER_ERROR)
+    });
+    errors.collect()
 }
 
 /// If the workers need more than `max_rows`, those that need attention are listed and the rest counted.
 pub fn worker_table(
     mut rows: Vec<WorkerRow>,
-    width: usize,
+    layout: Layout,
     max_rows: usize,
     alert: Style,
 ) -> Vec<String> {
     if rows.is_empty() || max_rows == 0 {
         return Vec::new();
     }
+    let is_mixed = rows
+        .iter()
+        .any(|row| row.worker.version != rows[0].worker.version);
+    let (version, width) = match layout {
+        Layout::Live { width, .. } if is_mixed => (Column::Text(7), width),
+        Layout::Live { width, .. } => (Column::Hidden, width),
+        Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
+    };
     let mut hidden = Vec::new();
     if rows.len() > max_rows {
         rows.sort_by_key(|row| (row.health, std::cmp::Reverse(row.worker.failed)));
@@ -102,11 +147,11 @@ pub fn worker_table(
     }
     let columns = [
         ("WORKER", Column::Name(18)),
-        ("VERSION", Column::Text(7)),
+        ("VERSION", version),
         ("SLOTS", Column::Number),
         ("DONE", Column::Number),
         ("FAILED", Column::Number),
-        ("STATE", Column::Text(22)),
+        ("STATE", Column::Text(30)),
     ];
     let mut lines = vec![String::new()];
     lines.extend(columns::render(

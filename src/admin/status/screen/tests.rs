@@ -69,11 +69,38 @@ fn of_300_workers_the_faulty_one_and_the_oldest_task_are_shown() {
         "backing off",
         "… and 292 more: 292 working",
         "4m59s",
-        "clip-299.mov",
-        ID,
+        "/mnt/archive/2026/films/clip-299.mov",
     ] {
         assert!(screen.contains(text), "{text}\n{screen}");
     }
+}
+
+#[test]
+fn an_id_is_shown_only_where_the_whole_task_fits_beside_it() {
+    assert!(!live(&[fleet(2)], 79, 23).contains(&ID[..8]));
+    assert!(live(&[fleet(2)], 119, 23).contains(ID));
+}
+
+#[test]
+fn of_40_workers_the_slow_one_and_a_whole_error_are_shown() {
+    let error =
+        "exit code 1: ffmpeg: error while loading shared libraries: libx264.so.164: no such file";
+    let mut snapshot = fleet(40);
+    for worker in &mut snapshot.workers {
+        worker.recent_done = 20;
+    }
+    snapshot.workers[25].recent_done = 10;
+    snapshot.workers[30].state = WorkerState::BackingOff;
+    snapshot.workers[30].reason = error.to_owned();
+    let screen = live(&[snapshot], 79, 23);
+    let slow = screen
+        .lines()
+        .find(|line| line.contains("slow: 50% of the median speed"));
+    assert!(
+        slow.is_some_and(|line| line.contains("025:1025")),
+        "{screen}"
+    );
+    assert!(screen.replace('\n', "").contains(error), "{screen}");
 }
 
 #[test]
