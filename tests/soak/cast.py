@@ -33,7 +33,9 @@ WORKING = (
 def on_queue(program, job, random):
     """The start of a command line for the job's queue, directly or through the links."""
     url = random.choice(job.site.urls)
-    return [BIN / program, "-u", url, "-q", job.queue, "--queue-type", job.plan.queue_type, "--log-format", "json"]
+    line = [BIN / program, "-u", url, "-q", job.queue, "--queue-type", job.plan.queue_type, "--log-format", "json"]
+    records = job.plan.history == "all" or (job.plan.history == "some" and random.random() < 0.7)
+    return line + ["--history"] * records
 
 
 class Producer(threading.Thread):
@@ -43,6 +45,7 @@ class Producer(threading.Thread):
         super().__init__(name=f"{job.queue}-{'bulk' if is_bulk else 'single'}", daemon=True)
         self.job, self.ledger, self.is_bulk, self.random = job, job.ledger, is_bulk, job.chance(self.name)
         self.calls = []  # the start times of fully confirmed calls
+        self.has_lost_records = False
 
     def run(self):
         plan, number = self.job.plan, 0
@@ -67,6 +70,7 @@ class Producer(threading.Thread):
             line, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=ENVIRONMENT, timeout=180
         )
         self.job.log(self.name, done.stdout[:1000] + done.stderr)
+        self.has_lost_records |= "the history is incomplete" in done.stderr
         return done, {event["event"]: event for event in map(json.loads, done.stdout.splitlines())}
 
     def send(self, task):
@@ -122,6 +126,8 @@ class Run:
     was_uninformed: bool
     task_events: list
     has_finished_job: bool  # it had --until-done, and exited with 0
+    may_lack_records: bool
+    recorded_successes: int
 
 
 class Worker(threading.Thread):
@@ -147,17 +153,20 @@ class Worker(threading.Thread):
             starts = pauses.task_starts(output)
             has_finished_job = "--until-done" in process.args and process.returncode == 0
             facts = starts, pauses.UNINFORMED in output, finished.task_events(output), has_finished_job
-            self.job.runs.append(Run(process.pid, begun, time.time(), *facts))
+            may_lack_records = process.returncode < 0 or "the history is incomplete" in output
+            successes = output.count('"event":"done"') if "--history" in process.args else 0
+            self.job.runs.append(Run(process.pid, begun, time.time(), *facts, may_lack_records, successes))
             self.judge(process, output)
 
     def start_one(self, log):
+        options = [self.job.folder / "logs" if word == "LOGS" else word for word in self.plan.options]
         line = [
             *on_queue("worker", self.job, self.random),
             *WORKING,
             "--retries",
             str(self.plan.retries),
             # `--ack auto` excludes some of the drawn options.
-            *(["--ack", "auto"] if self.job.soak.sabotage else self.plan.options),
+            *(["--ack", "auto"] if self.job.soak.sabotage else options),
             *command(self.job.plan.mode, self.job.ledger.path),
         ]
         environment = ENVIRONMENT | {"PLACE": self.name, "HEALTH": self.plan.health}

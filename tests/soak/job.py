@@ -8,6 +8,7 @@ from collections import Counter
 
 import finished
 import pauses
+import records
 import subcommands
 from broker import BIN, ENVIRONMENT
 from cast import Producer, Worker
@@ -151,6 +152,10 @@ class Job:
             counts, wrong = self.ledger.check_results(self.collect())
             figures.update(counts)
             faults += wrong[:5]
+        if self.plan.history:
+            counts, wrong = records.check(self)
+            figures.update(counts)
+            faults += wrong
         for fault in faults:
             self.wrong(fault)
         figures.update(Counter(jobs=1, subcommands=len(self.calls)))

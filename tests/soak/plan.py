@@ -10,6 +10,7 @@ WORKER_OPTIONS = {
     "prefetch": [[], [], ["--prefetch", "20"], ["--prefetch", "0"]],
     "exit": [[], [], [], ["--exit-when-empty"], ["--until-done"], ["--idle-timeout", "1s"], ["--max-tasks", "30"]],
     "breaker": [[], [], ["--circuit-breaker", "off"], ["--circuit-breaker", "2s"]],
+    "logs": [[], [], ["--log-dir", "LOGS"]],  # LOGS is a folder that the workers of a job share
 }
 RETRIES = [0, 1, 2, 2]
 HEALTH = ["healthy", "healthy", "healthy", "broken", "half-broken"]
@@ -34,6 +35,7 @@ class Plan:
     turns: int = 0  # how often each of them does
     is_awaited: bool = False  # whether `wait` and a worker with --until-done must see its end
     is_abandoned: bool = False  # whether the workers are stopped with tasks left
+    history: str | None = None  # whether "all" or only "some" processes get --history
 
 
 def shares(kinds, bad_factor=1):
@@ -65,6 +67,7 @@ def short_job(random):
         turns=random.randint(4, 16),
         is_abandoned=random.random() < 0.25,
         is_awaited=random.random() < 0.3,
+        history=random.choice([None, "all", "all", "some"]),
     )
 
 
@@ -73,4 +76,4 @@ def cluster_job(random):
     workers = [
         WorkerPlan(random.choice(WORKER_OPTIONS["slots"]) + random.choice(WORKER_OPTIONS["prefetch"])) for _ in range(4)
     ]
-    return Plan(queue_type="quorum", workers=workers, shares=shares(KINDS))
+    return Plan(queue_type="quorum", workers=workers, shares=shares(KINDS), history="all")

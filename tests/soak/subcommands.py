@@ -14,7 +14,7 @@ from tasks import kind_of
 # The command lines by feature, and how likely each is within it. A word in capitals is drawn too.
 # A new subcommand belongs here.
 FEATURES = [
-    {"status": 2, "status --watch": 1, "--status": 1, "wait": 2},
+    {"status": 2, "status --watch": 1, "--status": 1, "wait": 2, "history": 1, "history list --failed": 1},
     {"pause": 2, "resume": 3},
     {"concurrency SLOTS": 2, "stop": 1},
     {"cancel ID": 4, "cancel --body BODY": 4, "cancel --batch BATCH": 1},
