@@ -14,13 +14,13 @@ fn the_last_attempt_waits_for_a_busy_peer() {
         let mut healthy = worker_with(broker, queue, &[], &gate.before("true"));
         admin.publish(&["long"]);
         healthy.event("received");
-        let mut broken = worker_with(broker, queue, &QUICK_RETRIES, &sh("exit 1"));
+        let mut failing = worker_with(broker, queue, &QUICK_RETRIES, &sh("exit 1"));
         admin.publish(&["good"]);
-        broken.message("keeping the last attempt for another worker");
+        failing.message("keeping the last attempt for another worker");
 
         gate.open();
         assert_eq!(healthy.event_of("done", "good")["attempt"], 4);
-        assert_eq!(broken.stopped().expect(0).events("failed").len(), 3);
+        assert_eq!(failing.stopped().expect(0).events("failed").len(), 3);
     }
 }
 
@@ -52,11 +52,11 @@ fn a_worker_that_never_succeeded_leaves_the_tasks_when_its_peer_has_left() {
     admin.publish(&["quick", "long", "good"]);
     healthy.event_of("received", "long");
     let options = [&QUICK_RETRIES[..], &["--exit-when-empty"]].concat();
-    let mut broken = worker_with(broker, queue, &options, &sh("exit 1"));
-    broken.message("keeping the last attempt for another worker");
+    let mut failing = worker_with(broker, queue, &options, &sh("exit 1"));
+    failing.message("keeping the last attempt for another worker");
 
     gate.open();
     healthy.ended().expect(0);
-    broken.ended().expect(75).says("stay in the queue");
+    failing.ended().expect(75).says("stay in the queue");
     admin.wait_for_ready(1);
 }
