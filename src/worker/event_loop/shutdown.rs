@@ -24,13 +24,13 @@ impl EventLoop<'_> {
         self.reporter.hide_progress();
         self.close_history(exit.reason);
         let mut fault = exit.fault;
-        let mut was_command_killed = false;
+        let mut has_doubtful_results = false;
         for problem in self.close_persistent_commands() {
             match problem.kind {
                 Kind::Other => self.reporter.warn(&problem.to_string()),
                 Kind::NotAccepted => {
                     self.reporter.warn_always(&problem.to_string());
-                    was_command_killed = true;
+                    has_doubtful_results = true;
                 }
                 _ => fault = fault.or(Some(problem)),
             }
@@ -73,7 +73,7 @@ impl EventLoop<'_> {
             self.reporter.explain_failure(counters);
             return Ok(ExitCode::FAILURE);
         }
-        if self.config.fail && was_command_killed {
+        if self.config.fail && has_doubtful_results {
             return Ok(ExitCode::FAILURE);
         }
         Ok(ExitCode::DONE)

@@ -103,8 +103,9 @@ impl Decoder {
         self.protocol != Protocol::JsonLines
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.received == 0
+    /// The ID that the reply must carry, unless it is matched by position.
+    pub fn request_id(&self) -> Option<&str> {
+        (!self.is_positional()).then_some(&self.id)
     }
 
     pub fn has_reply(&self) -> bool {

@@ -3,6 +3,7 @@
 use super::Reply;
 use super::codec::{Decoder, MAX_STDOUT_MIB};
 use super::program::{Program, Sink};
+use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
 use crate::worker::core::ExitStatus;
 use crate::worker::slots::output::Capture;
@@ -12,8 +13,8 @@ use rustix::event::PollFlags;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// How often a new process is checked for having read its first task, which starts `--timeout`.
-const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a process is checked for having read its task, which starts `--timeout`.
+const READ_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long surplus output is awaited after the first reply of a process.
 const FIRST_REPLY_DELAY: Duration = Duration::from_millis(5);
@@ -26,6 +27,8 @@ const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
 
 const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
     task, and programs that it runs must not read its stdin";
+const STOPPED_READING: &str = "COMMAND has not read its next task within --timeout plus --kill-after, and is \
+    restarted; raise --kill-after if it needs longer between tasks";
 const NO_REPLY: &str = "COMMAND ended before it had answered";
 const CLOSED_PIPE: &str =
     "COMMAND closed its stdin or stdout without replying, and was killed (--kill-after)";
@@ -34,7 +37,7 @@ const CLOSED_PIPE: &str =
 pub(super) enum Conclusion {
     Replied(Reply),
     Failed(ExitStatus),
-    /// The process exited between two tasks, so the request goes to a new one.
+    /// The process exited without having read the request, which therefore goes to a new one.
     Resend(ExitStatus),
     Stray(Stray),
 }
@@ -52,6 +55,8 @@ pub(super) enum Stray {
 enum Problem {
     /// The process has exited or closed a pipe.
     Disconnected,
+    /// The process has replied before, but does not read this request.
+    StoppedReading,
     Interrupted,
     Stray(Stray),
     Failed(ExitStatus),
@@ -62,11 +67,15 @@ pub(super) struct Exchange<'a, 'plan> {
     unwritten: &'a [u8],
     decoder: Decoder,
     capture: &'a mut Capture<'plan>,
+    second_replies: &'a SecondReplyDetector,
 }
 
 impl Sink for Exchange<'_, '_> {
     fn stdout(&mut self, bytes: &[u8]) {
-        self.decoder.push(bytes, |log| self.capture.stderr(log));
+        self.decoder.push(bytes, |log| {
+            self.second_replies.scan(log);
+            self.capture.stderr(log);
+        });
     }
 
     fn stderr(&mut self, bytes: &[u8]) {
@@ -80,12 +89,17 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         request: &'a [u8],
         decoder: Decoder,
         capture: &'a mut Capture<'plan>,
+        second_replies: &'a SecondReplyDetector,
     ) -> Self {
+        if let Some(id) = decoder.request_id() {
+            second_replies.record_request(id);
+        }
         Self {
             slot,
             unwritten: request,
             decoder,
             capture,
+            second_replies,
         }
     }
 
@@ -99,13 +113,19 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             Ok(reply) => (Conclusion::Replied(reply), Some(program)),
             Err(problem) => (self.shut_down(program, problem), None),
         };
-        self.decoder.log_rest(|rest| self.capture.stderr(rest));
+        self.decoder.log_rest(|rest| {
+            if matches!(result.0, Conclusion::Replied(_)) {
+                self.second_replies.scan(rest);
+            }
+            self.capture.stderr(rest);
+        });
         result
     }
 
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
-        if self.decoder.is_positional() && program.replies() == 0 {
-            // A banner is only certain to be recognised before the request is written.
+        if self.decoder.is_positional() && !self.slot.command_has_replied() {
+            // A banner is only certain to be recognised before the request is written. A command
+            // that has replied has none, so its restarts need not wait.
             program.wait_until_loaded(self);
             program.read_for(Duration::ZERO, self);
             if self.decoder.has_reply() {
@@ -136,14 +156,17 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
     ) -> Result<(), Problem> {
         let limits = self.slot.command().limits();
         let mut deadline = Deadline::for_task(limits);
-        let mut is_loading = program.replies() == 0 && limits.timeout.is_some();
+        let mut is_unread = limits.timeout.is_some();
+        // Loading may take any time, but a pause between two tasks is limited.
+        let read_by = deadline.due().filter(|_| program.replies() > 0);
+        let read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
         loop {
             self.unwritten = program.child().write(self.unwritten);
             if !program.child().is_connected() {
                 return Err(Problem::Disconnected);
             }
-            let due = if is_loading {
-                Some(Instant::now() + STARTUP_POLL_INTERVAL)
+            let due = if is_unread {
+                Some(Instant::now() + READ_POLL_INTERVAL)
             } else {
                 deadline.due()
             };
@@ -158,11 +181,17 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 self.slot.control().signal(Signal::KILL);
                 return Err(Problem::Failed(ExitStatus::Refused(reason)));
             }
-            if is_loading {
+            if is_unread {
                 deadline = Deadline::for_task(limits);
-                is_loading = !self.was_read(program);
+                is_unread = !self.was_read(program);
             }
-            deadline.enforce(self.slot.control());
+            if !is_unread {
+                deadline.enforce(self.slot.control());
+            } else if read_by.is_some_and(|at| at <= Instant::now()) {
+                self.slot.outbox().warn_always(STOPPED_READING.to_owned());
+                self.slot.control().signal(Signal::TERM);
+                return Err(Problem::StoppedReading);
+            }
             if let Some(status) = deadline.timed_out() {
                 return Err(Problem::Failed(status));
             }
@@ -220,6 +249,11 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 self,
             );
         }
+        let may_resend = matches!(problem, Problem::Disconnected | Problem::StoppedReading);
+        if may_resend && !is_first_task && !self.was_read(&mut program) {
+            // The program could still read the request, and only an open pipe would show that.
+            program.await_exit(self.slot, self);
+        }
         let exited_by_itself = program.child().has_exited();
         let was_read = self.was_read(&mut program);
         let exit = program.close(self.slot, self);
@@ -230,6 +264,9 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             _ if self.slot.control().is_interrupted() => {
                 return Conclusion::Failed(super::interrupted());
             }
+            // The status only reflects the worker's signal, so it casts no doubt on earlier results.
+            Problem::StoppedReading if !was_read => return Conclusion::Resend(ExitStatus::Exit(0)),
+            Problem::StoppedReading => return refused(NO_REPLY),
             Problem::Stray(stray) if succeeded || !exited_by_itself => {
                 return Conclusion::Stray(stray);
             }
@@ -242,9 +279,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
                 return Conclusion::Replied(reply);
             }
         }
-        // A program that limits its number of tasks may read one more before it exits with status 0.
-        let has_retired = succeeded && self.decoder.is_empty();
-        if !is_first_task && (has_retired || !was_read) {
+        // A task that was read may have had effects, even if the program then exited with status 0.
+        if !is_first_task && !was_read {
             Conclusion::Resend(exit.status)
         } else if exit.was_killed {
             refused(CLOSED_PIPE)

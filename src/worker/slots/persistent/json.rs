@@ -58,11 +58,7 @@ pub(super) fn request(id: &str, task: &Task) -> serde_json::Result<Vec<u8>> {
 
 /// Decodes `line` if it is the reply to request `id`.
 pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
-    // Serde would also accept an array of the fields.
-    if !line.trim_ascii_start().starts_with(b"{") {
-        return None;
-    }
-    let response: Response<'_> = match serde_json::from_slice(line.trim_ascii_end()) {
+    let response = match parse(line)? {
         Ok(response) => response,
         // The command considers the task answered, so ignoring the line would block the slot.
         Err(error) if error.is_syntax() && resembles_reply(id, line) => {
@@ -84,6 +80,22 @@ pub(super) fn reply(id: &str, line: &[u8]) -> Option<Reply> {
         text(response.output?).map(|output| Reply::Output(output.into_bytes()))
     };
     Some(reply.unwrap_or_else(malformed))
+}
+
+/// The ID of the request to which `line` replies, if it has the form of a reply.
+pub(super) fn replied_id(line: &[u8]) -> Option<String> {
+    let response = parse(line)?.ok()?;
+    let result = response
+        .output
+        .or(response.output_base64)
+        .or(response.error);
+    result.map(|_| response.id)
+}
+
+/// Parses a line that starts like an object. Serde would also accept an array of the fields.
+fn parse(line: &[u8]) -> Option<serde_json::Result<Response<'_>>> {
+    let line = line.trim_ascii();
+    line.starts_with(b"{").then(|| serde_json::from_slice(line))
 }
 
 /// Whether a line that is not valid JSON has the ID and one of a reply's keys.

@@ -3,15 +3,17 @@
 //! A slot has at most one unanswered request. Any irregularity ends the process, so that it cannot
 //! affect the next task.
 //!
-//! - `runner` starts, restarts and closes the `program`;
+//! - `runner` starts, restarts and closes the `program`, and `idle_output` takes what it writes between tasks;
 //! - `exchange` performs one request, and `stall` notices when no reply comes;
-//! - `codec` and `json` are the wire formats.
+//! - `codec` and `json` are the wire formats, and `second_reply` notices a request that is answered twice.
 
 mod codec;
 mod exchange;
+mod idle_output;
 mod json;
 mod program;
 mod runner;
+mod second_reply;
 mod stall;
 
 pub(super) use runner::serve;

@@ -70,6 +70,10 @@ impl Program {
         self.replies += 1;
     }
 
+    pub fn has_threads(&self) -> bool {
+        self.activity.has_threads()
+    }
+
     /// Waits for an event of `interest` or until `until`, and passes any output to `sink`.
     pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>, sink: &mut impl Sink) {
         let readable = self.child.poll(interest, until);
@@ -156,6 +160,13 @@ impl Program {
     /// Closes stdin, collects output until the program exits or `--kill-after` expires, and reaps it.
     pub fn close(mut self, slot: &Slot, sink: &mut impl Sink) -> Exit {
         self.child.close_stdin();
+        let was_killed = self.await_exit(slot, sink);
+        let status = self.child.reap(slot.control());
+        Exit { status, was_killed }
+    }
+
+    /// Collects output until the program exits. Returns whether it was killed after `--kill-after`.
+    pub fn await_exit(&mut self, slot: &Slot, sink: &mut impl Sink) -> bool {
         let kill_after = slot.command().kill_after();
         self.read_for(kill_after, sink);
         let was_killed = !self.child.has_exited();
@@ -165,7 +176,6 @@ impl Program {
         while !self.child.has_exited() {
             self.poll(PollFlags::IN, None, sink);
         }
-        let status = self.child.reap(slot.control());
-        Exit { status, was_killed }
+        was_killed
     }
 }

@@ -1,7 +1,9 @@
 //! Starts, restarts and closes the persistent command of one slot.
 
 use super::exchange::{Conclusion, Exchange, Stray};
-use super::program::{Program, Sink};
+use super::idle_output::IdleOutput;
+use super::program::Program;
+use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
 use super::{Reply, codec, interrupted};
 use crate::base::{Backoff, Fault, Kind};
@@ -15,7 +17,8 @@ use crate::worker::slots::process::watchdog::Entry;
 use crate::worker::slots::slot::{Request, Slot};
 use crossbeam_channel::Receiver;
 use rustix::process::Pid;
-use std::io::{self, Write as _};
+use std::io;
+use std::rc::Rc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -29,6 +32,12 @@ const MAX_EARLY_SHIFTS: u8 = 3;
 const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or one before it has read any; \
     with --lines its stdout must hold one reply per task and nothing else (with -0, replies end with NUL); \
     log to stderr, or use --json-lines";
+
+const HAS_THREADS: &str = "COMMAND has threads, so --lines cannot notice a stray line on its stdout, which \
+    would give later results to the wrong tasks; use --json-lines";
+
+const SECOND_REPLY: &str = "COMMAND replied twice to one request, so the result of that task is suspect; \
+    log to stderr, since a line on stdout with the request's `id` and `output` or `error` is a reply";
 
 /// Runs every job that the slot receives or takes from the ready queue, and then closes the command.
 pub(in crate::worker::slots) fn serve(
@@ -45,16 +54,21 @@ pub(in crate::worker::slots) fn serve(
         restart_at: Instant::now(),
         slowest_reply: Duration::ZERO,
         early_shifts: 0,
+        second_replies: Rc::default(),
         deferred_fault: None,
     };
     for request in requests {
         match request {
             Request::Run(job) => runner.run_until_idle(job),
-            Request::Retire => runner.retire(IdleOutput::new(protocol)),
+            Request::Retire => runner.retire(runner.idle_output()),
         }
     }
-    let closed = runner.close(IdleOutput::new(protocol));
-    let faults = closed.err().into_iter().chain(runner.deferred_fault);
+    let closed = runner.close(runner.idle_output());
+    let has_replied_twice = runner.second_replies.has_found();
+    let second_reply = has_replied_twice.then(|| Fault::new(Kind::NotAccepted, SECOND_REPLY));
+    let faults = [closed.err(), runner.deferred_fault, second_reply]
+        .into_iter()
+        .flatten();
     // A fault that affects the exit code takes precedence over a mere warning.
     let fault = faults.min_by_key(|fault| fault.kind == Kind::Other);
     slot.outbox()
@@ -72,6 +86,7 @@ struct Runner<'a> {
     slowest_reply: Duration,
     /// How many processes in a row wrote stray output after exactly one reply.
     early_shifts: u8,
+    second_replies: Rc<SecondReplyDetector>,
     /// A fault that `--fail` must report when the worker exits.
     deferred_fault: Option<Fault>,
 }
@@ -85,6 +100,9 @@ impl Runner<'_> {
             let mut capture = self.slot.capture(&job);
             let status = self.run(&job, &mut capture);
             let run = status.map(|status| capture.finish(status));
+            if self.second_replies.has_found() {
+                self.slot.warn_always_once(SECOND_REPLY);
+            }
             next = self.slot.complete(run);
         }
         self.register(Entry::Idle);
@@ -98,10 +116,10 @@ impl Runner<'_> {
 
     /// Keeps what happened while the slot was idle from being attributed to the next task.
     fn check_idle_program(&mut self) {
+        let mut output = self.idle_output();
         let Some(program) = &mut self.program else {
             return;
         };
-        let mut output = IdleOutput::new(self.protocol);
         program.read_for(Duration::ZERO, &mut output);
         if output.has_stray_line || !program.child().is_connected() {
             self.retire(output);
@@ -120,7 +138,7 @@ impl Runner<'_> {
                 Err(_) => !self.slot.control().try_release(),
             };
             if is_interrupted {
-                self.retire(IdleOutput::new(self.protocol));
+                self.retire(self.idle_output());
                 return Ok(interrupted());
             }
             let (request, decoder) = match encoded {
@@ -133,7 +151,8 @@ impl Runner<'_> {
             };
             let earlier_replies = program.replies();
             let started = Instant::now();
-            let exchange = Exchange::new(self.slot, &request, decoder, capture);
+            let exchange =
+                Exchange::new(self.slot, &request, decoder, capture, &self.second_replies);
             let (conclusion, program) =
                 exchange.run(program, StallDetector::new(self.slowest_reply));
             self.program = program;
@@ -180,6 +199,12 @@ impl Runner<'_> {
             self.slowest_reply = self.slowest_reply.max(elapsed);
             self.early_shifts = 0;
         }
+        // Threads may start at any time, but looking for them costs more than a short task.
+        let is_due =
+            self.protocol != Protocol::JsonLines && (earlier_replies + 1).is_power_of_two();
+        if is_due && self.program.as_ref().is_some_and(Program::has_threads) {
+            self.slot.warn_always_once(HAS_THREADS);
+        }
     }
 
     /// Fails the task, or stops the worker if the command would fail every task in this way.
@@ -215,13 +240,16 @@ impl Runner<'_> {
 
     /// Describes a failing exit that came after the last reply was accepted.
     fn late_failure(&self, status: &ExitStatus) -> Fault {
-        let doubt = match self.protocol {
-            Protocol::Lines { .. } => "; its last result is suspect if it prints errors to stdout",
-            Protocol::JsonLines => "",
+        let (kind, doubt) = match self.protocol {
+            Protocol::Lines { .. } => (
+                Kind::NotAccepted,
+                "; its last result is suspect if it prints errors to stdout",
+            ),
+            Protocol::JsonLines => (Kind::Other, ""),
         };
         let status = status.describe();
         Fault::new(
-            Kind::Other,
+            kind,
             format!("COMMAND failed after its last task: {status}{doubt}"),
         )
     }
@@ -232,6 +260,10 @@ impl Runner<'_> {
         if fault.kind != Kind::Other {
             self.deferred_fault = Some(Fault::new(Kind::NotAccepted, fault.to_string()));
         }
+    }
+
+    fn idle_output(&self) -> IdleOutput {
+        IdleOutput::new(self.protocol, Rc::clone(&self.second_replies))
     }
 
     /// Closes the program while the worker carries on.
@@ -282,33 +314,5 @@ fn deliver(reply: Reply, capture: &mut Capture<'_>) -> ExitStatus {
             ExitStatus::Exit(0)
         }
         Reply::Error(reason) => ExitStatus::Refused(reason),
-    }
-}
-
-/// Receives output that belongs to no task. Log output goes to the worker's stderr.
-struct IdleOutput {
-    protocol: Protocol,
-    has_stray_line: bool,
-}
-
-impl IdleOutput {
-    fn new(protocol: Protocol) -> Self {
-        Self {
-            protocol,
-            has_stray_line: false,
-        }
-    }
-}
-
-impl Sink for IdleOutput {
-    fn stdout(&mut self, bytes: &[u8]) {
-        match self.protocol {
-            Protocol::Lines { .. } => self.has_stray_line = true,
-            Protocol::JsonLines => self.stderr(bytes),
-        }
-    }
-
-    fn stderr(&mut self, bytes: &[u8]) {
-        let _ = io::stderr().write_all(bytes);
     }
 }

@@ -54,6 +54,7 @@ impl State {
 pub struct Activity {
     /// Children come first: a child that exits wakes its parent, so one of the two is always seen running.
     probes: Vec<Probe>,
+    pids: Vec<String>,
     idle_calls: IdleCalls,
 }
 
@@ -61,6 +62,7 @@ impl Activity {
     pub fn new(idle_calls: IdleCalls) -> Self {
         Self {
             probes: Vec::new(),
+            pids: Vec::new(),
             idle_calls,
         }
     }
@@ -79,6 +81,14 @@ impl Activity {
             pids.extend(children.split_whitespace().map(String::from));
         }
         self.probes.reverse();
+        self.pids = pids;
+    }
+
+    /// Whether a process has threads besides the main one, whose work no sample shows.
+    pub fn has_threads(&self) -> bool {
+        self.pids.iter().any(|pid| {
+            fs::read_dir(format!("/proc/{pid}/task")).is_ok_and(|threads| threads.count() > 1)
+        })
     }
 
     /// Treats this system call as idle from now on.

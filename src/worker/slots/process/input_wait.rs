@@ -1,9 +1,12 @@
 //! Detects through `/proc` that a command can only continue if it gets more input.
 
 use super::session;
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal};
 use std::collections::HashSet;
 use std::fs;
+
+/// The bit of SIGALRM in the signal masks of `/proc/PID/status`.
+const ALARM_MASK: u64 = 1 << (Signal::ALARM.as_raw() - 1);
 
 /// Evidence that a whole session waits for input. Two equal snapshots prove that no process ran between them.
 #[derive(PartialEq, Eq)]
@@ -30,7 +33,7 @@ impl InputWait {
     }
 }
 
-/// A single-threaded process that is blocked on an anonymous pipe or on a child.
+/// A single-threaded process that is blocked on an anonymous pipe or on a child, and that no timer can wake.
 #[derive(PartialEq, Eq)]
 struct BlockedProcess {
     pid: Pid,
@@ -50,7 +53,10 @@ impl BlockedProcess {
                 .find_map(|line| line.strip_prefix(name))
                 .map(str::trim)
         };
-        if field("Threads:")? != "1" {
+        let caught = u64::from_str_radix(field("SigCgt:")?, 16).ok()?;
+        let may_have_timer =
+            caught & ALARM_MASK != 0 || read("timers").is_some_and(|timers| !timers.is_empty());
+        if field("Threads:")? != "1" || may_have_timer {
             return None;
         }
         let pipe = match read("wchan")?.as_str() {

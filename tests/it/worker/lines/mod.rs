@@ -3,6 +3,9 @@
 /// `--json-lines`.
 mod json;
 
+/// Correct programs lose no task to the worker's checks, and doubtful results are reported.
+mod guarantees;
+
 /// A program that breaks the protocol of `--lines` fails the affected task and no other.
 mod protocol_errors;
 
