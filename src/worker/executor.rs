@@ -51,6 +51,13 @@ impl Executor {
         }
     }
 
+    /// Closes persistent commands as they become idle, which frees their memory.
+    pub fn retire_persistent(&self) {
+        if let Self::Commands(slots) = self {
+            slots.retire_from(0);
+        }
+    }
+
     /// Closes the stdin of persistent commands. Returns how many slots will report their exit.
     pub fn close_persistent(&mut self) -> usize {
         match self {

@@ -21,6 +21,8 @@ pub enum Incoming {
     CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
+    /// The available memory has fallen below `--min-memory`. Follows the hold for that.
+    MemoryLow,
     /// A message from one of the fleet's threads.
     Fleet(Notice),
     /// A broker limit has refused a connection, channel or queue that the work needs.

@@ -170,6 +170,7 @@ impl<'a> EventLoop<'a> {
                 }
                 self.steer(Notice::Failed(fault));
             }
+            Incoming::MemoryLow => self.executor.retire_persistent(),
             Incoming::Fleet(notice) => self.steer(notice),
             Incoming::CommandClosed(_) => {}
         }

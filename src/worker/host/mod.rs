@@ -4,7 +4,7 @@ mod parse;
 mod system;
 
 use super::core::{HoldCause, Input};
-use super::inbox::Outbox;
+use super::inbox::{Incoming, Outbox};
 use crate::base::{Fault, spawn};
 pub use parse::{concurrency, max_load, min_memory};
 use std::path::Path;
@@ -22,12 +22,19 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Option<String>, Fault
     let first = limits.exceeded(Path::new("/"))?;
     if limits.max_load.is_some() || limits.min_memory.is_some() {
         let mut calm_polls = 0;
+        let mut lacked_memory = false;
         spawn("host", move || {
             loop {
                 std::thread::sleep(POLL_INTERVAL);
                 // The first reading succeeded, so an error is temporary.
-                let exceeded = limits.exceeded(Path::new("/")).unwrap_or_default();
-                outbox.input(debounce(&mut calm_polls, exceeded));
+                let load = limits.excess_load(Path::new("/")).unwrap_or_default();
+                let memory = limits.missing_memory(Path::new("/")).unwrap_or_default();
+                let lacks_memory = memory.is_some();
+                outbox.input(debounce(&mut calm_polls, load.or(memory)));
+                if lacks_memory && !lacked_memory {
+                    outbox.send(Incoming::MemoryLow);
+                }
+                lacked_memory = lacks_memory;
             }
         })?;
     }
@@ -66,12 +73,18 @@ pub enum MinMemory {
 impl HostLimits {
     /// Describes an exceeded limit, if any. Fails if `root` lacks the system's statistics.
     fn exceeded(&self, root: &Path) -> Result<Option<String>, Fault> {
-        if let Some(most) = self.max_load {
-            let load = load(root)?;
-            if load > most {
-                return Ok(Some(format!("the load is {load:.2} (--max-load {most})")));
-            }
-        }
+        Ok(self.excess_load(root)?.or(self.missing_memory(root)?))
+    }
+
+    fn excess_load(&self, root: &Path) -> Result<Option<String>, Fault> {
+        let Some(most) = self.max_load else {
+            return Ok(None);
+        };
+        let load = load(root)?;
+        Ok((load > most).then(|| format!("the load is {load:.2} (--max-load {most})")))
+    }
+
+    fn missing_memory(&self, root: &Path) -> Result<Option<String>, Fault> {
         let Some(least) = self.min_memory else {
             return Ok(None);
         };

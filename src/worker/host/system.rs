@@ -31,21 +31,22 @@ struct CgroupFiles {
     mount: &'static str,
     limit: &'static str,
     usage: &'static str,
-    /// The key in `memory.stat` for reclaimable page cache. Like the usage, it includes subgroups.
-    cache_key: &'static str,
+    /// The keys in `memory.stat` for reclaimable memory. Like the usage, they include subgroups.
+    /// Active page cache counts too: it only ages under pressure, and a paused worker causes none.
+    cache_keys: &'static [&'static str],
 }
 
 const CGROUP_V2: CgroupFiles = CgroupFiles {
     mount: "sys/fs/cgroup",
     limit: "memory.max",
     usage: "memory.current",
-    cache_key: "inactive_file",
+    cache_keys: &["inactive_file", "active_file", "slab_reclaimable"],
 };
 const CGROUP_V1: CgroupFiles = CgroupFiles {
     mount: "sys/fs/cgroup/memory",
     limit: "memory.limit_in_bytes",
     usage: "memory.usage_in_bytes",
-    cache_key: "total_inactive_file",
+    cache_keys: &["total_inactive_file", "total_active_file"],
 };
 
 /// The memory that this process may use.
@@ -84,8 +85,12 @@ fn cgroup_memory(directory: &Path, files: &CgroupFiles) -> Option<Memory> {
     // A cgroup without a limit has `max` here, which does not parse.
     let total: u64 = read(files.limit)?.trim().parse().ok()?;
     let usage: u64 = read(files.usage)?.trim().parse().ok()?;
-    let cache = field(&read("memory.stat").unwrap_or_default(), files.cache_key).unwrap_or(0);
-    let available = total.saturating_sub(usage.saturating_sub(cache));
+    let statistics = read("memory.stat").unwrap_or_default();
+    let caches = files
+        .cache_keys
+        .iter()
+        .filter_map(|key| field(&statistics, key));
+    let available = total.saturating_sub(caches.fold(usage, u64::saturating_sub));
     Some(Memory { total, available })
 }
 

@@ -67,7 +67,7 @@ fn a_cgroup_counts() {
         ("sys/fs/cgroup/system.slice/memory.current", "402653184\n"),
         (
             "sys/fs/cgroup/system.slice/memory.stat",
-            "anon 1\ninactive_file 134217728\n",
+            "anon 1\ninactive_file 33554432\nactive_file 67108864\nslab_reclaimable 33554432\n",
         ),
     ]);
     let exceeded = |least| limits(None, Some(least)).exceeded(root.path()).unwrap();
@@ -94,7 +94,7 @@ fn a_cgroup_of_version_1_counts() {
         ),
         (
             "sys/fs/cgroup/memory/box/memory.stat",
-            "inactive_file 0\ntotal_inactive_file 20971520\n",
+            "inactive_file 0\ntotal_inactive_file 5242880\ntotal_active_file 15728640\n",
         ),
     ]);
     let reason = limits(None, Some("51M")).exceeded(root.path()).unwrap();

@@ -83,7 +83,7 @@ impl Slots {
     /// Prepares for running `count` tasks at once. Surplus slots keep only their thread.
     pub fn resize(&mut self, count: usize) -> Result<(), Fault> {
         self.grow(count)?;
-        (count..self.controls.len()).for_each(|slot| self.retire(slot));
+        self.retire_from(count);
         Ok(())
     }
 
@@ -121,9 +121,10 @@ impl Slots {
         Ok(())
     }
 
-    /// Closes a slot's persistent command after its current task. A later task starts a new one.
-    fn retire(&self, slot: usize) {
-        self.send(slot, Request::Retire);
+    /// Closes the persistent commands of slot `first` and all later ones, each after its current task.
+    /// A later task starts a new one.
+    pub fn retire_from(&self, first: usize) {
+        (first..self.controls.len()).for_each(|slot| self.send(slot, Request::Retire));
     }
 
     /// Starts a task in an idle slot. The line that announces the task must have been printed.

@@ -45,24 +45,57 @@ fn on_a_busy_host_tasks_are_left_to_other_workers() {
     paused(0);
 }
 
+/// Starts a worker in a private mount namespace, in which `file` replaces `path`.
+#[cfg(target_os = "linux")]
+fn worker_seeing(
+    file: &env::Scratch,
+    path: &str,
+    admin: &Admin,
+    options: &[&str],
+) -> Option<env::Running> {
+    let script = format!("mount --bind \"$0\" {path} && exec \"$@\"");
+    let namespace = ["--user", "--map-root-user", "--mount"];
+    let namespace = [&namespace[..], &["sh", "-c", &script, file.as_str()]].concat();
+    if !env::may_unshare(&namespace) {
+        return None;
+    }
+    let mut worker = std::process::Command::new("unshare");
+    worker.args(namespace).arg(env!("CARGO_BIN_EXE_worker"));
+    worker.args(["-u", &env::shared().url, "-q", &admin.queue]);
+    worker.args(["--log-format", "json"]).args(options);
+    Some(env::spawn(worker))
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_idle_persistent_command_gives_back_the_memory_that_the_worker_waits_for() {
+    let admin = Admin::new(env::shared(), "leak");
+    let memory = env::Scratch::file("meminfo", "MemTotal: 9000 kB\nMemAvailable: 9000 kB\n");
+    // The command takes all memory with its first task, and frees it at the end of its input.
+    let script = r#"available() { printf 'MemTotal: 9000 kB\nMemAvailable: %s kB\n' $1 >"$0"; }
+        while read -r task; do available 1; echo; done; available 9000"#;
+    let options = ["--min-memory", "1M", "--max-tasks", "2", "--lines", "--"];
+    let options = [&options[..], &["sh", "-c", script, memory.as_str()]].concat();
+    admin.declare();
+    admin.publish(&["a"]);
+    let Some(mut worker) = worker_seeing(&memory, "/proc/meminfo", &admin, &options) else {
+        return;
+    };
+    worker.event("paused");
+    admin.publish(&["b"]);
+    assert_eq!(worker.ended().expect(0).bodies("done"), ["a", "b"]);
+}
+
 #[test]
 #[cfg(target_os = "linux")]
 fn the_worker_resumes_when_the_load_drops() {
     let broker = env::shared();
     let admin = Admin::new(broker, "calm");
     let load = env::Scratch::file("load", "9.00 0.00 0.00 1/1 1\n");
-    // A private mount namespace replaces /proc/loadavg for this worker only.
-    let script = "mount --bind \"$0\" /proc/loadavg && exec \"$@\"";
-    let namespace = ["--user", "--map-root-user", "--mount"];
-    let namespace = [&namespace[..], &["sh", "-c", script, load.as_str()]].concat();
-    if !env::may_unshare(&namespace) {
+    let options = ["--max-load", "1", "--max-tasks", "1"];
+    let Some(mut worker) = worker_seeing(&load, "/proc/loadavg", &admin, &options) else {
         return;
-    }
-    let mut worker = std::process::Command::new("unshare");
-    worker.args(namespace).arg(env!("CARGO_BIN_EXE_worker"));
-    worker.args(["-u", &broker.url, "-q", &admin.queue, "--max-load", "1"]);
-    worker.args(["--log-format", "json", "--max-tasks", "1"]);
-    let mut worker = env::spawn(worker);
+    };
     let reason = worker.event("paused")["reason"].to_string();
     assert!(reason.contains("(--max-load 1)"), "{reason}");
     env::new_task(broker, &admin.queue, &["x"]).expect(0);

@@ -41,6 +41,21 @@ fn the_jq_example_works() {
 }
 
 #[test]
+fn the_recipe_for_a_leaking_program_restarts_it_and_fails_no_task() {
+    let page = std::fs::read_to_string(env::root().join("docs/persistent-commands.md")).unwrap();
+    let (_, after) = page.split_once("leaky.py 100`\n\n```python\n").unwrap();
+    let source = Scratch::file("leaky", after.split("```").next().unwrap());
+    let script = "echo loading >&2; exec python3 \"$0\" 2";
+    let (ended, _) = run_quietly(
+        &["a", "b", "c", "d", "e"],
+        &["--json-lines", "--fail"],
+        &["sh", "-c", script, source.as_str()],
+    );
+    assert_eq!(ended.stderr, "loading\n".repeat(3));
+    assert_eq!(ended.expect(0).stdout, "A\nB\nC\nD\nE\n");
+}
+
+#[test]
 fn other_lines_are_log_output_and_complete_nothing() {
     let program = "import json, sys
 print('model loaded')
