@@ -10,7 +10,7 @@ use crate::amqp::{
 use crate::base::{Fault, Kind};
 use crate::queues::{Auxiliary, RATE_TOKENS, WorkQueue};
 use crossbeam_channel::{Receiver, TryRecvError, never};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::thread;
@@ -32,6 +32,7 @@ pub struct Lock<'a> {
     channel: Channel,
     queue: String,
     round_trips: RefCell<VecDeque<Duration>>,
+    fastest_join: Cell<Duration>,
 }
 
 impl<'a> Lock<'a> {
@@ -52,21 +53,36 @@ impl<'a> Lock<'a> {
             channel,
             queue,
             round_trips: RefCell::default(),
+            fastest_join: Cell::new(Duration::MAX),
         })
     }
 
     /// Joins the line of workers that wait for the lock.
     pub fn join(&self) -> Result<Ticket<'_>, Fault> {
         let options = ConsumeOptions::new(Prefetch::from(1));
+        let started = Instant::now();
         let consumer = self
             .channel
             .consume(self.connection, &self.queue, options)?;
+        self.fastest_join
+            .set(self.fastest_join.get().min(started.elapsed()));
         Ok(Ticket {
             lock: self,
             consumer,
             token: None,
             renewal: Instant::now(),
         })
+    }
+
+    /// Whether another worker has joined the line.
+    pub fn is_contended(&self) -> Result<bool, Fault> {
+        Ok(self.channel.inspect(&self.queue)?.consumers > 1)
+    }
+
+    /// The round trip of the network alone. Unlike [`Self::round_trip`], it is known from the first
+    /// [`Self::join`] on, and a busy host does not inflate it.
+    pub fn latency(&self) -> Duration {
+        self.fastest_join.get() / 2
     }
 
     /// Estimates the time from one worker's release to the next one's token, as the median of recent
@@ -134,6 +150,15 @@ impl Ticket<'_> {
                     }
                 }
             }
+        }
+    }
+
+    /// Fails if the broker is known to have taken the lock away.
+    pub fn verify(&mut self) -> Result<(), Fault> {
+        match self.consumer.wait(&never::<Infallible>(), Duration::ZERO) {
+            ConsumerEvent::Ended(fault) => Err(fault),
+            ConsumerEvent::Cancelled => Err(self.lock.lost("deleted or moved")),
+            _ => Ok(()),
         }
     }
 

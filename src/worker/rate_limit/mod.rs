@@ -18,8 +18,14 @@ use std::convert::Infallible;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A worker with more tasks keeps the lock this long, so that high rates need few handovers.
-const MAX_TURN: Duration = Duration::from_millis(100);
+/// A worker with more tasks keeps the lock for this many round trips. A handover takes one, and so
+/// costs little of the rate even if the broker is far away.
+const TURN_ROUND_TRIPS: u32 = 80;
+
+/// The bounds on the length of such a turn. A worker that is cut off must end its turn before the
+/// broker has missed two heartbeats and passes the lock on.
+const MIN_TURN: Duration = Duration::from_millis(100);
+const MAX_TURN: Duration = Duration::from_secs(5);
 
 /// A permit that the event loop handles later than this is void: the start could come too close to
 /// the next worker's.
@@ -91,6 +97,13 @@ impl RateLimiter {
     pub fn close(self) -> Receiver<Infallible> {
         self.exited
     }
+}
+
+/// Whether the worker had to wait for its turn, which suggests that others want the next one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Contention {
+    Alone,
+    Shared,
 }
 
 /// The state of the thread.
@@ -166,11 +179,17 @@ impl Pacer {
                 None => lock.join()?,
             };
             self.has_worked = true;
+            let asked_at = Instant::now();
             if !ticket.acquire(&self.stop)? {
                 break;
             }
             self.has_warned = false;
-            self.grant_turn(&lock, &mut ticket)?;
+            let contention = if asked_at.elapsed() < lock.latency() / 2 {
+                Contention::Alone
+            } else {
+                Contention::Shared
+            };
+            self.grant_turn(&lock, &mut ticket, contention)?;
             // The request that ends this turn must reach the broker as the interval ends.
             let round_trip = lock.round_trip();
             if self.wait_for_request(self.before_next_start(4 * round_trip), &ticket)
@@ -184,13 +203,21 @@ impl Pacer {
         Ok(())
     }
 
-    /// Grants evenly spaced permits for as long as requests come in time, up to [`MAX_TURN`].
-    fn grant_turn(&mut self, lock: &Lock, ticket: &mut Ticket) -> Result<(), Fault> {
+    /// Grants evenly spaced permits for as long as requests come in time and the turn lasts.
+    fn grant_turn(
+        &mut self,
+        lock: &Lock,
+        ticket: &mut Ticket,
+        contention: Contention,
+    ) -> Result<(), Fault> {
         // After a reconnect, this worker's own last interval may not be over.
         ticket.hold_until(self.next_start)?;
         self.next_start = Instant::now();
-        let turn_end = self.next_start + MAX_TURN;
+        let latency = lock.latency();
+        let turn = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
+        let mut turn_end = self.next_start + turn;
         loop {
+            ticket.verify()?;
             let now = Instant::now();
             self.outbox.input(Input::Permit {
                 expires: now + PERMIT_LIFETIME,
@@ -198,8 +225,23 @@ impl Pacer {
             self.has_request = false;
             // Small delays of the timer are made up for. Larger ones would cause a burst.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
-            let handover = self.before_next_start(lock.round_trip());
-            if self.next_start >= turn_end || !self.wait_for_request(handover, ticket) {
+            // Joining the line again would cost a lone worker two more round trips.
+            let may_extend = contention == Contention::Alone
+                && self.interval < turn
+                && now + turn < ticket.renewal();
+            if self.next_start >= turn_end && may_extend && !lock.is_contended()? {
+                turn_end = now + turn;
+            }
+            let last_request = match contention {
+                Contention::Alone => self.next_start + 3 * latency,
+                // The event loop needs a moment for its request, even if the handover is due now.
+                Contention::Shared => self
+                    .before_next_start(lock.round_trip())
+                    .max(now + latency / 4),
+            };
+            if self.next_start >= turn_end
+                || !self.wait_for_request(last_request.min(turn_end), ticket)
+            {
                 return Ok(());
             }
             thread::sleep(self.next_start.saturating_duration_since(Instant::now()));
