@@ -143,6 +143,7 @@ impl Reply {
             &mut status.version,
             &mut status.reason,
             &mut status.stream_error,
+            &mut status.rate_outage,
         ] {
             truncate(text);
         }

@@ -1,6 +1,7 @@
 //! The status that a worker reports about itself.
 
 use serde::{Deserialize, Serialize};
+use std::time::Duration;
 
 /// A snapshot of one worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +21,10 @@ pub struct WorkerStatus {
     /// The worker has no command and only simulates work.
     pub simulated: bool,
     pub slots: u64,
+    /// The time between two starts under `--rate`.
+    pub start_interval: Option<Duration>,
+    /// Why the worker cannot take turns under `--rate`; empty if it can.
+    pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
     pub dead_letter_queue: String,

@@ -23,6 +23,8 @@ pub enum Incoming {
     AddSlots(i16),
     /// The available memory has fallen below `--min-memory`. Follows the hold for that.
     MemoryLow,
+    /// Why the lock of `--rate` is unavailable, or `None` once it is back.
+    RateOutage(Option<Fault>),
     /// A message from one of the fleet's threads.
     Fleet(Notice),
     /// A broker limit has refused a connection, channel or queue that the work needs.

@@ -8,7 +8,7 @@ use crate::base::{Fault, counted};
 use crate::control::completion::Observation;
 use crate::control::stream::Pause;
 use crate::control::{LostNode, WorkerStatus};
-use crate::queues::QueueName;
+use crate::queues::{Auxiliary, QueueName};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Whether `worker pause` is in force.
@@ -146,6 +146,15 @@ impl Snapshot {
         }
     }
 
+    /// The most tasks per second that `--rate` allows. A short measurement can show more, since a
+    /// worker's first start needs no wait.
+    pub fn max_throughput(&self) -> f64 {
+        let intervals = self.workers.iter().map(|worker| worker.start_interval);
+        // A worker without `--rate` is the minimum, and lifts the limit.
+        let shortest = intervals.min().flatten();
+        shortest.map_or(f64::INFINITY, |interval| interval.as_secs_f64().recip())
+    }
+
     /// What keeps tasks from running, one sentence each.
     pub fn obstacles(&self, queue: &QueueName) -> Vec<String> {
         let mut obstacles = Vec::new();
@@ -162,6 +171,14 @@ impl Snapshot {
             let since = at.map(|at| format!(" at {at}")).unwrap_or_default();
             let resume = queue.hint("worker", "resume");
             obstacles.push(format!("paused from {host}{since}, until `{resume}`"));
+        }
+        if let Some(worker) = self.workers.iter().find(|it| !it.rate_outage.is_empty()) {
+            obstacles.push(format!(
+                "--rate is blocked; if the cluster node of queue `{}` is down, start it, or run the \
+                 workers without --rate: {}",
+                Auxiliary::Rate.name(queue),
+                worker.rate_outage
+            ));
         }
         if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {
             obstacles.push("no worker is connected".to_owned());

@@ -24,7 +24,7 @@ impl View<'_> {
         let rate: f64 = measured
             .map(|worker| worker.recent_done as f64 * 1000.0 / worker.recent_ms as f64)
             .sum();
-        (rate > 0.0).then_some(rate)
+        (rate > 0.0).then(|| rate.min(self.snapshot.max_throughput()))
     }
 
     /// The time that the remaining tasks take at the current throughput. Throughput says nothing

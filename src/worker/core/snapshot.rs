@@ -96,6 +96,7 @@ impl Worker {
             slots: self.slots() as u64,
             done: self.history.done,
             failed: self.history.failed,
+            start_interval: self.settings.start_interval,
             failures_in_a_row: self.breaker.failed_tasks() as u64,
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,

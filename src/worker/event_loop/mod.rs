@@ -171,6 +171,11 @@ impl<'a> EventLoop<'a> {
                 self.steer(Notice::Failed(fault));
             }
             Incoming::MemoryLow => self.executor.retire_persistent(),
+            Incoming::RateOutage(fault) => {
+                if let Some(limiter) = &mut self.rate_limiter {
+                    limiter.outage = fault;
+                }
+            }
             Incoming::Fleet(notice) => self.steer(notice),
             Incoming::CommandClosed(_) => {}
         }

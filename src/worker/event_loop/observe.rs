@@ -210,6 +210,12 @@ impl EventLoop<'_> {
             delays_ms: delays.into_iter().map(milliseconds).collect(),
             dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
             history_records: self.recorder.as_ref().map(|it| it.writer().count()),
+            rate_outage: self
+                .rate_limiter
+                .as_ref()
+                .and_then(|limiter| limiter.outage.as_ref())
+                .map(Fault::to_string)
+                .unwrap_or_default(),
             ..status
         }
     }

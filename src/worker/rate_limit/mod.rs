@@ -39,6 +39,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The event loop's handle to the thread.
 pub struct RateLimiter {
     interval: Duration,
+    /// Why no turn can be taken, as last reported by the thread.
+    pub outage: Option<Fault>,
     requests: Sender<()>,
     /// Dropping this sender stops the thread.
     _stop: Sender<Infallible>,
@@ -77,6 +79,7 @@ impl RateLimiter {
         })?;
         Ok(Self {
             interval,
+            outage: None,
             requests: request_sender,
             _stop: stop_sender,
             exited,
@@ -156,6 +159,7 @@ impl Pacer {
                     "no task starts while --rate is unavailable: {fault}; retrying"
                 ));
             }
+            self.outbox.send(Incoming::RateOutage(Some(fault)));
             let _ = self.stop.recv_timeout(backoff.step());
         }
     }
@@ -171,6 +175,7 @@ impl Pacer {
     /// Grants requests until the worker stops.
     fn take_turns(&mut self, connection: &mut Connection) -> Result<(), Fault> {
         let lock = Lock::open(connection, &self.queue)?;
+        self.outbox.send(Incoming::RateOutage(None));
         let mut next_ticket = None;
         while self.has_request || self.requests.recv().is_ok() {
             self.has_request = true;

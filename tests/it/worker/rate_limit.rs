@@ -1,6 +1,7 @@
 //! `--rate`. The tests check only lower bounds on time, which hold however slow the machine is.
 
 use crate::env::{self, Admin, Running, sh, words, worker_with};
+use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
 fn worker(admin: &Admin, options: &[&str], command: &[String]) -> Running {
@@ -75,6 +76,54 @@ fn waiting_does_not_count_towards_the_timeout_and_a_deleted_lock_is_replaced() {
     worker.event("done");
     admin.delete_queue(&format!("{}.rate", admin.queue));
     assert_eq!(worker.event("done")["attempt"], 1);
+}
+
+/// Runs `worker status` until its text contains `wanted`, or no longer does.
+fn wait_for_status(admin: &Admin, wanted: &str, is_present: bool) -> String {
+    env::wait_until(wanted, || {
+        let mut command = env::command("worker");
+        command.args(["status", "-u", &env::shared().url, "-q", &admin.queue]);
+        let text = env::spawn(command).ended().expect(0).stdout;
+        if text.contains(wanted) == is_present {
+            Ok(text)
+        } else {
+            Err(text)
+        }
+    })
+}
+
+#[test]
+fn the_time_left_follows_the_rate() {
+    let admin = Admin::new(env::shared(), "rate-left");
+    admin.declare();
+    admin.publish(&["a"; 10]);
+    let mut worker = worker(&admin, &["--rate", "1/h"], &words(&["true"]));
+    worker.event("done");
+    wait_for_status(&admin, "throughput 1.0/h, time left 9h00m", true);
+}
+
+#[test]
+fn status_explains_an_unavailable_lock_while_that_lasts() {
+    let admin = Admin::new(env::shared(), "rate-outage");
+    let lock = format!("{}.rate", admin.queue);
+    admin.declare();
+    admin.publish(&["a"]);
+    let mut worker = worker(&admin, &["--rate", "100/s"], &words(&["true"]));
+    worker.event("done");
+    // A queue with other arguments takes the place of the lock.
+    worker.signal(Signal::STOP);
+    admin.delete_queue(&lock);
+    admin.declare_named(&lock);
+    worker.signal(Signal::CONT);
+    admin.publish(&["b"]);
+    let text = wait_for_status(&admin, "! --rate is blocked", true);
+    assert!(
+        text.contains(&lock) && text.contains("inequivalent"),
+        "{text}"
+    );
+    admin.delete_queue(&lock);
+    worker.event_of("done", "b");
+    wait_for_status(&admin, "--rate", false);
 }
 
 #[test]
