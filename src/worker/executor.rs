@@ -21,6 +21,12 @@ impl Executor {
         }
     }
 
+    pub fn prepare(&self, slot: usize) {
+        if let Self::Commands(slots) = self {
+            slots.prepare(slot);
+        }
+    }
+
     pub fn start(&mut self, slot: usize, job: Job) {
         match self {
             Self::Commands(slots) => slots.start(slot, job),

@@ -19,6 +19,8 @@ pub struct FleetPlan {
     pub fails_every: usize,
     pub start_interval: Option<Duration>,
     pub until_done: bool,
+    /// Under a rate limit, the command is persistent and takes this long to load.
+    pub load_time: Option<Duration>,
     /// When the number of slots changes, and to what.
     pub resizes: Vec<(Duration, NonZeroU16)>,
 }
@@ -32,6 +34,7 @@ impl Default for FleetPlan {
             fails_every: 1,
             start_interval: None,
             until_done: false,
+            load_time: None,
             resizes: Vec::new(),
         }
     }
@@ -52,6 +55,9 @@ pub fn extend(scenario: &mut Scenario, seed: u64) {
     };
     let outage = random.chance(40).then(|| period(random));
     let start_interval = random.chance(20).then(|| seconds(random, 3));
+    // Clones the generator to leave other draws unchanged.
+    let loading = &mut random.clone();
+    let load_time = (start_interval.is_some() && loading.chance(50)).then(|| seconds(loading, 10));
     for worker in &mut scenario.workers {
         let own_fault = random.chance(50).then(|| period(random));
         worker.fleet = FleetPlan {
@@ -59,6 +65,7 @@ pub fn extend(scenario: &mut Scenario, seed: u64) {
             broken: outage.clone().or(own_fault).unwrap_or_default(),
             start_interval,
             until_done: false,
+            load_time,
             resizes: (0..random.below(4)).map(|_| resize(random)).collect(),
             ..FleetPlan::default()
         };

@@ -42,6 +42,8 @@ pub enum Sabotage {
     LosesResults,
     /// A task counts as done as soon as it is written to a persistent command.
     AcksBeforeReply,
+    /// A worker takes its turn under `--rate` while the persistent command is still loading.
+    TakesTurnWhileLoading,
     /// Workers cancel tasks that no user named.
     CancelsOthers,
     /// A worker backs off although no peer is healthy, so that all wait for each other.
@@ -59,7 +61,7 @@ pub enum Sabotage {
 }
 
 impl Sabotage {
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::ForgetsInFlight,
         Self::TreatsNackAsAck,
         Self::IgnoresMultiple,
@@ -79,6 +81,7 @@ impl Sabotage {
         Self::TreatsFailureAsSuccess,
         Self::LosesResults,
         Self::AcksBeforeReply,
+        Self::TakesTurnWhileLoading,
         Self::CancelsOthers,
         Self::TrustsFailingPeers,
         Self::RunsLastAttemptAnywhere,

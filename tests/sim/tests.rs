@@ -63,6 +63,11 @@ fn expect_found_by(sabotage: Sabotage, rule: &str) {
 }
 
 #[test]
+fn a_turn_taken_while_loading_is_found() {
+    expect_found_by(Sabotage::TakesTurnWhileLoading, "exceed the rate");
+}
+
+#[test]
 fn consuming_before_the_pause_is_known_is_found() {
     expect_found_by(
         Sabotage::ConsumesBeforeReadingPause,

@@ -167,6 +167,7 @@ class Worker(threading.Thread):
             str(self.plan.retries),
             # `--ack auto` excludes some of the drawn options.
             *(["--ack", "auto"] if self.job.soak.sabotage else options),
+            *(["--rate", f"{self.job.plan.rate}/s"] if self.job.plan.rate else []),
             *command(self.job.plan.mode, self.job.ledger.path),
         ]
         environment = ENVIRONMENT | {"PLACE": self.name, "HEALTH": self.plan.health}

@@ -8,6 +8,7 @@ from collections import Counter
 
 import finished
 import pauses
+import rate
 import records
 import subcommands
 from broker import BIN, ENVIRONMENT
@@ -148,6 +149,8 @@ class Job:
         faults += broken
         figures["checked_verdicts"], premature = finished.check(self)
         faults += premature
+        figures["checked_starts"], too_fast = rate.check(self.plan.rate, self.runs)
+        faults += too_fast
         if self.plan.mode:
             counts, wrong = self.ledger.check_results(self.collect())
             figures.update(counts)

@@ -12,6 +12,8 @@ WORKER_OPTIONS = {
     "breaker": [[], [], ["--circuit-breaker", "off"], ["--circuit-breaker", "2s"]],
     "logs": [[], [], ["--log-dir", "LOGS"]],  # LOGS is a folder that the workers of a job share
 }
+# Starts per second, the same for all workers of a job. Even a busy machine could exceed the lower one.
+RATES = [None, None, None, None, None, 40, 150]
 RETRIES = [0, 1, 2, 2]
 HEALTH = ["healthy", "healthy", "healthy", "broken", "half-broken"]
 
@@ -29,6 +31,7 @@ class Plan:
     workers: list
     shares: dict  # how likely each kind of task is
     mode: str | None = None  # "lines" or "json-lines" for a persistent command, whose results are checked
+    rate: int | None = None  # starts per second
     files: float = float("inf")  # how many files of tasks are sent, at most
     singles: float = float("inf")  # how many tasks are sent one by one, at most
     operators: int = 0  # how many threads run subcommands; without any, the job lasts until the soak ends
@@ -46,11 +49,10 @@ def shares(kinds, bad_factor=1):
 
 def short_job(random):
     mode = random.choice([None, None, None, "lines", "json-lines"])
-    # All workers of a queue must have the same rate.
-    rate = random.choice([[], [], [], ["--rate", "150/s"]])
+    rate = random.choice(RATES)
     workers = [
         WorkerPlan(
-            [word for choices in WORKER_OPTIONS.values() for word in random.choice(choices)] + rate,
+            [word for choices in WORKER_OPTIONS.values() for word in random.choice(choices)],
             random.choice(RETRIES),
             random.choice(HEALTH),
         )
@@ -61,6 +63,7 @@ def short_job(random):
         workers=workers,
         shares=shares(PERSISTENT_KINDS if mode else KINDS, bad_factor=random.choice([0, 1, 10, 100])),
         mode=mode,
+        rate=rate,
         files=random.randint(1, 2),
         singles=random.randint(0, 25),
         operators=2,

@@ -150,6 +150,7 @@ impl WorkArgs {
             host: host.to_owned(),
             slots: self.concurrency.get().into(),
             is_simulated: command.is_none(),
+            is_persistent: command.is_some_and(TaskCommand::is_persistent),
             prefetch: self.initial_prefetch(),
             prefetch_mode: match self.prefetch {
                 Some(PrefetchOption::Auto) => PrefetchMode::Auto,

@@ -64,11 +64,10 @@ impl Worker {
         if self.breaker.blocks_starts() {
             return Err(Blocker::CircuitBreaker);
         }
-        let is_rate_limited = self.settings.start_interval.is_some();
-        if is_rate_limited && self.admission.permit != Permit::Granted {
+        if self.lacks_permit() {
             return Err(Blocker::RateLimit);
         }
-        if is_rate_limited || self.breaker.is_open() {
+        if self.settings.start_interval.is_some() || self.breaker.is_open() {
             return Ok(1);
         }
         Ok(remaining)
@@ -90,6 +89,9 @@ impl Worker {
 
     pub(super) fn on_hold(&mut self, cause: HoldCause, reason: String) {
         let previous = self.admission.holds.insert(cause, reason.clone());
+        if cause == HoldCause::HostBusy {
+            self.prepared.forget_from(0);
+        }
         let is_pause = matches!(cause, HoldCause::Paused | HoldCause::HostBusy);
         if previous.is_none() && is_pause && !self.is_stopping() {
             self.admission.paused_at.get_or_insert(self.now);
@@ -124,9 +126,13 @@ impl Worker {
     pub(super) fn on_permit(&mut self, expires: Instant) {
         self.admission.permit = Permit::Granted;
         if self.now <= expires && !self.is_stopping() {
-            self.start_tasks();
+            self.take_turn();
         }
         self.spend_permit();
+    }
+
+    pub(super) fn lacks_permit(&self) -> bool {
+        self.settings.start_interval.is_some() && self.admission.permit != Permit::Granted
     }
 
     pub(super) fn spend_permit(&mut self) {

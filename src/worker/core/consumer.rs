@@ -180,6 +180,7 @@ impl Worker {
             *count = slots.saturating_add(count.get().saturating_sub(previous));
         }
         self.settings.slots = slots.get().into();
+        self.prepared.forget_from(self.settings.slots);
         self.consumer.request_resize();
         self.report(Event::Concurrency {
             slots: self.settings.slots,

@@ -69,6 +69,8 @@ pub enum Input {
         watcher: u64,
         dead: Option<u64>,
     },
+    /// The reply to [`Action::Prepare`] for this slot.
+    Prepared(usize),
     /// Ctrl+C, SIGTERM or SIGHUP.
     Signal,
     /// `worker stop`: acts as the first signal, however often it is repeated.
@@ -130,6 +132,8 @@ pub enum Action {
     /// once the channel is open.
     Consume(ConsumeOn),
     CancelConsumer,
+    /// Start this free slot's persistent command if necessary, and wait until it can take a task.
+    Prepare(usize),
     /// Run the task in this slot.
     Start(usize, Job),
     /// Signal all running commands.

@@ -70,6 +70,8 @@ impl Worker {
             .map(|held| held.unstarted_since.unwrap_or(held.since));
         let becomes_long = starts
             .min()
+            // A task that only waits for its turn would have to wait in any other worker too.
+            .filter(|_| !self.awaits_turn())
             .map(|start| start + self.estimator.long_task_threshold());
         let is_long = becomes_long.is_some_and(|at| at <= self.now);
         let may_prefetch = !self.estimator.has_priorities()

@@ -19,6 +19,7 @@
 //! 2. `arrivals` classifies a delivery as new, redelivered or `recently_finished`.
 //! 3. `admission` decides whether a task may start, and `start` assigns it to a slot. A
 //!    `last_attempt` may be left to one of the `peers` instead.
+//!    Under `--rate`, `turns` first gets the slot ready.
 //! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
@@ -56,6 +57,7 @@ mod stop;
 mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
+mod turns;
 mod until_done;
 
 use consumer::Phase;
@@ -85,6 +87,7 @@ pub struct Worker {
     estimator: prefetch::Estimator,
     long_tasks: long_tasks::LongTasks,
     admission: admission::Admission,
+    prepared: turns::PreparedSlots,
     breaker: breaker::Breaker,
     peers: peers::Peers,
     cancelled: cancellations::CancelledTasks,
@@ -138,6 +141,7 @@ impl Worker {
             estimator: prefetch::Estimator::new(settings.prefetch_mode),
             long_tasks: long_tasks::LongTasks::default(),
             admission: admission::Admission::default(),
+            prepared: turns::PreparedSlots::default(),
             breaker: breaker::Breaker::new(settings.breaker),
             peers: peers::Peers::default(),
             cancelled: cancellations::CancelledTasks::default(),
@@ -212,6 +216,7 @@ impl Worker {
             Input::Permit { expires } => self.on_permit(expires),
             Input::Watched { by } => self.on_watched(by),
             Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
+            Input::Prepared(slot) => self.prepared.on_prepared(slot),
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),
             Input::Concurrency(slots) => self.on_concurrency(slots),

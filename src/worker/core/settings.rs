@@ -21,6 +21,8 @@ pub struct Settings {
     pub slots: usize,
     /// The worker has no command and only simulates work.
     pub is_simulated: bool,
+    /// One process per slot handles many tasks.
+    pub is_persistent: bool,
     /// The initial prefetch count.
     pub prefetch: Prefetch,
     pub prefetch_mode: PrefetchMode,

@@ -39,16 +39,18 @@ impl Worker {
                     }
                     continue;
                 }
-                Ok(_) => {}
                 // Discarding a task needs no permit.
-                Err(Blocker::RateLimit) if is_cancelled => {}
+                Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
+                Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
+                Ok(_) => {}
                 Err(Blocker::RateLimit) => return self.request_permit(),
                 Err(_) => return,
             }
             match self.tasks.take_first(stages) {
                 Some(held) if is_cancelled => self.skip_cancelled(held),
                 Some(held) => {
-                    let slot = self.tasks.free_slot();
+                    let prepared = self.prepared.take_ready();
+                    let slot = prepared.unwrap_or_else(|| self.tasks.free_slot());
                     let job = self.mark_running(held, slot);
                     self.act(Action::Start(slot, job));
                 }
@@ -160,6 +162,11 @@ impl Worker {
             self.cancel(held);
             return;
         }
+        if self.lacks_permit() {
+            self.request_permit();
+            return self.put(Stage::Unstarted, held);
+        }
+        self.spend_permit();
         let slot = held.job.slot.unwrap_or_default();
         self.act(Action::Start(slot, held.job.clone()));
         self.put(Stage::Running, held);

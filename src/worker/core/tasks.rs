@@ -213,6 +213,10 @@ impl Tasks {
         free.unwrap_or(self.occupied.len())
     }
 
+    pub fn occupies(&self, slot: usize) -> bool {
+        self.occupied.get(slot) == Some(&true)
+    }
+
     /// Whether a task runs outside the first `slots` slots, as after lowering the concurrency.
     pub fn occupies_beyond(&self, slots: usize) -> bool {
         self.occupied.iter().skip(slots).any(|occupied| *occupied)

@@ -45,6 +45,7 @@ pub(super) fn settings() -> Settings {
         },
         loss_detection_time: Duration::from_secs(60),
         is_simulated: false,
+        is_persistent: false,
         breaker: BreakerMode::Off,
         start_interval: None,
     }

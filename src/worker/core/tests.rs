@@ -205,6 +205,7 @@ fn describe_action(action: &Action) -> Option<String> {
         Action::Count(queues) if queues.is_empty() => "count".to_owned(),
         Action::Count(queues) => format!("count {}", queues.join(" ")),
         Action::CheckPeers => "check peers".to_owned(),
+        Action::Prepare(slot) => format!("prepare {slot}"),
         Action::RequestPermit => "request permit".to_owned(),
         Action::StartWatching => "watch".to_owned(),
         Action::StopWatching => "unwatch".to_owned(),

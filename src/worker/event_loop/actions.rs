@@ -64,6 +64,7 @@ impl EventLoop<'_> {
             (Action::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
             (Action::Exit(exit), _) => return Ok(Some(Transition::Exit(exit))),
             (Action::Report(event), _) => self.report(event),
+            (Action::Prepare(slot), _) => self.executor.prepare(slot),
             (Action::Start(slot, job), _) => self.start(slot, job),
             (Action::TerminateTask(slot, task), _) => self.executor.terminate_task(slot, task),
             (Action::Signal(signal), _) => self.executor.signal(signal),

@@ -114,13 +114,19 @@ impl TaskCommand {
     }
 
     /// Starts the command in a slot. An error without an OS code means that the task cannot fill a placeholder.
-    pub(super) fn spawn(&self, slot: usize, job: &Job, stdio: Stdio<'_>) -> io::Result<Pid> {
-        let words = self.words(&job.task.body, job.task.number());
+    pub(super) fn spawn(
+        &self,
+        slot: usize,
+        job: Option<&Job>,
+        stdio: Stdio<'_>,
+    ) -> io::Result<Pid> {
+        let words = match job {
+            Some(job) => self.words(&job.task.body, job.task.number()),
+            None => self.words(b"", None),
+        };
         let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
-        let specific = self
-            .environment
-            .specific(slot, (!self.is_persistent()).then_some(job));
+        let specific = self.environment.specific(slot, job);
         let variables = self.environment.common().iter().chain(&specific);
         let variables: Vec<&CStr> = variables.map(AsRef::as_ref).collect();
         spawn(&self.path, &words, &variables, stdio)

@@ -127,6 +127,13 @@ impl Slots {
         (first..self.controls.len()).for_each(|slot| self.send(slot, Request::Retire));
     }
 
+    /// Gets the persistent command of an idle slot ready for a task. The slot reports when it is.
+    pub fn prepare(&self, slot: usize) {
+        // A signal for the slot's last task must not reach a new process.
+        self.controls[slot].unassign();
+        self.send(slot, Request::Prepare);
+    }
+
     /// Starts a task in an idle slot. The line that announces the task must have been printed.
     pub fn start(&self, slot: usize, job: Job) {
         // The task may be cancelled before the slot's thread receives it.

@@ -5,7 +5,7 @@ use super::output::{Capture, OutputPlan};
 use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::ready::ReadyQueue;
-use crate::worker::core::{CannotRun, Job};
+use crate::worker::core::{CannotRun, Input, Job};
 use crate::worker::inbox::Outbox;
 use crate::worker::run_output::{OutputStream, RunOutput};
 use std::collections::HashSet;
@@ -20,6 +20,8 @@ const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
 /// A message to a slot's thread.
 pub(super) enum Request {
     Run(Job),
+    /// Start the persistent command if necessary, and report when it waits for a task.
+    Prepare,
     /// Close the persistent command, if there is one.
     Retire,
 }
@@ -125,8 +127,20 @@ impl Slot {
         inherited: Option<OutputStream>,
     ) -> io::Result<Child> {
         Child::start(&self.control, stdin, inherited, |stdio| {
-            self.command().spawn(self.index, job, stdio)
+            self.command().spawn(self.index, Some(job), stdio)
         })
+    }
+
+    /// Starts the persistent command, whose arguments and environment name no task.
+    pub fn spawn_persistent(&self) -> io::Result<Child> {
+        Child::start(&self.control, Stdin::Pipe, None, |stdio| {
+            self.command().spawn(self.index, None, stdio)
+        })
+    }
+
+    /// Reports that the slot can take a task.
+    pub fn report_prepared(&self) {
+        self.outbox().input(Input::Prepared(self.index));
     }
 
     /// Whether output must wait for the line that announces its task.

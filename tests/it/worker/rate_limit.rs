@@ -49,6 +49,74 @@ fn short_lived_workers_and_persistent_commands_keep_the_rate() {
     assert!(start.elapsed() >= Duration::from_secs(2));
 }
 
+/// The turns that were taken during loading would come out as a burst.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_persistent_command_takes_no_turn_while_it_loads() {
+    env::require_program("node");
+    let in_thread = "import os, sys, threading, time
+def serve():
+    while not os.path.exists(sys.argv[1]): time.sleep(0.02)
+    for line in sys.stdin: print()
+threading.Thread(target=serve).start()";
+    let in_event_loop = "const timer = setInterval(() => {
+        if (!require('fs').existsSync(process.argv[1])) return;
+        clearInterval(timer);
+        require('readline').createInterface({ input: process.stdin }).on('line', () => console.log())
+    }, 20)";
+    for command in [
+        &["python3", "-uc", in_thread][..],
+        &["timeout", "600", "node", "-e", in_event_loop],
+    ] {
+        let admin = Admin::new(env::shared(), "rate-loading");
+        let gate = env::Gate::new();
+        admin.declare();
+        admin.publish(&["a", "b", "c"]);
+        let options = ["--rate", "2/s", "--lines", "--exit-when-empty"];
+        let command = words(&[command, &[gate.path()]].concat());
+        let mut loading = worker(&admin, &[&options[..], &["-j", "3"]].concat(), &command);
+        admin.wait_for_ready(0);
+        wait_for_status(&admin, "waiting 3, running 0", true);
+        let opened = Instant::now();
+        gate.open();
+        for _ in 0..3 {
+            loading.event("done");
+        }
+        // Three starts have two intervals, of which one may be short.
+        assert!(opened.elapsed() >= Duration::from_millis(750));
+        loading.ended().expect(0);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_command_that_is_still_loading_does_not_delay_the_exit() {
+    let admin = Admin::new(env::shared(), "rate-unloaded");
+    admin.declare();
+    admin.publish(&["a"]);
+    let options = ["--rate", "5/s", "--lines", "--kill-after", "10m", "--fail"];
+    let mut worker = worker(&admin, &options, &sh("echo loading >&2; sleep 600"));
+    worker.message("loading");
+    assert!(worker.stopped().expect(0).events("received").is_empty());
+    admin.wait_for_ready(1);
+}
+
+#[test]
+fn a_task_that_waits_for_its_turn_beside_a_long_one_is_not_requeued() {
+    let admin = Admin::new(env::shared(), "rate-long");
+    let gate = env::Gate::new();
+    let options = ["--rate", "1/2s", "-j", "2"];
+    let workers = [(); 2].map(|()| worker(&admin, &options, &gate.before("true")));
+    admin.declare();
+    admin.wait_for_consumers(2);
+    admin.publish(&["a", "b", "c"]);
+    wait_for_status(&admin, "running 3", true);
+    gate.open();
+    for worker in workers {
+        assert_eq!(worker.stopped().expect(0).bodies("returned"), [""; 0]);
+    }
+}
+
 #[test]
 fn a_signal_ends_the_wait_and_a_killed_holder_frees_the_turn() {
     let admin = Admin::new(env::shared(), "rate-signal");

@@ -2,6 +2,7 @@
 
 mod finished;
 mod invariants;
+mod rate;
 
 use crate::actors::Kind;
 use crate::broker::Time;
@@ -79,6 +80,8 @@ pub struct Ledger {
     dropped: BTreeSet<usize>,
     /// The tasks that had no outcome when `worker wait` declared the job finished.
     overlooked: BTreeSet<usize>,
+    /// When commands began their tasks under a rate limit.
+    beginnings: BTreeSet<Time>,
     violations: Vec<String>,
 }
 

@@ -22,6 +22,7 @@ impl Run {
                         let input = Input::Peers(self.survey(worker));
                         self.plan_input(self.world.now + latency, worker, input);
                     }
+                    Action::Prepare(slot) => self.plan_prepared(worker, slot),
                     _ => self.plan_permit(worker, latency),
                 }
             }
@@ -55,15 +56,21 @@ impl Run {
         }
     }
 
-    /// Grants a permit after one interval. A slow one has expired when it arrives.
+    fn plan_prepared(&mut self, worker: usize, slot: usize) {
+        let mut at = self.workers[worker].load(slot, self.world.now);
+        if self.world.sabotage == Some(Sabotage::TakesTurnWhileLoading) {
+            at = self.world.now;
+        }
+        self.plan_input(at, worker, Input::Prepared(slot));
+    }
+
+    /// Grants the permits of all workers an interval apart. A slow one has expired when it arrives.
     fn plan_permit(&mut self, worker: usize, latency: Duration) {
         let interval = self.scenario.workers[worker].fleet.start_interval.unwrap();
-        let expires = self.world.instant() + interval + Duration::from_secs(1);
-        self.plan_input(
-            self.world.now + interval + latency,
-            worker,
-            Input::Permit { expires },
-        );
+        let granted = self.next_turn.max(self.world.now);
+        let expires = self.world.instant_of(granted) + Duration::from_secs(1);
+        self.next_turn = granted + latency + interval;
+        self.plan_input(granted + latency, worker, Input::Permit { expires });
     }
 
     pub(super) fn plan_input(&mut self, at: Duration, worker: usize, input: Input) {

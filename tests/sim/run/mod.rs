@@ -78,6 +78,8 @@ struct Run {
     workers: Vec<WorkerActor>,
     plans: Vec<Plan>,
     waiting: Waiting,
+    /// When the rate lock is free again.
+    next_turn: Time,
     events: u64,
     is_repaired: bool,
 }
@@ -149,6 +151,7 @@ impl Run {
             workers,
             plans: Vec::new(),
             waiting: Waiting::default(),
+            next_turn: Time::ZERO,
             scenario,
             events: 0,
             is_repaired: false,

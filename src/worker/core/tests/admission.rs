@@ -38,6 +38,21 @@ fn each_start_needs_a_fresh_permit() {
 }
 
 #[test]
+fn a_persistent_command_gets_a_turn_only_when_it_is_ready() {
+    let mut script = Script::new(Settings {
+        start_interval: Some(Duration::from_secs(1)),
+        is_persistent: true,
+        ..slots(2)
+    });
+    assert_eq!(script.deliver(&task("a")), ["prepare 0"]);
+    assert_eq!(script.deliver(&task("b")), ["prepare 1"]);
+    assert_eq!(script.on(Input::Prepared(1)), ["request permit"]);
+    assert_eq!(script.on(permit(&script)), ["start a in 1"]);
+    assert_eq!(script.finish(1, 0), ["done a", "ack 1"]);
+    assert_eq!(script.deliver(&task("c")), ["prepare 1"]);
+}
+
+#[test]
 fn an_unused_permit_is_not_saved() {
     let mut script = rate_limited();
     let cancelled = task("a");

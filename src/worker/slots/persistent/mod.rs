@@ -4,6 +4,7 @@
 //! affect the next task.
 //!
 //! - `runner` starts, restarts and closes the `program`, and `idle_output` takes what it writes between tasks;
+//! - `loading` waits until the program is ready, which only `--rate` needs;
 //! - `exchange` performs one request, and `stall` notices when no reply comes;
 //! - `codec` and `json` are the wire formats, and `second_reply` notices a request that is answered twice.
 
@@ -11,6 +12,7 @@ mod codec;
 mod exchange;
 mod idle_output;
 mod json;
+mod loading;
 mod program;
 mod runner;
 mod second_reply;

@@ -42,6 +42,8 @@ pub(super) struct Program {
     child: Child,
     activity: Activity,
     settle_timeouts: u8,
+    /// The program is known to have finished loading.
+    pub is_loaded: bool,
     replies: u64,
     buffer: Vec<u8>,
 }
@@ -52,6 +54,7 @@ impl Program {
             child,
             activity: Activity::new(idle_calls),
             settle_timeouts: 0,
+            is_loaded: false,
             replies: 0,
             buffer: vec![0; PIPE_CAPACITY],
         }
@@ -120,7 +123,9 @@ impl Program {
     /// Collects output while the program starts. Any read ends the wait, or a program that reopens
     /// stdin would be delayed at every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
-        self.wait_until(|state| state == State::Idle || state.is_reading(), sink);
+        if !self.is_loaded {
+            self.wait_until(|state| state == State::Idle || state.is_reading(), sink);
+        }
     }
 
     fn wait_until(&mut self, is_ready: fn(State) -> bool, sink: &mut impl Sink) -> State {

@@ -2,6 +2,7 @@
 
 use super::exchange::{Conclusion, Exchange, Stray};
 use super::idle_output::IdleOutput;
+use super::loading::{self, Wait};
 use super::program::Program;
 use super::second_reply::SecondReplyDetector;
 use super::stall::StallDetector;
@@ -12,11 +13,11 @@ use crate::worker::inbox::Incoming;
 use crate::worker::slots::config::Protocol;
 use crate::worker::slots::output::Capture;
 use crate::worker::slots::process::activity::IdleCalls;
-use crate::worker::slots::process::child::{PIPE_CAPACITY, Stdin};
+use crate::worker::slots::process::child::PIPE_CAPACITY;
 use crate::worker::slots::process::watchdog::Entry;
 use crate::worker::slots::slot::{Request, Slot};
 use crossbeam_channel::Receiver;
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal};
 use std::io;
 use std::rc::Rc;
 use std::thread;
@@ -54,12 +55,18 @@ pub(in crate::worker::slots) fn serve(
         restart_at: Instant::now(),
         slowest_reply: Duration::ZERO,
         early_shifts: 0,
+        hides_readiness: false,
         second_replies: Rc::default(),
         deferred_fault: None,
     };
     for request in requests {
         match request {
             Request::Run(job) => runner.run_until_idle(job),
+            Request::Prepare => {
+                runner.prepare(requests);
+                runner.register(Entry::Idle);
+                slot.report_prepared();
+            }
             Request::Retire => runner.retire(runner.idle_output()),
         }
     }
@@ -86,12 +93,37 @@ struct Runner<'a> {
     slowest_reply: Duration,
     /// How many processes in a row wrote stray output after exactly one reply.
     early_shifts: u8,
+    /// A new process was never seen to wait for a task, so later ones are not observed.
+    hides_readiness: bool,
     second_replies: Rc<SecondReplyDetector>,
     /// A fault that `--fail` must report when the worker exits.
     deferred_fault: Option<Fault>,
 }
 
 impl Runner<'_> {
+    /// Gets a process ready for the next task. If a new one fails, that task starts another, which
+    /// reports the problem.
+    fn prepare(&mut self, requests: &Receiver<Request>) {
+        self.wait_for_restart(|| loading::has_request(requests));
+        while !self.hides_readiness && !loading::has_request(requests) {
+            let Ok(mut program) = self.take_or_start() else {
+                return;
+            };
+            let is_new = program.replies() == 0;
+            let mut output = self.idle_output();
+            let wait = loading::wait_until_ready(&mut program, self.slot, requests, &mut output);
+            program.is_loaded = wait == Wait::Ready;
+            self.program = Some(program);
+            self.hides_readiness = is_new && wait == Wait::TimedOut;
+            if wait == Wait::Unusable {
+                self.retire(output);
+            }
+            if wait != Wait::Unusable || is_new {
+                return;
+            }
+        }
+    }
+
     fn run_until_idle(&mut self, job: Job) {
         self.check_idle_program();
         self.register(Entry::Running);
@@ -131,7 +163,7 @@ impl Runner<'_> {
             if self.early_shifts >= MAX_EARLY_SHIFTS {
                 return Err(broken_protocol());
             }
-            self.wait_for_restart();
+            self.wait_for_restart(|| self.slot.control().is_interrupted());
             let encoded = codec::encode(self.protocol, &job.task);
             let is_interrupted = match encoded {
                 Ok(_) => self.slot.control().is_interrupted(),
@@ -145,7 +177,7 @@ impl Runner<'_> {
                 Ok(encoded) => encoded,
                 Err(reason) => return Ok(ExitStatus::Impossible(reason)),
             };
-            let program = match self.take_or_start(job) {
+            let program = match self.take_or_start() {
                 Ok(program) => program,
                 Err(error) => return self.slot.command().spawn_failure(job, &error),
             };
@@ -173,21 +205,21 @@ impl Runner<'_> {
     }
 
     /// Applies the restart backoff, which is only for a command that has never replied.
-    fn wait_for_restart(&self) {
+    fn wait_for_restart(&self, is_interrupted: impl Fn() -> bool) {
         while !self.slot.command_has_replied()
-            && !self.slot.control().is_interrupted()
+            && !is_interrupted()
             && Instant::now() < self.restart_at
         {
             thread::sleep(MIN_BACKOFF / 4);
         }
     }
 
-    fn take_or_start(&mut self, job: &Job) -> io::Result<Program> {
+    fn take_or_start(&mut self) -> io::Result<Program> {
         match self.program.take() {
             Some(program) => Ok(program),
             None => self
                 .slot
-                .spawn(job, Stdin::Pipe, None)
+                .spawn_persistent()
                 .map(|child| Program::new(child, self.idle_calls.clone())),
         }
     }
@@ -279,8 +311,12 @@ impl Runner<'_> {
             return Ok(());
         };
         let replies = program.replies();
+        if replies == 0 && !program.is_loaded {
+            // The process has had no task, and would notice the end of its input only after loading.
+            self.slot.control().signal(Signal::TERM);
+        }
         let exit = program.close(self.slot, &mut output);
-        if self.slot.control().is_stopping() || exit.status.is_stop() {
+        if replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop() {
             Ok(())
         } else if output.has_stray_line {
             Err(self.record_shift(replies))

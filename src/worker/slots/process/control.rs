@@ -55,6 +55,13 @@ impl Control {
         state.task_signal = None;
     }
 
+    /// Forgets the slot's last task, and any signal for it.
+    pub fn unassign(&self) {
+        let mut state = lock(&self.state);
+        state.task = Weak::new();
+        state.task_signal = None;
+    }
+
     /// Ends the current task, so that a late cancellation spares the persistent command. Returns false,
     /// and keeps the task, if it was already interrupted.
     pub fn try_release(&self) -> bool {

@@ -2,7 +2,7 @@
 //!
 //! - `spawn` starts a process, and `child` exchanges data with it;
 //! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
-//! - `session` finds a command's processes, and `activity` and `input_wait` observe them;
+//! - `session` finds a command's processes, and `activity`, `input_wait` and `readiness` observe them;
 //! - `watchdog` terminates them if the worker dies.
 
 pub mod activity;
@@ -10,6 +10,7 @@ pub mod child;
 pub mod control;
 pub mod deadline;
 pub mod input_wait;
+pub mod readiness;
 mod session;
 pub mod spawn;
 pub mod watchdog;

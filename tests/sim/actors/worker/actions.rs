@@ -27,7 +27,9 @@ impl WorkerActor {
                 ledger.violation(format!("{:?} starts a task on a busy host", self.port));
             }
             Action::Start(slot, job) => self.start(world, ledger, slot, &job),
-            Action::CheckPeers | Action::RequestPermit => self.requests.push(action),
+            Action::CheckPeers | Action::RequestPermit | Action::Prepare(_) => {
+                self.requests.push(action);
+            }
             Action::StartWatching => self.is_watching = true,
             Action::StopWatching => self.is_watching = false,
             Action::Signal(signal) => {
@@ -69,6 +71,7 @@ impl WorkerActor {
     /// Terminates the command in `slot`, if any, with SIGTERM.
     fn end(&mut self, world: &mut World, slot: usize) {
         if let Some(run) = self.runs.get_mut(&slot) {
+            self.loaded_at.remove(&slot);
             self.run += 1;
             run.number = self.run;
             run.outcome = Some(Outcome::from(ExitStatus::Signal(15)));
@@ -147,7 +150,11 @@ impl WorkerActor {
         };
         self.runs.insert(slot, run);
         let ended = ActorEvent::Ended { slot, run: number };
-        world.notify(world.now + took, self.port, ended);
+        let begins_at = self.load(slot, world.now);
+        if let Some(interval) = self.plan.fleet.start_interval {
+            ledger.began(begins_at, interval);
+        }
+        world.notify(begins_at + took, self.port, ended);
     }
 
     fn publish(&mut self, world: &mut World, outgoing: Outgoing) {

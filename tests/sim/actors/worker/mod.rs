@@ -82,6 +82,8 @@ pub struct WorkerActor {
     /// The worker's ID as a watcher, with `--until-done`.
     watcher: Option<u64>,
     is_watching: bool,
+    /// When the persistent command of each slot has loaded.
+    loaded_at: BTreeMap<usize, Duration>,
 }
 
 /// The state of a worker process.
@@ -152,6 +154,7 @@ impl WorkerActor {
             has_permit: false,
             watcher,
             is_watching: false,
+            loaded_at: BTreeMap::new(),
         }
     }
 
@@ -175,6 +178,12 @@ impl WorkerActor {
 
     pub fn take_requests(&mut self) -> Vec<Action> {
         std::mem::take(&mut self.requests)
+    }
+
+    /// Starts the slot's persistent command if necessary. Returns when it can begin a task.
+    pub fn load(&mut self, slot: usize, now: Duration) -> Duration {
+        let load_time = self.plan.fleet.load_time.unwrap_or_default();
+        now.max(*self.loaded_at.entry(slot).or_insert(now + load_time))
     }
 
     /// Passes an input from a peer check or the rate limit to the core.

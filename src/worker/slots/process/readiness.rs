@@ -1,0 +1,77 @@
+//! Detects through `/proc` that a persistent command would read a task at once.
+
+use super::session;
+use rustix::process::Pid;
+use std::collections::HashSet;
+use std::ffi::c_long;
+use std::fs;
+
+/// The system calls that read the descriptor in their first argument.
+const READ_CALLS: &[c_long] = &[
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_read,
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_readv,
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_splice,
+];
+
+/// The system calls that wait for a set of descriptors which `/proc` does not show. With 0 as their
+/// first argument, they only sleep.
+const POLL_CALLS: &[c_long] = &[
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_ppoll,
+    #[cfg(target_os = "linux")]
+    nix::libc::SYS_pselect6,
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    nix::libc::SYS_poll,
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    nix::libc::SYS_select,
+];
+
+/// Whether a process in the session of `leader` waits for the stdin pipe, or may do so unobserved.
+pub fn awaits_input(leader: Pid, stdin_inode: u64) -> bool {
+    let is_observable = fs::read(format!("/proc/{leader}/syscall")).is_ok();
+    // The leader alone usually settles the question, without a scan of all processes.
+    !is_observable
+        || process_awaits(leader, stdin_inode)
+        || session::members(&HashSet::from([leader])).any(|pid| process_awaits(pid, stdin_inode))
+}
+
+fn process_awaits(pid: Pid, inode: u64) -> bool {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    threads.flatten().flatten().any(|thread| {
+        let state = fs::read_to_string(thread.path().join("syscall")).unwrap_or_default();
+        let Some((call, argument)) = blocked_call(&state) else {
+            return false;
+        };
+        if POLL_CALLS.contains(&call) {
+            // The background threads of libraries poll all the time.
+            let is_main = thread.file_name() == *pid.to_string();
+            return is_main && argument != 0 && session::pipe_inode(pid, 0) == Some(inode);
+        }
+        u32::try_from(argument).is_ok_and(|fd| {
+            if READ_CALLS.contains(&call) {
+                session::pipe_inode(pid, fd) == Some(inode)
+            } else {
+                epoll_watches(pid, fd, inode)
+            }
+        })
+    })
+}
+
+/// The number and first argument of the system call in a `syscall` file, unless the thread runs.
+fn blocked_call(state: &str) -> Option<(c_long, u64)> {
+    let mut words = state.split(' ');
+    let call = words.next()?.parse().ok()?;
+    let argument = u64::from_str_radix(words.next()?.strip_prefix("0x")?, 16).ok()?;
+    Some((call, argument))
+}
+
+/// Whether `fd` is an epoll instance that watches the pipe with this inode.
+fn epoll_watches(pid: Pid, fd: u32, inode: u64) -> bool {
+    let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{fd}")).unwrap_or_default();
+    let pipe = format!(" ino:{inode:x} ");
+    info.lines()
+        .any(|line| line.starts_with("tfd:") && line.contains(&pipe))
+}
