@@ -155,6 +155,12 @@ impl Snapshot {
         shortest.map_or(f64::INFINITY, |interval| interval.as_secs_f64().recip())
     }
 
+    /// Why a worker cannot take turns under `--rate`, if one cannot.
+    pub fn rate_outage(&self) -> Option<&str> {
+        let mut outages = self.workers.iter().map(|worker| &*worker.rate_outage);
+        outages.find(|outage| !outage.is_empty())
+    }
+
     /// What keeps tasks from running, one sentence each.
     pub fn obstacles(&self, queue: &QueueName) -> Vec<String> {
         let mut obstacles = Vec::new();
@@ -172,12 +178,11 @@ impl Snapshot {
             let resume = queue.hint("worker", "resume");
             obstacles.push(format!("paused from {host}{since}, until `{resume}`"));
         }
-        if let Some(worker) = self.workers.iter().find(|it| !it.rate_outage.is_empty()) {
+        if let Some(outage) = self.rate_outage() {
             obstacles.push(format!(
                 "--rate is blocked; if the cluster node of queue `{}` is down, start it, or run the \
-                 workers without --rate: {}",
-                Auxiliary::Rate.name(queue),
-                worker.rate_outage
+                 workers without --rate: {outage}",
+                Auxiliary::Rate.name(queue)
             ));
         }
         if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {

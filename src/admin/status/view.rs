@@ -28,11 +28,11 @@ impl View<'_> {
     }
 
     /// The time that the remaining tasks take at the current throughput. Throughput says nothing
-    /// about a paused queue, or about the last running or delayed tasks.
+    /// about a paused or blocked queue, or about the last running or delayed tasks.
     pub fn time_left(&self) -> Option<Duration> {
-        if matches!(self.snapshot.waiting().exact(), None | Some(0))
-            || self.snapshot.is_paused() == Some(true)
-        {
+        let is_halted =
+            self.snapshot.is_paused() == Some(true) || self.snapshot.rate_outage().is_some();
+        if matches!(self.snapshot.waiting().exact(), None | Some(0)) || is_halted {
             return None;
         }
         let seconds = self.snapshot.remaining() as f64 / self.throughput()?;

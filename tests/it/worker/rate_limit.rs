@@ -186,7 +186,7 @@ fn status_explains_an_unavailable_lock_while_that_lasts() {
     admin.publish(&["b"]);
     let text = wait_for_status(&admin, "! --rate is blocked", true);
     assert!(
-        text.contains(&lock) && text.contains("inequivalent"),
+        text.contains(&lock) && text.contains("time left ?"),
         "{text}"
     );
     admin.delete_queue(&lock);
