@@ -1,15 +1,18 @@
 //! Every recipe in docs/recipes.md, run as it is printed.
 
-use crate::env::{Shell, ShellOutput};
+use crate::env::{self, Shell, ShellOutput};
 
 const PAGE: &str = include_str!("../../../docs/recipes.md");
 
 /// Runs the recipe's shell block, which must succeed and leave no task waiting.
 fn run(heading: &str) -> (Shell, ShellOutput) {
+    run_in(Shell::new(), heading)
+}
+
+fn run_in(mut shell: Shell, heading: &str) -> (Shell, ShellOutput) {
     let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
     let (_, block) = section.split_once("```sh\n").unwrap();
     let (script, _) = block.split_once("```").unwrap();
-    let mut shell = Shell::new();
     let output = shell.run(&format!("(set -eu\n{script})"));
     assert_eq!(output.code, 0, "{output:#?}");
     assert_eq!(shell.admin().ready(), 0);
@@ -35,6 +38,26 @@ fn images_are_converted_on_several_workers() {
     for number in 1..=12 {
         let png = shell.read(&format!("png/{number}.png"));
         assert!(png.starts_with("\u{fffd}PNG"));
+    }
+}
+
+#[test]
+fn tasks_copy_their_files_from_and_to_a_store() {
+    env::require_program("rsync");
+    let (local, _) = run("Machines without a shared disk");
+    // Like ssh, this remote shell joins its arguments and has a shell split them again.
+    let mut remote = Shell::new();
+    remote.run(
+        r#"echo 'echo "$1" >> hosts; shift; exec sh -c "$*"' > rsh
+           export RSYNC_RSH='sh rsh' STORE=files.example:$PWD/store"#,
+    );
+    let (remote, _) = run_in(remote, "Machines without a shared disk");
+    assert_eq!(remote.read("hosts"), "files.example\n".repeat(8));
+    for mut shell in [local, remote] {
+        let compared = shell.run(
+            r#"for n in 1 2 3 4; do zcat "store/out/part $n.gz" | cmp - "store/in/part $n" && echo $n; done"#,
+        );
+        assert_eq!(compared.stdout, "1\n2\n3\n4\n");
     }
 }
 
