@@ -2,6 +2,9 @@
 //! of them, the command explains the refusal and exits with 77. The exception is a result that a
 //! worker may not publish: its task still completes.
 
+/// The three roles cover every feature.
+mod roles;
+
 /// Permissions for sending tasks.
 mod sending;
 
