@@ -171,12 +171,6 @@ impl Connector {
         }
     }
 
-    /// Whether a node other than that of `connection` does not respond promptly.
-    pub fn has_unresponsive_node(&self, connection: &Connection) -> bool {
-        let mut others = self.endpoints.iter();
-        others.any(|node| node.address() != connection.address() && !self.responds(node))
-    }
-
     /// A refused login is a response too.
     fn responds(&self, node: &Endpoint) -> bool {
         let options = OpenOptions {

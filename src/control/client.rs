@@ -122,11 +122,9 @@ impl Client {
             .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
         // No worker listens on a queue whose name leaves no room for the exchange's.
         if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
-            let connection = self.connection.get(&self.connector)?;
+            let connection = self.connection()?;
             match broadcast.run(connection) {
-                Ok(BroadcastOutcome::Finished) => {
-                    broadcast.check_nodes(&self.connector, connection)
-                }
+                Ok(BroadcastOutcome::Finished) => {}
                 Ok(BroadcastOutcome::Alarm(reason)) => {
                     self.connection.discard();
                     self.alarm = Some((reason, Instant::now()));
@@ -335,18 +333,6 @@ impl Broadcast<'_> {
         let flow = (self.on_reply)(&reply);
         self.replies.insert(reply.status.id.clone(), reply);
         flow
-    }
-
-    /// Looks for a node that is down, if consumers are unexplained. Before RabbitMQ 4.3, the request
-    /// itself shows none.
-    fn check_nodes(&mut self, connector: &Connector, connection: &Connection) {
-        if self.has_timed_out()
-            && self.lost_node().is_none()
-            && self.headcount.unexplained(self.round.replied) > 0
-            && connector.has_unresponsive_node(connection)
-        {
-            self.headcount.record_lost_node();
-        }
     }
 
     fn lost_node(&self) -> Option<LostNode> {

@@ -17,7 +17,7 @@ pub(super) struct Headcount {
     /// Workers that neither consume nor listen.
     unlisted: u64,
     routing: Routing,
-    /// Something other than the request has shown that a node of the cluster is down.
+    /// The roster's node is down.
     has_lost_node: bool,
 }
 
@@ -104,10 +104,6 @@ impl Headcount {
         };
     }
 
-    pub fn record_lost_node(&mut self) {
-        self.has_lost_node = true;
-    }
-
     /// The workers that did not reply although they are certainly connected.
     fn silent_workers(&self, replied: Replied) -> u64 {
         let reached = u64::from(self.routing == Routing::Delivered);
@@ -116,7 +112,7 @@ impl Headcount {
     }
 
     /// The consumers that did not reply, beyond those of [`Self::silent_workers`].
-    pub fn unexplained(&self, replied: Replied) -> u64 {
+    fn unexplained(&self, replied: Replied) -> u64 {
         let consumers = self.consumers.unwrap_or(0);
         consumers.saturating_sub(replied.consumers + self.silent_workers(replied))
     }

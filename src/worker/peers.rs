@@ -55,7 +55,7 @@ impl Peers {
     fn survey(self) -> Result<PeerSurvey, Fault> {
         let mut client = Client::new(self.connector, self.queue);
         let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT)?;
-        let is_conclusive = survey.silent == 0 && survey.alarm.is_none();
+        let is_conclusive = survey.unreached() == 0 && survey.alarm.is_none();
         let workers = survey.replies.into_iter().map(|reply| reply.status);
         Ok(PeerSurvey {
             peers: workers.filter(|peer| peer.id != self.own_id).collect(),
