@@ -17,6 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// queries all workers, and leaves a line in the broker's log for every missing auxiliary queue.
 const BACKLOG_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15);
 
+const HINT: &str = " (see --management and --ignore-unknown)";
+
 /// Waits for the queue to become idle.
 ///
 /// # Errors
@@ -37,7 +39,9 @@ pub(super) fn run(
         if on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot() {
             check_permissions(&snapshot, "; or use --management or --ignore-unknown")?;
         }
-        warn_about_changes(&config.queue.name, &previous, &snapshot, on_unknown, report);
+        for warning in new_warnings(&config.queue.name, &previous, &snapshot, on_unknown, HINT) {
+            report.warn(&warning);
+        }
         let mut next_poll = started + POLL_INTERVAL;
         match completion.handle(started..Instant::now(), poller.reconnects(), &seen) {
             JobState::Unfinished => sleep_during_backlog(config, &mut poller, report)?,
@@ -84,30 +88,30 @@ pub(super) fn check_permissions(snapshot: &Snapshot, remedy: &str) -> Result<(),
     Err(Fault::new(Kind::Refused, text))
 }
 
-fn warn_about_changes(
+/// The warnings that apply `now` and did not `before`. `hint` follows a blind spot that is waited for.
+pub(super) fn new_warnings(
     queue: &QueueName,
     before: &Snapshot,
     now: &Snapshot,
     on_unknown: OnUnknown,
-    report: &Report,
-) {
-    const HINT: &str = " (see --management and --ignore-unknown)";
-    let printed = warnings_for(queue, before, on_unknown, HINT);
-    for warning in warnings_for(queue, now, on_unknown, HINT) {
-        if !printed.contains(&warning) {
-            report.warn(&warning);
-        }
-    }
+    hint: &str,
+) -> Vec<String> {
+    let printed = warnings_for(queue, before, on_unknown, hint);
+    let mut warnings = warnings_for(queue, now, on_unknown, hint);
+    warnings.retain(|warning| !printed.contains(warning));
     let has_left = now.silent < before.silent
         && now.lost_node.is_none()
         && now.workers.len() <= before.workers.len();
     if has_left && now.stats.is_none() {
-        report.warn("a consumer that did not reply has stopped consuming; if it still runs tasks, only --management sees them");
+        let text = "a consumer that did not reply has stopped consuming; if it still runs tasks, \
+                    only `worker wait --management` sees them";
+        warnings.push(text.to_owned());
     }
+    warnings
 }
 
-/// What keeps the job from being finished. `hint` follows a blind spot that is waited for.
-pub(super) fn warnings_for(
+/// What keeps the job from being finished.
+fn warnings_for(
     queue: &QueueName,
     snapshot: &Snapshot,
     on_unknown: OnUnknown,

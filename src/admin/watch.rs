@@ -4,8 +4,8 @@
 //! for their status only once no task is known to be left.
 
 use super::config::Config;
-use super::observe::Observer;
-use super::wait::{check_permissions, warnings_for};
+use super::observe::{Observer, Snapshot};
+use super::wait::{check_permissions, new_warnings};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
 use crate::control::Request;
@@ -16,6 +16,19 @@ use std::time::{Duration, Instant};
 
 /// How long a worker with tasks may take to reply to an announcement. It may have to connect first.
 const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// How long a broker limit may prevent a verdict. The worker itself may be what fills the limit.
+const LIMIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The worker that watches.
+pub struct Identity {
+    /// Its ID in the election.
+    pub watcher: u64,
+    /// Its ID in replies.
+    pub worker: String,
+    /// How often it has lost its connection.
+    pub reconnects: u64,
+}
 
 /// The verdict that the job is finished.
 pub struct Finished {
@@ -29,20 +42,20 @@ pub struct Finished {
 /// Only those that waiting would not fix, such as a missing permission.
 pub fn watch(
     config: &Config,
-    watcher: u64,
+    identity: Identity,
     stop: &WhenInterrupted,
     warn: &dyn Fn(String),
 ) -> Result<Option<Finished>, Fault> {
     let mut watch = Watch {
         config,
-        watcher,
+        identity,
         stop,
         warn,
         connection: OptionalConnection::default(),
         observer: Observer::new(config),
         completion: Completion::new(OnUnknown::KeepWaiting),
-        reconnects: 0,
-        warnings: Vec::new(),
+        previous: Snapshot::default(),
+        limited_since: None,
     };
     while !is_interrupted(stop) {
         let next_round = Instant::now() + WATCH_INTERVAL;
@@ -53,10 +66,10 @@ pub fn watch(
             // The worker itself reports an outage, and declares a deleted queue again.
             Err(fault) if fault.is_transient() || fault.kind == Kind::Queue => {
                 if fault.is_limit() {
-                    watch.warn_about(vec![format!("--until-done is waiting: {fault}")]);
+                    watch.wait_for_limit(&fault.to_string())?;
                 }
                 watch.connection.discard();
-                watch.reconnects += 1;
+                watch.identity.reconnects += 1;
                 next_round
             }
             Err(fault) => return Err(fault),
@@ -68,15 +81,15 @@ pub fn watch(
 
 struct Watch<'a> {
     config: &'a Config,
-    watcher: u64,
+    identity: Identity,
     stop: &'a WhenInterrupted,
     warn: &'a dyn Fn(String),
     connection: OptionalConnection,
     observer: Observer<'a>,
     completion: Completion,
-    reconnects: u64,
-    /// The warnings that applied to the last observation.
-    warnings: Vec<String>,
+    previous: Snapshot,
+    /// Since when a broker limit has prevented a verdict.
+    limited_since: Option<Instant>,
 }
 
 impl Watch<'_> {
@@ -84,18 +97,28 @@ impl Watch<'_> {
     fn round(&mut self) -> Result<ControlFlow<Finished, Option<Instant>>, Fault> {
         if self.has_known_tasks()? || is_interrupted(self.stop) {
             self.completion.record_tasks();
+            self.limited_since = None;
             return Ok(ControlFlow::Continue(None));
         }
         let started = Instant::now();
         let connection = self.connection.get(&self.config.connector)?;
         let snapshot = self.observer.count_tasks(connection)?;
-        let seen = snapshot.observation();
         check_permissions(&snapshot, "")?;
+        let own = &self.identity.worker;
+        if snapshot.alarm.is_some() || snapshot.workers.iter().any(|worker| worker.id == *own) {
+            self.limited_since = None;
+        } else {
+            self.wait_for_limit("this worker cannot reply, probably because of a broker limit")?;
+        }
         let queue = &self.config.queue.name;
-        self.warn_about(warnings_for(queue, &snapshot, OnUnknown::KeepWaiting, ""));
+        for warning in new_warnings(queue, &self.previous, &snapshot, OnUnknown::KeepWaiting, "") {
+            (self.warn)(warning);
+        }
+        self.previous = snapshot;
+        let seen = self.previous.observation();
         match self
             .completion
-            .handle(started..Instant::now(), self.reconnects, &seen)
+            .handle(started..Instant::now(), self.identity.reconnects, &seen)
         {
             JobState::Unfinished => Ok(ControlFlow::Continue(None)),
             JobState::Settling { until } => {
@@ -104,7 +127,7 @@ impl Watch<'_> {
             }
             JobState::Finished => {
                 let verdict = Request::Finished {
-                    watcher: self.watcher,
+                    watcher: self.identity.watcher,
                     dead: seen.dead,
                 };
                 // Workers that miss the verdict elect another watcher.
@@ -117,7 +140,7 @@ impl Watch<'_> {
     /// Announces the watcher, to which only workers with tasks reply, and counts the queues.
     fn has_known_tasks(&mut self) -> Result<bool, Fault> {
         let announcement = Request::Watch {
-            watcher: self.watcher,
+            watcher: self.identity.watcher,
         };
         let first_reply = |_: &_| ControlFlow::Break(());
         let client = self.observer.client();
@@ -137,11 +160,18 @@ impl Watch<'_> {
         }
     }
 
-    fn warn_about(&mut self, warnings: Vec<String>) {
-        for warning in warnings.iter().filter(|new| !self.warnings.contains(new)) {
-            (self.warn)(warning.clone());
+    /// Fails once the end of the job has been invisible for [`LIMIT_TIMEOUT`].
+    fn wait_for_limit(&mut self, cause: &str) -> Result<(), Fault> {
+        if self
+            .limited_since
+            .get_or_insert_with(Instant::now)
+            .elapsed()
+            < LIMIT_TIMEOUT
+        {
+            return Ok(());
         }
-        self.warnings = warnings;
+        let text = format!("--until-done cannot see whether the job is finished: {cause}");
+        Err(Fault::new(Kind::NotAccepted, text))
     }
 }
 

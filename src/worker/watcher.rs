@@ -22,7 +22,7 @@ impl Watcher {
     }
 
     /// Starts a thread that ends with [`Input::JobFinished`] or [`Input::Failed`], unless it is stopped.
-    pub fn start(&mut self, config: &Config) {
+    pub fn start(&mut self, config: &Config, reconnects: u64) {
         let Some(watcher) = config.core.exit.until_done else {
             return;
         };
@@ -34,12 +34,17 @@ impl Watcher {
             management: None,
         };
         observed.connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        let identity = admin::Identity {
+            watcher,
+            worker: config.core.worker_id.clone(),
+            reconnects,
+        };
         let (handle, stop) = interrupt_handle();
         self.thread = Some(handle);
         let outbox = self.outbox.clone();
         let started = spawn("watcher", move || {
             observed.connector.prefer_responsive_node();
-            match admin::watch(&observed, watcher, &stop, &|text| outbox.warn(text)) {
+            match admin::watch(&observed, identity, &stop, &|text| outbox.warn(text)) {
                 Ok(Some(finished)) => outbox.input(Input::JobFinished {
                     watcher,
                     dead: finished.dead,

@@ -71,7 +71,10 @@ impl EventLoop<'_> {
             (Action::Publish(outgoing), _) => self.publish(*outgoing),
             (Action::Withdraw(number), _) => self.publishing.withdraw(number),
             (Action::CheckPeers, _) => self.peers.check(),
-            (Action::StartWatching, _) => self.watcher.start(self.config),
+            (Action::StartWatching, _) => {
+                let reconnects = self.statistics.counters().reconnects;
+                self.watcher.start(self.config, reconnects);
+            }
             (Action::StopWatching, _) => self.watcher.stop(),
             (Action::RequestPermit, _) => {
                 if let Some(limiter) = &self.rate_limiter {

@@ -83,7 +83,8 @@ impl EventLoop<'_> {
     fn judge_job(&self, reason: StopReason) -> Option<Fault> {
         let queue = &self.config.queue.name;
         if reason != StopReason::Done {
-            let text = format!("stopped before queue `{queue}` was finished (--until-done)");
+            let text =
+                format!("stopped before queue `{queue}` was known to be finished (--until-done)");
             return Some(Fault::new(Kind::NotAccepted, text));
         }
         let letters = match self.core.dead_letters_at_end() {

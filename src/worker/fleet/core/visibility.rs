@@ -4,6 +4,7 @@
 //! the work queue, and while it does not consume, as one of `Auxiliary::Unlisted`.
 
 use super::Fleet;
+use crate::base::Limit;
 use crate::queues::Declare;
 
 #[derive(Default)]
@@ -41,6 +42,14 @@ impl Fleet {
         } else if is_uncounted && self.settings.declare == Declare::No {
             self.warn_invisible(
                 "with --no-declare, `worker wait` and `worker delete` do not see the tasks that \
+                 this worker runs while it takes no new ones"
+                    .to_owned(),
+            );
+        }
+        let is_limited = [Limit::Queues, Limit::Channels].map(|it| self.scarcity.contains(it));
+        if is_uncounted && is_limited.contains(&true) {
+            self.warn_invisible(
+                "at the broker's limit, `worker wait` and `worker delete` do not see the tasks that \
                  this worker runs while it takes no new ones"
                     .to_owned(),
             );
