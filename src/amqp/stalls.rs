@@ -52,8 +52,9 @@ impl Connection {
         let running = Arc::new(());
         let thread = Arc::downgrade(&running);
         let result = run_with_timeout(timeout, &never(), move || {
-            let _running = running;
-            request(&mut shared)
+            let result = request(&mut shared);
+            drop(running);
+            result
         });
         if result.is_none() {
             self.stalls.pending().insert(subject.to_owned(), thread);

@@ -20,7 +20,10 @@ def task_events(output):
     """The time, name and task of a worker's events that start or end a task."""
     # The log also has stderr, whose last line may be unterminated, and a kill can cut an event short.
     events = (json.loads(text) for text in TASK_EVENT.findall(output))
-    return [(datetime.fromisoformat(it["time"]).timestamp(), it["event"], it["body"].split()[0]) for it in events]
+    return [
+        (datetime.fromisoformat(it["time"].replace("Z", "+00:00")).timestamp(), it["event"], it["body"].split()[0])
+        for it in events
+    ]
 
 
 def check(job):

@@ -189,7 +189,11 @@ impl Waiter {
                 world.send(wire, self.channel, Request::Close);
                 self.seen.counts.has_unknown_count |= world.sabotage
                     != Some(Sabotage::TrustsSlowZeros)
-                    && may_be_false(ready, consumers, world.now - self.seen.asked_at);
+                    && may_be_false(
+                        ready,
+                        consumers,
+                        world.now.saturating_sub(self.seen.asked_at),
+                    );
                 self.on_counts(world, ready, consumers);
             }
             Reply::ChannelClosed { .. } if !needs_queue => self.on_counts(world, 0, 0),

@@ -94,7 +94,11 @@ impl Consuming {
             });
         }
         let counting = self.counting.as_mut()?;
-        if may_be_false(ready, consumers, world.now - counting.asked_at) {
+        if may_be_false(
+            ready,
+            consumers,
+            world.now.saturating_sub(counting.asked_at),
+        ) {
             self.counting = None;
             return Some(Input::CountsUnknown);
         }
