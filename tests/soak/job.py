@@ -19,8 +19,8 @@ from plan import WorkerPlan
 # A job in which nothing moves for this many seconds is stuck.
 STUCK = 120
 # A task is lost if it has no outcome after all queues have been empty this many times in a row. One count is not
-# enough, since a task can pass from one queue to another meanwhile.
-EMPTY_COUNTS = 4
+# enough, since a task can pass from one queue to another meanwhile, and a quorum queue's count is five seconds old.
+EMPTY_COUNTS = 12
 
 
 class Job:
