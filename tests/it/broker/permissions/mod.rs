@@ -32,8 +32,12 @@ impl Permissions {
     /// The permissions that docs/permissions.md lists for `command` on `queue`.
     fn of(command: &str, queue: &str) -> Self {
         let page = std::fs::read_to_string(env::root().join("docs/permissions.md")).unwrap();
+        let (_, table) = page.split_once("## What each command needs").unwrap();
         let prefix = format!("| `{command}`");
-        let row = page.lines().find(|line| line.starts_with(&prefix)).unwrap();
+        let row = table
+            .lines()
+            .find(|line| line.starts_with(&prefix))
+            .unwrap();
         // Markdown tables escape `|`. Test queue names contain no dots, so they need no escaping.
         let row = row.replace("\\|", "\0").replace('Q', queue);
         let cells =
