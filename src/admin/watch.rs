@@ -10,7 +10,7 @@ use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
 use crate::control::Request;
 use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
-use crate::queues::{Auxiliary, QueueName};
+use crate::queues::{Auxiliary, QueueName, inspect};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
@@ -175,7 +175,7 @@ impl Watch<'_> {
     }
 }
 
-/// Fails unless the user may watch the queue, and reply to a watcher. Changes nothing.
+/// Fails unless the queue exists, and the user may watch it and reply to a watcher. Changes nothing.
 pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
     let control = Auxiliary::ControlExchange.name(queue);
     let requests = Auxiliary::Requests(0).name(queue);
@@ -196,6 +196,11 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
             Fault::new(fault.kind, text)
         })?;
     }
-    connection.spare = Some(channel);
+    drop(channel);
+    // The worker would create the queue, and a mistyped name would pass for a finished job.
+    if inspect(connection, queue.as_str())?.is_none() {
+        let text = format!("there is no queue `{queue}`; with --until-done, send the tasks first");
+        return Err(Fault::new(Kind::Queue, text));
+    }
     Ok(())
 }

@@ -203,7 +203,7 @@ class Worker(threading.Thread):
         by_itself = [0, 69] if self.job.plan.operators else []
         allowed = {"to work": by_itself, "kill": by_itself, "stop": [0, 69], "force stop": [0, 69, 130]}[told]
         if "--until-done" in process.args:
-            allowed = [*allowed, 75]
+            allowed = [*allowed, 73, 75]  # 73: no sender has created the queue yet
         was_starting = code == -signal.SIGTERM and "stop" in told and not output
         was_left_behind = code == 75 and "no task has succeeded on this host" in output
         # Some tasks kill their worker.

@@ -113,3 +113,13 @@ fn options_under_which_the_end_cannot_be_seen_are_refused() {
         run(&admin, &["--until-done", option]).expect(2);
     }
 }
+
+#[test]
+fn a_mistyped_queue_is_not_a_finished_job() {
+    let missing = Admin::new(env::shared(), "until-done");
+    for _ in 0..2 {
+        run(&missing, &["--until-done"])
+            .expect(73)
+            .says("there is no queue");
+    }
+}
