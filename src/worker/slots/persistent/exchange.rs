@@ -27,7 +27,7 @@ const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
 
 const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
     task, and programs that it runs must not read its stdin";
-const STOPPED_READING: &str = "COMMAND has not read its next task within --timeout plus --kill-after, and is \
+pub(super) const STOPPED_READING: &str = "COMMAND has not read its next task within --timeout plus --kill-after, and is \
     restarted; raise --kill-after if it needs longer between tasks";
 const NO_REPLY: &str = "COMMAND ended before it had answered";
 const CLOSED_PIPE: &str =
@@ -39,6 +39,8 @@ pub(super) enum Conclusion {
     Failed(ExitStatus),
     /// The process exited without having read the request, which therefore goes to a new one.
     Resend(ExitStatus),
+    /// The process was terminated because it did not read the request, which goes to a new one.
+    Restarted,
     Stray(Stray),
 }
 
@@ -123,9 +125,8 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
     }
 
     fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
-        if self.decoder.is_positional() && !self.slot.command_has_replied() {
-            // A banner is only certain to be recognised before the request is written. A command
-            // that has replied has none, so its restarts need not wait.
+        if self.decoder.is_positional() && program.replies() == 0 {
+            // A banner is only certain to be recognised before the request is written.
             program.wait_until_loaded(self);
             program.read_for(Duration::ZERO, self);
             if self.decoder.has_reply() {
@@ -264,8 +265,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             _ if self.slot.control().is_interrupted() => {
                 return Conclusion::Failed(super::interrupted());
             }
-            // The status only reflects the worker's signal, so it casts no doubt on earlier results.
-            Problem::StoppedReading if !was_read => return Conclusion::Resend(ExitStatus::Exit(0)),
+            Problem::StoppedReading if !was_read => return Conclusion::Restarted,
             Problem::StoppedReading => return refused(NO_REPLY),
             Problem::Stray(stray) if succeeded || !exited_by_itself => {
                 return Conclusion::Stray(stray);

@@ -3,6 +3,7 @@
 use crate::worker::core::ExitStatus;
 use crate::worker::slots::process::activity::{Activity, IdleCalls, State};
 use crate::worker::slots::process::child::{Child, PIPE_CAPACITY};
+use crate::worker::slots::process::readiness::awaits_input;
 use crate::worker::slots::slot::Slot;
 use rustix::event::PollFlags;
 use rustix::process::Signal;
@@ -124,11 +125,19 @@ impl Program {
     /// stdin would be delayed at every start.
     pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
         if !self.is_loaded {
-            self.wait_until(|state| state == State::Idle || state.is_reading(), sink);
+            let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());
+            // A wrapper such as `timeout` only waits for the process that reads.
+            let is_wrapped = |state| {
+                state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode))
+            };
+            self.wait_until(
+                |state| state == State::Idle || state.is_reading() || is_wrapped(state),
+                sink,
+            );
         }
     }
 
-    fn wait_until(&mut self, is_ready: fn(State) -> bool, sink: &mut impl Sink) -> State {
+    fn wait_until(&mut self, is_ready: impl Fn(State) -> bool, sink: &mut impl Sink) -> State {
         for _ in 0..YIELDS {
             if is_ready(self.sample()) {
                 return State::Idle;

@@ -1,6 +1,6 @@
 //! Starts, restarts and closes the persistent command of one slot.
 
-use super::exchange::{Conclusion, Exchange, Stray};
+use super::exchange::{Conclusion, Exchange, STOPPED_READING, Stray};
 use super::idle_output::IdleOutput;
 use super::loading::{self, Wait};
 use super::program::Program;
@@ -198,6 +198,10 @@ impl Runner<'_> {
                     return Ok(status);
                 }
                 Conclusion::Stray(stray) => return self.handle_stray(stray, earlier_replies),
+                // The process may have been saving the work of its last reply.
+                Conclusion::Restarted => {
+                    self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
+                }
                 Conclusion::Resend(ExitStatus::Exit(0)) => {}
                 Conclusion::Resend(status) => self.warn(&self.late_failure(&status)),
             }
