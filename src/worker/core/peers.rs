@@ -29,7 +29,7 @@ pub(super) struct Peer {
     /// The peer has completed no task since this time, as far as the surveys show.
     pub unchanged_since: Instant,
     /// The peer has been ready since this time, but has received nothing. The broker may be keeping it
-    /// on standby, for a single active consumer.
+    /// on standby, for a single active consumer, or its host may stay busy.
     pub idle_since: Option<Instant>,
     missed_surveys: u32,
 }
@@ -42,7 +42,8 @@ impl Peer {
         let idle_since = earlier
             .filter(|earlier| earlier.status.deliveries == status.deliveries)
             .and_then(|earlier| earlier.idle_since);
-        let is_idle = status.state == WorkerState::Active && status.running == 0;
+        let is_idle = matches!(status.state, WorkerState::Active | WorkerState::HostBusy)
+            && status.running == 0;
         Self {
             status,
             unchanged_since: unchanged_since.unwrap_or(now),

@@ -58,7 +58,8 @@ impl Worker {
         };
         let event = self.breaker.on_survey(fleet, self.now);
         self.report_breaker(event);
-        if self.breaker.is_stranded() && self.settings.exit.exit_when_empty {
+        let exit = &self.settings.exit;
+        if self.breaker.is_stranded() && (exit.exit_when_empty || exit.until_done.is_some()) {
             let text = format!(
                 "no task has succeeded on this host, and the workers on which tasks did have left; \
                  the remaining tasks stay in the queue; last error: {}",
