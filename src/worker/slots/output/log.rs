@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use uuid::Uuid;
 
 /// How many characters of a task's ID a file name holds.
@@ -36,6 +36,8 @@ impl LogDir {
             let text = format!("cannot use {} as --log-dir: {error}", path.display());
             Fault::new(Kind::Config, text)
         })?;
+        // With a handler, a write beyond `ulimit -f` fails instead of killing the worker.
+        let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
         Ok(Self {
             path,
             outbox,
