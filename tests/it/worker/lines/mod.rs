@@ -9,6 +9,9 @@ mod guarantees;
 /// A program that breaks the protocol of `--lines` fails the affected task and no other.
 mod protocol_errors;
 
+/// A restart of the program never passes for success.
+mod restarts;
+
 use crate::env::{self, Admin, Ended, Running, Scratch, send_and_wait, words, worker_with};
 use rustix::process::Signal;
 
