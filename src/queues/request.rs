@@ -134,15 +134,19 @@ pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<De
     let counted = connection.request_briefly(queue, move |shared| {
         if_exists(shared, &name, Channel::count)
     });
-    // RabbitMQ 3.10 replies 404 at once for a classic queue whose node is down.
-    let is_down = |fault: &Fault| fault.reply().is_some_and(|reply| reply.code == 404);
-    counted
-        .filter(|result| !result.as_ref().is_err_and(is_down))
-        .unwrap_or_else(|| {
+    match counted {
+        // RabbitMQ 3.10 replies 404 at once for a classic queue whose node is down.
+        Some(Err(mut fault)) if fault.reply().is_some_and(|reply| reply.code == 404) => {
+            fault.kind = Kind::Unavailable;
+            Err(fault)
+        }
+        Some(result) => result,
+        None => {
             let queue = escape(queue.as_bytes());
             let text = format!("queue `{queue}` does not respond; its node may be down");
             Err(Fault::new(Kind::Unavailable, text))
-        })
+        }
+    }
 }
 
 fn if_exists(

@@ -47,7 +47,10 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     let classic = status("classic");
     assert!(classic["waiting"].is_null(), "{classic}");
     let warning = classic["warnings"][0].as_str().unwrap();
-    assert!(warning.contains("`classic` does not respond"), "{classic}");
+    assert!(
+        warning.contains("classic") && warning.contains("down"),
+        "{classic}"
+    );
     env::wait_for("the other worker to fail over", || {
         let status = status("other");
         (status["workers"][0]["state"] == "active" && status["waiting"] == 0).then_some(())
