@@ -29,6 +29,8 @@ const ALARM_RECHECK: Duration = Duration::from_secs(5);
 
 /// Workers beyond this number count as silent.
 const MAX_REPLIES: usize = 10_000;
+/// Bounds a broadcast to a fleet whose workers keep arriving, as under a supervisor after a stop.
+const MAX_DURATION: Duration = Duration::from_secs(30);
 /// Bounds a broadcast to a fleet whose workers keep leaving.
 const MAX_ROUNDS: u32 = 5;
 
@@ -112,6 +114,7 @@ impl Client {
             round: Round::new(1),
             body: request.encode(),
             timeout,
+            started: Instant::now(),
             last_reply: Instant::now(),
             interrupt: &interrupt,
             headcount,
@@ -180,6 +183,7 @@ struct Broadcast<'a> {
     round: Round,
     body: Vec<u8>,
     timeout: Duration,
+    started: Instant,
     /// When the last reply arrived or, before that, when the broadcast began.
     last_reply: Instant,
     interrupt: &'a WhenInterrupted,
@@ -349,7 +353,7 @@ impl Broadcast<'_> {
     }
 
     fn has_timed_out(&self) -> bool {
-        self.last_reply.elapsed() >= self.timeout
+        self.last_reply.elapsed() >= self.timeout || self.started.elapsed() >= MAX_DURATION
     }
 }
 
