@@ -10,12 +10,15 @@ use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
 use crate::control::Request;
 use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
-use crate::queues::{Auxiliary, QueueName, inspect};
+use crate::queues::{Auxiliary, QueueName, inspect, inspect_briefly};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 /// How long a worker with tasks may take to reply to an announcement. It may have to connect first.
 const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// Added to that per worker, since the announcement goes to all. A reply that is missed costs a survey.
+const BUSY_REPLY_TIME_PER_WORKER: Duration = Duration::from_millis(5);
 
 /// How long a broker limit may prevent a verdict. The worker itself may be what fills the limit.
 const LIMIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -139,12 +142,22 @@ impl Watch<'_> {
 
     /// Announces the watcher, to which only workers with tasks reply, and counts the queues.
     fn has_known_tasks(&mut self) -> Result<bool, Fault> {
+        let roster = Auxiliary::Roster.name(&self.config.queue.name);
+        let roster = inspect_briefly(self.observer.client().connection()?, &roster);
+        let workers = roster.ok().flatten().unwrap_or_default().consumers;
         let announcement = Request::Watch {
             watcher: self.identity.watcher,
+            workers: workers.try_into().unwrap_or(u16::MAX),
+        };
+        // While the queue settles, a survey follows in any case.
+        let timeout = if self.completion.is_settling() {
+            Duration::ZERO
+        } else {
+            BUSY_REPLY_TIMEOUT + BUSY_REPLY_TIME_PER_WORKER * workers
         };
         let first_reply = |_: &_| ControlFlow::Break(());
         let client = self.observer.client();
-        let survey = client.broadcast_with(&announcement, BUSY_REPLY_TIMEOUT, first_reply)?;
+        let survey = client.broadcast_with(&announcement, timeout, first_reply)?;
         if !survey.replies.is_empty() {
             // The worker may exit before the next survey, and leave retries in its delay queues.
             survey

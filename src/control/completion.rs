@@ -152,6 +152,11 @@ impl Completion {
         }
     }
 
+    /// Whether the last observation showed no task.
+    pub fn is_settling(&self) -> bool {
+        self.idle.is_some()
+    }
+
     /// Applies the knowledge that tasks are left, which needed no whole observation.
     pub fn record_tasks(&mut self) {
         self.idle = None;

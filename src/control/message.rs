@@ -44,8 +44,9 @@ pub enum Request {
     },
     /// Finish the running tasks and exit.
     Stop { targets: Vec<Target> },
-    /// This worker is watching for the end of the job, so no other need to. Reply only with tasks.
-    Watch { watcher: u64 },
+    /// This worker is watching for the end of the job, so that the other `workers` need not. Only those
+    /// with tasks reply.
+    Watch { watcher: u64, workers: u16 },
     /// This watcher has found the job finished, with this many dead letters if they can be counted.
     Finished { watcher: u64, dead: Option<u64> },
     /// A worker has hit a broker limit: release the optional resources of that kind.

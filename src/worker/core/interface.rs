@@ -60,9 +60,10 @@ pub enum Input {
     Permit {
         expires: Instant,
     },
-    /// The worker with this watcher ID is watching for the end of the job.
+    /// The worker with this watcher ID is watching for the end of the job, for this many workers.
     Watched {
         by: u64,
+        workers: u16,
     },
     /// This watcher has found the job finished. `dead` is the number of dead letters, if known.
     JobFinished {

@@ -214,7 +214,7 @@ impl Worker {
             Input::CountsUnknown => self.on_counts_unknown(),
             Input::Peers(survey) => self.on_peers(survey),
             Input::Permit { expires } => self.on_permit(expires),
-            Input::Watched { by } => self.on_watched(by),
+            Input::Watched { by, workers } => self.on_watched(by, workers),
             Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
             Input::Prepared(slot) => self.prepared.on_prepared(slot),
             Input::Signal => self.on_signal(),

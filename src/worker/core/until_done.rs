@@ -19,10 +19,21 @@ const MAX_LATENESS: Duration = Duration::from_secs(2);
 /// Workers that become idle together start watching over this period.
 const SPREAD: Duration = Duration::from_millis(1500);
 
+/// Per worker, how much is added to [`MAX_LATENESS`] and [`SPREAD`] after an announcement. A large
+/// fleet takes seconds to survey, and further watchers would only slow that down.
+const TIME_PER_WORKER: Duration = Duration::from_millis(100);
+
+/// How long a new worker listens for an announcement before it may watch.
+const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis(500));
+
 #[derive(Debug, Default)]
 pub(super) struct UntilDone {
     is_watching: bool,
     idle_since: Option<Instant>,
+    /// When the worker first connected.
+    joined_at: Option<Instant>,
+    /// The number of workers in the last announcement of another watcher.
+    workers: u16,
     /// The other watcher that has announced itself last, and when.
     other: Option<(u64, Instant)>,
     /// The number of dead letters in the verdict.
@@ -39,6 +50,9 @@ impl Worker {
     pub(super) fn step_until_done(&mut self) {
         if self.settings.exit.until_done.is_none() {
             return;
+        }
+        if self.has_consumed() {
+            self.until_done.joined_at.get_or_insert(self.now);
         }
         if self.is_idle() && self.is_connected() && self.has_consumed() && !self.is_stopping() {
             self.until_done.idle_since.get_or_insert(self.now);
@@ -60,19 +74,21 @@ impl Worker {
             .exit
             .until_done
             .filter(|_| !state.is_watching)?;
-        let idle = state.idle_since? + MIN_IDLE_TIME;
+        let rank = id as f64 / u64::MAX as f64;
+        let idle = (state.idle_since? + MIN_IDLE_TIME).max(state.joined_at? + FIRST_WAIT);
+        let extra = TIME_PER_WORKER * state.workers.into();
         let missed = state
             .other
-            .map(|(_, at)| at + WATCH_INTERVAL + MAX_LATENESS);
-        let delay = SPREAD.mul_f64(id as f64 / u64::MAX as f64);
-        Some(idle.max(missed.unwrap_or(idle)) + delay)
+            .map(|(_, at)| at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank));
+        Some(idle.max(missed.unwrap_or(idle)) + SPREAD.mul_f64(rank))
     }
 
-    pub(super) fn on_watched(&mut self, watcher: u64) {
+    pub(super) fn on_watched(&mut self, watcher: u64, workers: u16) {
         let Some(id) = self.settings.exit.until_done.filter(|id| *id != watcher) else {
             return;
         };
         self.until_done.other = Some((watcher, self.now));
+        self.until_done.workers = workers;
         if watcher < id {
             self.stop_watching();
         }

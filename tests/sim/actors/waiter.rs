@@ -162,7 +162,8 @@ impl Waiter {
             .observers
             .insert(self.seen.id.clone(), self.port);
         if let Some(watcher) = self.watcher {
-            world.broadcast(&control::Request::Watch { watcher }, "");
+            let workers = world.roster().try_into().unwrap();
+            world.broadcast(&control::Request::Watch { watcher, workers }, "");
         }
         self.count(world, WORK.to_owned(), Step::CountingConsumers);
     }

@@ -14,9 +14,13 @@ fn idle_worker() -> Script {
 
 fn watcher() -> Script {
     let mut script = idle_worker();
-    assert_eq!(script.wait(0.84), [""; 0]);
+    assert_eq!(script.wait(3.24), [""; 0]);
     assert_eq!(script.wait(0.02), ["watch"]);
     script
+}
+
+fn watched(by: u64) -> Input {
+    Input::Watched { by, workers: 0 }
 }
 
 fn finished(watcher: u64) -> Input {
@@ -27,7 +31,7 @@ fn finished(watcher: u64) -> Input {
 #[test]
 fn a_watcher_exits_on_its_own_verdict() {
     let mut script = watcher();
-    assert_eq!(script.on(Input::Watched { by: ID }), [""; 0]);
+    assert_eq!(script.on(watched(ID)), [""; 0]);
     assert_eq!(script.on(finished(ID)), ["unwatch", "draining 0", "cancel"]);
     assert_eq!(script.on(Input::ConsumerStopped), ["end done"]);
     assert_eq!(script.worker.dead_letters_at_end(), Some(2));
@@ -36,8 +40,8 @@ fn a_watcher_exits_on_its_own_verdict() {
 #[test]
 fn a_watcher_yields_to_a_lower_id_and_to_a_task() {
     let mut script = watcher();
-    assert_eq!(script.on(Input::Watched { by: ID + 1 }), [""; 0]);
-    assert_eq!(script.on(Input::Watched { by: ID - 1 }), ["unwatch"]);
+    assert_eq!(script.on(watched(ID + 1)), [""; 0]);
+    assert_eq!(script.on(watched(ID - 1)), ["unwatch"]);
     assert_eq!(watcher().deliver(&task("x")), ["start x in 0", "unwatch"]);
 }
 
@@ -45,7 +49,7 @@ fn a_watcher_yields_to_a_lower_id_and_to_a_task() {
 fn a_worker_takes_over_only_when_the_announcements_stop() {
     let mut script = idle_worker();
     for _ in 0..3 {
-        script.on(Input::Watched { by: u64::MAX });
+        script.on(watched(u64::MAX));
         assert_eq!(script.wait(4.7), [""; 0]);
     }
     assert_eq!(script.wait_for_timer().1, ["watch"]);
@@ -55,7 +59,7 @@ fn a_worker_takes_over_only_when_the_announcements_stop() {
 fn a_verdict_counts_only_after_an_announcement_and_for_an_idle_worker() {
     let mut script = idle_worker();
     assert_eq!(script.on(finished(7)), [""; 0]);
-    script.on(Input::Watched { by: 7 });
+    script.on(watched(7));
     script.deliver(&task("x"));
     assert_eq!(script.on(finished(7)), [""; 0]);
     script.finish(0, 0);
@@ -66,7 +70,18 @@ fn a_verdict_counts_only_after_an_announcement_and_for_an_idle_worker() {
 #[test]
 fn other_workers_ignore_a_verdict() {
     let mut script = Script::new(settings());
-    script.on(Input::Watched { by: 7 });
+    script.on(watched(7));
     assert_eq!(script.on(finished(7)), [""; 0]);
     assert_eq!(script.worker.wakes_at(), None);
+}
+
+#[test]
+fn a_large_fleet_is_more_patient_with_its_watcher() {
+    let mut script = idle_worker();
+    script.on(Input::Watched {
+        by: 7,
+        workers: 300,
+    });
+    assert_eq!(script.wait(49.7), [""; 0]);
+    assert_eq!(script.wait(0.1), ["watch"]);
 }

@@ -12,8 +12,11 @@ impl Fleet {
         let outcome = match request {
             Request::Status => Outcome::Applied,
             Request::Refresh { record } => return self.refresh(record, reply_to),
-            Request::Watch { watcher } => {
-                self.input(Input::Watched { by: watcher });
+            Request::Watch { watcher, workers } => {
+                self.input(Input::Watched {
+                    by: watcher,
+                    workers,
+                });
                 Outcome::IfBusy
             }
             Request::Finished { watcher, dead } => {
