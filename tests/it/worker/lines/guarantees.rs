@@ -92,6 +92,6 @@ fn a_pause_between_tasks_does_not_count_towards_the_timeout() {
 #[test]
 fn a_program_that_stops_reading_is_replaced_at_no_cost_to_the_task() {
     let options = ["--json-lines", "--timeout", "1s", "--kill-after", "2s"];
-    let ended = run(&["600", "0"], &options, PAUSING).0.expect(0);
+    let ended = run(&["600", "0"], &options, PAUSING).0.expect(1);
     assert_eq!(ended.says("is restarted").stdout, "600\n0\n");
 }

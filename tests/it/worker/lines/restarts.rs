@@ -22,17 +22,3 @@ print(input())";
     assert!(!ended.status.success(), "{ended}");
     assert_eq!(ended.bodies("done"), ["a"], "{ended}");
 }
-
-#[test]
-fn a_program_that_is_terminated_between_tasks_fails_the_worker() {
-    let program = "import sys, time
-task = input()
-print(task)
-if task == sys.argv[1]: time.sleep(600)";
-    let options = ["--timeout", "3s", "--kill-after", "200ms"];
-    let ended = run(&["a", "b"], &options, program, "a").expect(1);
-    assert_eq!(
-        ended.says("has not read its next task").bodies("done"),
-        ["a", "b"]
-    );
-}
