@@ -21,6 +21,7 @@
 //! 10. Announced sizes are trusted: `wire` validates all input before amiquip sees it.
 //! 11. The parser recurses into nested tables without a limit: `crates/nom` bounds the depth.
 
+mod brief_request;
 mod channel;
 mod confirms;
 mod connect_errors;

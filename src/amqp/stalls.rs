@@ -1,22 +1,7 @@
-//! Bounds requests that a cluster leaves unanswered while a node is down.
-//!
-//! RabbitMQ 4 takes a minute to report that a classic queue's node is dead, and longer if the node
-//! is frozen. Such a request stalls its channel, so it gets one of its own, and a thread.
+//! Remembers the requests that a cluster has left unanswered.
 
-use super::Connection;
-use crate::base::{Fault, run_with_timeout};
-use crossbeam_channel::never;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
-
-const TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// Once one request has stalled, a node is probably down, and `status` must not wait for each queue.
-const TIMEOUT_DURING_STALL: Duration = Duration::from_millis(250);
-
-/// A request opens a channel, uses it and closes it. The fourth round trip is a margin.
-const ROUND_TRIPS: u32 = 4;
 
 /// The requests that have timed out and are still unanswered, by their subject. All connections of
 /// a connector share them.
@@ -24,46 +9,9 @@ const ROUND_TRIPS: u32 = 4;
 pub struct Stalls(Arc<Mutex<BTreeMap<String, Weak<()>>>>);
 
 impl Stalls {
-    fn pending(&self) -> MutexGuard<'_, BTreeMap<String, Weak<()>>> {
+    pub(super) fn pending(&self) -> MutexGuard<'_, BTreeMap<String, Weak<()>>> {
         let mut stalls = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         stalls.retain(|_, thread| thread.strong_count() > 0);
         stalls
-    }
-}
-
-impl Connection {
-    /// Runs `request` on a shared handle. Returns `None` if it does not finish soon, or if an earlier
-    /// request about the same `subject` still has not. The connection stays usable.
-    pub fn request_briefly<T: Send + 'static>(
-        &self,
-        subject: &str,
-        request: impl FnOnce(&mut Self) -> Result<T, Fault> + Send + 'static,
-    ) -> Option<Result<T, Fault>> {
-        if self.stalls.pending().contains_key(subject) {
-            return None;
-        }
-        let timeout = if self.has_stalls() {
-            TIMEOUT_DURING_STALL
-        } else {
-            TIMEOUT
-        };
-        let timeout = timeout + self.watchdog.wire.round_trip.get() * ROUND_TRIPS;
-        let mut shared = self.share();
-        let running = Arc::new(());
-        let thread = Arc::downgrade(&running);
-        let result = run_with_timeout(timeout, &never(), move || {
-            let result = request(&mut shared);
-            drop(running);
-            result
-        });
-        if result.is_none() {
-            self.stalls.pending().insert(subject.to_owned(), thread);
-        }
-        result
-    }
-
-    /// Whether a request has timed out and is still unanswered.
-    pub fn has_stalls(&self) -> bool {
-        !self.stalls.pending().is_empty()
     }
 }

@@ -1,7 +1,8 @@
 //! The flags that preceded the subcommands. Scripts use them, but the help lists only
 //! `--cancel-batch`, which `new_task` suggests.
 
-use super::subcommands::{batch_id, consent, refresh, task_id};
+use super::batch::batch_id;
+use super::subcommands::{consent, refresh, task_id};
 use crate::admin::{Action, CancelSyntax, CancelTarget, Selection};
 use clap::Args;
 

@@ -1,6 +1,6 @@
 //! The subcommand of `worker history`.
 
-use super::subcommands::batch_id;
+use super::batch::batch_id;
 use crate::admin::{Action, Filter};
 use crate::base::duration;
 use clap::Subcommand;

@@ -1,5 +1,6 @@
 //! The part of `worker`'s command line that selects an administrative command.
 
+mod batch;
 mod flags;
 mod history;
 mod subcommands;

@@ -1,9 +1,9 @@
 //! The subcommands of `worker`.
 
+use super::batch::batch_id;
 use super::history::HistoryCommand;
 use crate::admin::{
     Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
-    is_batch_id,
 };
 use crate::cli::positive;
 use crate::control::Target;
@@ -253,11 +253,4 @@ pub(super) fn refresh(watch: bool) -> Refresh {
 
 pub(super) fn task_id(text: &str) -> Result<String, String> {
     text.parse().map(|ShortString(id)| id)
-}
-
-pub(super) fn batch_id(text: &str) -> Result<String, String> {
-    if !is_batch_id(text) {
-        return Err("a batch ID has 12 digits, 0 to 9 and a to f".to_owned());
-    }
-    Ok(text.to_ascii_lowercase())
 }

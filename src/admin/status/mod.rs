@@ -3,6 +3,7 @@
 pub(super) mod columns;
 mod history;
 mod json;
+mod layout;
 mod screen;
 mod speed;
 mod task_table;
@@ -16,7 +17,7 @@ use crate::base::Fault;
 use crate::output::Report;
 use console::Term;
 use history::History;
-use screen::Layout;
+use layout::Layout;
 use std::time::Instant;
 pub(super) use task_table::task_label;
 use view::View;

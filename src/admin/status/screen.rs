@@ -1,6 +1,7 @@
 //! The status as text: a summary, a table of workers and a table of running tasks.
 
 use super::columns::{self, TABLE_OVERHEAD, compact};
+use super::layout::Layout;
 use super::task_table::task_table;
 use super::view::View;
 use super::worker_table::{error_lines, worker_rows, worker_table};
@@ -10,26 +11,6 @@ use anstyle::Style;
 
 /// A status that scrolls on a terminal lists this many tasks, so that the summary stays in sight.
 const SCROLLING_TASKS: usize = 10;
-
-/// The space that the text may take.
-#[derive(Clone, Copy)]
-pub enum Layout {
-    /// A pipe or a file: nothing is shortened.
-    Unlimited,
-    /// A terminal that may scroll: all workers, and the oldest tasks.
-    Scrolling { width: usize },
-    /// One screen, with a progress bar.
-    Live { width: usize, height: usize },
-}
-
-impl Layout {
-    pub fn width(self) -> usize {
-        match self {
-            Self::Unlimited => usize::MAX,
-            Self::Scrolling { width } | Self::Live { width, .. } => width,
-        }
-    }
-}
 
 /// The lines of the status. Problems are printed in the `alert` style.
 pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {

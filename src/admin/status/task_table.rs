@@ -1,7 +1,7 @@
 //! The table of running tasks in a status.
 
 use super::columns::{self, Column, compact};
-use super::screen::Layout;
+use super::layout::Layout;
 use super::view::View;
 use super::worker_table::address;
 use crate::base::escape;

@@ -1,7 +1,7 @@
 //! The table of workers in a status.
 
 use super::columns::{self, Column, TABLE_OVERHEAD, compact};
-use super::screen::Layout;
+use super::layout::Layout;
 use super::speed::TypicalSpeed;
 use super::view::View;
 use crate::base::escape;
