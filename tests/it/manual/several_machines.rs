@@ -3,11 +3,15 @@
 use crate::env;
 use std::fs;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/several-machines.md");
 
 /// The alternatives to apt and `nohup`. `scripts/check-docker-run` runs the first.
 const NOT_RUN: [&str; 3] = ["docker run", "systemctl", "sbatch"];
+
+/// Starting the broker and three calls of `rabbitmqctl` alone take a minute on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(300);
 
 const NAMESPACES: [&str; 8] = [
     "--map-root-user",
@@ -67,7 +71,6 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
             script += NIGHT;
         }
         script += block;
-        script += "echo 'end of block' >&2\n";
     }
     let srv = tempfile::tempdir().unwrap();
     let mut command = Command::new("unshare");
@@ -77,11 +80,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         .args([srv.path(), &env::bin_dir()])
         .arg(script)
         .stdin(Stdio::null());
-    let mut running = env::spawn(command);
-    for _ in blocks() {
-        running.message("end of block");
-    }
-    let ended = running.ended().expect(0);
+    let ended = env::spawn(command).ended_within(DEADLINE).expect(0);
 
     let read = |path: &str| fs::read(srv.path().join(path)).unwrap();
     for number in 1..=12 {
