@@ -89,7 +89,11 @@ fn an_interrupt_saves_the_incomplete_group_while_the_pipe_is_open() {
     let admin = Admin::with_queue(env::shared(), "interrupted-group", Kind::Plain);
     let unsent = Scratch::path("unsent");
     let mut sending = interrupt_within_a_group(&admin, &["--unsent", unsent.as_str()]);
-    env::wait_for("the saved line", || (unsent.read() == b"c\n").then_some(()));
+    // The first group is saved too if the signal overtakes its confirm.
+    env::wait_until("the saved line", || match unsent.read().as_slice() {
+        b"c\n" | b"a\nb\nc\n" => Ok(()),
+        other => Err(other.escape_ascii().to_string()),
+    });
     sending.kill();
 }
 
