@@ -2,10 +2,11 @@
 
 mod awaited;
 mod backlog;
+mod components;
 mod outage;
 mod sender;
 
-pub use sender::Components;
+pub use components::Components;
 
 use super::config::{ResultMode, ResultsConfig, SendConfig};
 use super::history::BatchHistory;

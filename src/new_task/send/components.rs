@@ -1,0 +1,28 @@
+//! The parts of a run that outlive the publisher, because the summary and the exit code need them.
+
+use crate::new_task::history::BatchHistory;
+use crate::new_task::input::Pending;
+use crate::new_task::recorder::Recorder;
+use crate::new_task::reporter::Reporter;
+use crate::new_task::results::Printer;
+
+pub struct Components<'r> {
+    pub pending: Pending,
+    pub recorder: Recorder,
+    /// Present during the run, with `--history`.
+    pub history: Option<BatchHistory>,
+    pub printer: Printer,
+    pub reporter: Reporter<'r>,
+}
+
+impl Components<'_> {
+    /// Prints what the reader has noticed since the last call.
+    pub fn warn_about_input(&mut self) {
+        for text in self.pending.take_corrections() {
+            self.reporter.warn(text);
+        }
+        for text in self.pending.take_warnings() {
+            self.reporter.warn_always(&text);
+        }
+    }
+}

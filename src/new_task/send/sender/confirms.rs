@@ -1,0 +1,80 @@
+//! Records the outcome of each published task, and reports the state of the connection.
+
+use super::Sender;
+use crate::base::Fault;
+use crate::new_task::input::PendingTask;
+use crate::publisher::core::{Core, Notice, PublishOutcome, Scope};
+use crate::publisher::{ConfirmHandler, ConnectionEvent};
+use crate::queues::priority_note;
+
+impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
+    fn on_outcome(&mut self, outcome: PublishOutcome<PendingTask>) -> Result<(), Fault> {
+        match outcome {
+            PublishOutcome::Confirmed {
+                number, payload, ..
+            } => {
+                let recorded = self.parts.recorder.confirmed(&payload);
+                if !self.config.is_list {
+                    self.parts.reporter.sent(&payload.task);
+                }
+                if let Some(id) = self.awaited.confirmed(number) {
+                    self.report_unanswered(&[id])?;
+                }
+                recorded
+            }
+            PublishOutcome::Refused {
+                number,
+                payload,
+                fault,
+                scope,
+            } => {
+                self.awaited.forget(number);
+                self.parts.recorder.failed(&payload);
+                self.parts.reporter.failed(&payload.task, &fault);
+                if scope == Scope::Destination || !self.config.is_list {
+                    return Err(fault);
+                }
+                self.parts.reporter.warn(&format!("task {number}: {fault}"));
+                self.print_due()
+            }
+            PublishOutcome::Withdrawn { .. } => Ok(()),
+        }
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
+        self.parts.reporter.notice(notice);
+    }
+
+    fn on_connection(&mut self, event: ConnectionEvent<'_>) {
+        let reporter = &self.parts.reporter;
+        match event {
+            ConnectionEvent::Connected { address } => {
+                self.outage.connected();
+                reporter.connected(address);
+            }
+            ConnectionEvent::Retrying(fault) => {
+                if self.outage.should_report(fault) {
+                    reporter.retrying(fault);
+                }
+            }
+            ConnectionEvent::LimitReached(_) => {}
+            ConnectionEvent::Unindexed(text) => reporter.warn(text),
+            ConnectionEvent::QueueDeclared {
+                queue_type,
+                version,
+            } => {
+                let note = priority_note(&self.config.queue, queue_type, version);
+                if let Some(note) = note.filter(|_| self.config.has_priority) {
+                    reporter.warn(&note);
+                }
+            }
+        }
+    }
+
+    fn on_give_up(&mut self, fault: Fault, _core: &mut Core<PendingTask>) -> Result<(), Fault> {
+        if !self.results.waits() && self.outage.tolerates(&fault) {
+            return Ok(());
+        }
+        Err(fault)
+    }
+}

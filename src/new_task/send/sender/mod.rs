@@ -1,0 +1,223 @@
+//! The publisher's client in `new_task`: routes the driver's calls to the components.
+//!
+//! This file feeds the tasks. Each other trait of the client has a file of its own.
+
+mod confirms;
+mod polls;
+mod results;
+
+use super::awaited::AwaitedResults;
+use super::backlog::Backlog;
+use super::components::Components;
+use super::outage::Outage;
+use crate::amqp::connector::Connector;
+use crate::base::Fault;
+use crate::new_task::config::{ResultsConfig, SendConfig};
+use crate::new_task::halt::HaltMode;
+use crate::new_task::input::{Chunk, PendingTask};
+use crate::new_task::results::{StallWatch, wait_deadline};
+use crate::output::progress::TICK;
+use crate::publisher::core::{Core, Input, Message};
+use crate::publisher::{Client, MessageSource, QueuePoller, ResultSink};
+use crate::task::TaskBody;
+use crossbeam_channel::Receiver;
+use std::time::Instant;
+
+/// The default for `--ahead` with `--halt`: enough for a few dozen slots.
+const HALT_AHEAD: usize = 100;
+
+/// How far `--keep-order` sends ahead of its output. The broker scans all held results for each
+/// out-of-order ack. At a thousand short tasks a second, this covers a slow task of ten seconds.
+const ORDERED_AHEAD: usize = 10_000;
+
+/// Feeds tasks to the publisher and handles their confirms and results.
+pub struct Sender<'a, 'r> {
+    config: &'a SendConfig,
+    results: &'a ResultsConfig,
+    connector: &'a Connector,
+    parts: &'a mut Components<'r>,
+    awaited: AwaitedResults,
+    backlog: Option<Backlog>,
+    stall_watch: StallWatch,
+    outage: Outage,
+    /// The core's latest confirm or result, as of the last tick.
+    last_progress: Instant,
+}
+
+impl<'a, 'r> Sender<'a, 'r> {
+    pub fn new(
+        config: &'a SendConfig,
+        results: &'a ResultsConfig,
+        connector: &'a Connector,
+        awaited: AwaitedResults,
+        parts: &'a mut Components<'r>,
+    ) -> Self {
+        let now = Instant::now();
+        let backlog = |max| Backlog::new(max, config.backlog_timeout, now);
+        Self {
+            config,
+            results,
+            connector,
+            parts,
+            awaited,
+            backlog: config.max_backlog.map(backlog),
+            stall_watch: StallWatch::default(),
+            outage: Outage::new(connector.retry_for, now),
+            last_progress: now,
+        }
+    }
+
+    pub fn into_awaited(self) -> AwaitedResults {
+        self.awaited
+    }
+
+    fn input_is_idle(&mut self, core: &Core<PendingTask>, now: Instant) {
+        if core.unfinished() == 0 {
+            self.outage.idle(now);
+        }
+    }
+
+    /// Whether `--max-backlog` holds back a task until the next poll.
+    fn waits_for_backlog(&self) -> bool {
+        let is_full = self
+            .backlog
+            .as_ref()
+            .is_some_and(|backlog| !backlog.has_room());
+        is_full && self.parts.pending.has_task()
+    }
+
+    /// Whether too many results are outstanding. Sent tasks still run after a halt, and results
+    /// that wait for an earlier one pile up in the broker.
+    fn is_too_far_ahead(&self) -> bool {
+        let may_halt = self.results.halt.mode != HaltMode::Never;
+        let limit = self.results.ahead.map(|limit| limit.get() as usize);
+        let limit = limit.or(may_halt.then_some(HALT_AHEAD));
+        let unprinted = self.awaited.len() + self.parts.printer.held();
+        limit.is_some_and(|limit| self.awaited.len() >= limit)
+            || self.parts.printer.keeps_order()
+                && unprinted >= ORDERED_AHEAD.max(limit.unwrap_or(0))
+    }
+
+    /// Whether only a result can bring progress.
+    fn waits_for_results(&self, core: &mut Core<PendingTask>) -> bool {
+        let may_send = !self.parts.pending.is_finished() && !self.is_too_far_ahead();
+        self.results.waits() && !may_send && core.is_idle()
+    }
+
+    /// Registers a task that is about to be published.
+    fn register(&mut self, pending: &mut PendingTask) {
+        if self.config.is_list && self.parts.recorder.counts().sent == 0 {
+            if let Some(batch) = self.parts.pending.batch() {
+                self.parts.reporter.cancel_hint("these tasks", &batch);
+            }
+        }
+        self.parts.recorder.sent();
+        if let Some(backlog) = &mut self.backlog {
+            backlog.admit();
+        }
+        if self.results.waits() {
+            let needs_body = self.parts.printer.needs_bodies();
+            let body = needs_body.then(|| TaskBody::whole(pending.task.body.to_vec()));
+            self.awaited.expect(pending, body);
+        }
+        if self.results.are_requested() {
+            self.awaited.set_reply_to(pending);
+        }
+    }
+
+    fn draw_progress(&mut self) {
+        let parts = &mut *self.parts;
+        let counts = parts.recorder.counts();
+        if !self.config.is_list {
+            parts.reporter.draw_waiting_for_one();
+        } else if self.results.waits() && parts.pending.is_finished() {
+            parts
+                .reporter
+                .draw_waiting(parts.recorder.results(), counts);
+        } else {
+            parts
+                .reporter
+                .draw_sending(parts.pending.position(), counts);
+        }
+    }
+}
+
+impl Client for Sender<'_, '_> {
+    fn result_sink(&mut self) -> Option<&mut dyn ResultSink> {
+        if self.results.waits() {
+            Some(self)
+        } else {
+            None
+        }
+    }
+
+    fn queue_poller(&mut self) -> Option<&mut dyn QueuePoller<PendingTask>> {
+        Some(self)
+    }
+}
+
+impl MessageSource for Sender<'_, '_> {
+    type Payload = PendingTask;
+    type Item = Result<Chunk, Fault>;
+
+    fn inbox(&self) -> Option<&Receiver<Self::Item>> {
+        let pending = &self.parts.pending;
+        pending.chunks().filter(|_| !pending.is_halted())
+    }
+
+    fn accept(&mut self, item: Option<Self::Item>, core: &mut Core<PendingTask>, now: Instant) {
+        self.input_is_idle(core, now);
+        self.parts.pending.accept(item);
+    }
+
+    fn feed(&mut self, core: &mut Core<PendingTask>, now: Instant) {
+        self.parts.pending.refill();
+        self.parts.warn_about_input();
+        if !self.parts.pending.has_task() {
+            return self.input_is_idle(core, now);
+        }
+        let destination = &self.config.destination;
+        if self.waits_for_backlog() || self.is_too_far_ahead() || !core.has_room(destination, now) {
+            return;
+        }
+        let Some(mut payload) = self.parts.pending.next_task() else {
+            return;
+        };
+        self.register(&mut payload);
+        let message = Message {
+            number: payload.number,
+            to: destination.clone(),
+            payload,
+        };
+        core.handle(Input::Message(message), now);
+    }
+
+    fn tick(
+        &mut self,
+        core: &mut Core<PendingTask>,
+        now: Instant,
+    ) -> Result<Option<Instant>, Fault> {
+        self.parts.recorder.flush()?;
+        if let Some(history) = &mut self.parts.history {
+            history.update(self.parts.recorder.counts(), &self.parts.pending);
+        }
+        self.last_progress = core.progress();
+        let mut redraw = None;
+        if self.parts.reporter.has_bar() {
+            self.draw_progress();
+            redraw = Some(now + TICK);
+        }
+        if !self.waits_for_results(core) {
+            return Ok(redraw);
+        }
+        let deadline = wait_deadline(self.last_progress, self.results.wait_timeout, now)?;
+        Ok(redraw.into_iter().chain(deadline).min())
+    }
+
+    /// Even `--halt now` waits for outstanding confirms, because those tasks will run.
+    fn is_done(&self, core: &mut Core<PendingTask>) -> bool {
+        let pending = &self.parts.pending;
+        let skips_results = pending.is_halted() && self.results.halt.mode == HaltMode::Now;
+        pending.is_finished() && (skips_results || self.awaited.is_empty()) && core.is_idle()
+    }
+}

@@ -1,0 +1,45 @@
+//! Polls the queue's length, for `--max-backlog` and to explain why no result arrives.
+
+use super::Sender;
+use crate::amqp::Declared;
+use crate::base::Fault;
+use crate::new_task::input::PendingTask;
+use crate::new_task::send::backlog::Backlog;
+use crate::publisher::QueuePoller;
+use crate::publisher::core::Core;
+use crate::queues::Destination;
+use std::time::Instant;
+
+impl QueuePoller<PendingTask> for Sender<'_, '_> {
+    fn next_poll(&self, core: &mut Core<PendingTask>) -> Option<Instant> {
+        if core.is_blocked() {
+            // An unanswered request would cost the connection, and any direct replies with it.
+            return None;
+        }
+        if self.waits_for_backlog() {
+            // The queue's length does not include unconfirmed tasks.
+            let backlog = self.backlog.as_ref().filter(|_| core.unfinished() == 0);
+            return backlog.map(Backlog::next_poll);
+        }
+        if self.config.destination == Destination::Work && self.waits_for_results(core) {
+            return self.stall_watch.next_poll(core.progress());
+        }
+        None
+    }
+
+    fn on_poll(&mut self, reply: Result<Declared, Fault>, now: Instant) -> Result<(), Fault> {
+        let is_for_backlog = self.waits_for_backlog();
+        if let Some(backlog) = self.backlog.as_mut().filter(|_| is_for_backlog) {
+            if let Some(ready) = backlog.on_poll(reply, &self.config.queue, now)? {
+                let name = &self.config.queue.name;
+                self.parts.reporter.note(&format!(
+                    "{ready} tasks are waiting in queue `{name}`; pausing (--max-backlog)"
+                ));
+            }
+        } else if let Some(stall) = self.stall_watch.on_poll(reply, self.last_progress, now) {
+            let stall = stall.check_for_pause(self.connector, &self.config.queue.name);
+            self.parts.reporter.stall(stall);
+        }
+        Ok(())
+    }
+}
