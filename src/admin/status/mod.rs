@@ -1,10 +1,10 @@
 //! `worker status`: progress, workers and running tasks, once or as a live view.
 
 pub(super) mod columns;
-mod history;
 mod json;
 mod layout;
 mod screen;
+mod seen_workers;
 mod speed;
 mod task_table;
 mod view;
@@ -16,8 +16,8 @@ use super::observe::{Observer, Poller, repeat};
 use crate::base::Fault;
 use crate::output::Report;
 use console::Term;
-use history::History;
 use layout::Layout;
+use seen_workers::SeenWorkers;
 use std::time::Instant;
 pub(super) use task_table::task_label;
 use view::View;
@@ -30,21 +30,21 @@ const ERASE_BELOW: &str = "\x1b[J";
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let mut poller = Poller::new(config);
     let mut observer = Observer::new(config);
-    let mut history = History::default();
+    let mut seen = SeenWorkers::default();
     let mut follower = Follower::new(&config.queue.name);
     let mut is_first = true;
     let alert = report.highlight_style();
     repeat(config, refresh, || {
         let snapshot = poller.poll(report, |connection| {
             let snapshot = observer.snapshot(connection, report)?;
-            history.set_recorded(follower.done(connection, &snapshot));
+            seen.set_recorded(follower.done(connection, &snapshot));
             Ok(snapshot)
         })?;
-        history.update(&snapshot, Instant::now());
+        seen.update(&snapshot, Instant::now());
         let view = View {
             queue: &config.queue.name,
             snapshot: &snapshot,
-            history: &history,
+            seen: &seen,
         };
         let text = || match (refresh, terminal_size()) {
             (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),

@@ -88,7 +88,7 @@ fn counts(view: &View) -> String {
 }
 
 fn progress(view: &View) -> String {
-    let done = view.history.done();
+    let done = view.seen.done();
     if view.snapshot.remaining() == 0 && view.snapshot.blind_spots().is_empty() {
         return format!("done {done}, nothing left");
     }

@@ -1,6 +1,6 @@
 //! The figures that both the text and the JSON form of a status show.
 
-use super::history::History;
+use super::seen_workers::SeenWorkers;
 use crate::admin::observe::Snapshot;
 use crate::control::{RunningTask, WorkerStatus};
 use crate::queues::QueueName;
@@ -10,7 +10,7 @@ use std::time::Duration;
 pub struct View<'a> {
     pub queue: &'a QueueName,
     pub snapshot: &'a Snapshot,
-    pub history: &'a History,
+    pub seen: &'a SeenWorkers,
 }
 
 impl View<'_> {
@@ -41,7 +41,7 @@ impl View<'_> {
 
     /// The percentage of known tasks that are done. It is 100 only if certainly none remains.
     pub fn percent_done(&self) -> Option<usize> {
-        let done = self.history.done();
+        let done = self.seen.done();
         self.snapshot.waiting().exact()?;
         if done.minimum() == 0 && done.exact().is_none() {
             return None;

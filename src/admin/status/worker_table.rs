@@ -90,7 +90,7 @@ pub fn address(worker: &WorkerStatus) -> String {
 }
 
 pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
-    let unresponsive = view.history.unresponsive().iter().map(|last| WorkerRow {
+    let unresponsive = view.seen.unresponsive().iter().map(|last| WorkerRow {
         worker: &last.status,
         health: Health::Unresponsive,
         state: "no reply",

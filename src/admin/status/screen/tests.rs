@@ -1,6 +1,6 @@
 use super::*;
 use crate::admin::observe::Snapshot;
-use crate::admin::status::history::History;
+use crate::admin::status::seen_workers::SeenWorkers;
 use crate::base::fuzz;
 use crate::control::{RunningTask, WorkerState, WorkerStatus};
 use proptest::prelude::*;
@@ -39,14 +39,14 @@ fn fleet(size: u32) -> Snapshot {
 
 /// The live view after these snapshots, checked to fit its screen.
 fn live(snapshots: &[Snapshot], width: usize, height: usize) -> String {
-    let mut history = History::default();
+    let mut seen = SeenWorkers::default();
     for snapshot in snapshots {
-        history.update(snapshot, Instant::now());
+        seen.update(snapshot, Instant::now());
     }
     let view = View {
         queue: &"q".parse().unwrap(),
         snapshot: snapshots.last().unwrap(),
-        history: &history,
+        seen: &seen,
     };
     let lines = render(&view, Layout::Live { width, height }, Style::new());
     assert!(lines.len() <= height);

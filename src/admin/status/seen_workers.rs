@@ -12,7 +12,7 @@ pub struct LastReply {
 }
 
 #[derive(Default)]
-pub struct History {
+pub struct SeenWorkers {
     replying: Vec<LastReply>,
     unresponsive: Vec<LastReply>,
     /// Silent consumers that have never replied.
@@ -23,7 +23,7 @@ pub struct History {
     recorded: Option<Count>,
 }
 
-impl History {
+impl SeenWorkers {
     pub fn update(&mut self, snapshot: &Snapshot, now: Instant) {
         let present: HashSet<&str> = snapshot.workers.iter().map(|worker| &*worker.id).collect();
         self.unresponsive.append(&mut self.replying);
