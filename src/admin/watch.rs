@@ -25,11 +25,11 @@ const LIMIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The worker that watches.
 pub struct Identity {
-    /// Its ID in the election.
+    /// The worker's ID in the election.
     pub watcher: u64,
-    /// Its ID in replies.
+    /// The worker's ID in replies.
     pub worker: String,
-    /// How often it has lost its connection.
+    /// How often the worker has lost its connection.
     pub reconnects: u64,
 }
 

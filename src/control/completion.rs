@@ -43,7 +43,7 @@ const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 /// minute (`consumer_disconnected_timeout`).
 const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
 
-/// The same for a node that is frozen or cut off, which the cluster notices only after up to 75 s.
+/// How long tasks stay hidden on a frozen or cut-off node, which the cluster notices after up to 75 s.
 pub const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
 
 /// How often the watcher of `--until-done` announces itself while the job is unfinished.

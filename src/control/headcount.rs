@@ -24,13 +24,13 @@ pub(super) struct Headcount {
 /// What has become of the latest request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Routing {
-    /// It has reached no queue.
+    /// The request has reached no queue.
     #[default]
     Nowhere,
-    /// The broker has not confirmed it. It never does while a worker's queue is on a frozen node.
+    /// The broker has not confirmed the request, as while a worker's queue is on a frozen node.
     Unconfirmed,
     Delivered,
-    /// The broker has nacked it, as RabbitMQ 4.3 does while a worker's queue is on a dead node.
+    /// The broker has nacked the request, as RabbitMQ 4.3 does while a worker's queue is on a dead node.
     Nacked,
 }
 
@@ -73,7 +73,7 @@ impl Headcount {
             Err(fault) if fault.is_unavailable() => None,
             counted => Some(counted?),
         };
-        // These two are optional: the user may lack the permission.
+        // The roster and the unlisted workers are optional: the user may lack the permission.
         let roster = consumers(connection, &Auxiliary::Roster.name(queue));
         let unlisted = consumers(connection, &Auxiliary::Unlisted.name(queue));
         self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);

@@ -98,9 +98,9 @@ impl fmt::Display for Gap {
 
 /// What is known of one worker or sender.
 struct WriterState {
-    /// Its latest header.
+    /// The writer's latest header.
     header: Header,
-    /// The number of its next attempt.
+    /// The number of the writer's next attempt.
     next: u64,
     lost: u64,
     done: u64,

@@ -44,7 +44,7 @@ pub fn wait_deadline(
 pub enum Stall {
     /// Tasks are waiting, but the queue has no consumer.
     NoWorker,
-    /// The same, but the user may not read whether the queue is paused.
+    /// The queue has no consumer, and the user may not read whether the queue is paused.
     NoWorkerOrPaused,
     /// `worker pause` is in force.
     Paused,

@@ -69,7 +69,8 @@ impl Worker {
     /// Starts the timers. While the worker could not connect, the broker's may not have run either.
     pub(super) fn await_lost_deliveries(&mut self) {
         let mut time = self.settings.loss_detection_time;
-        // The same quorum queues of RabbitMQ 4.3 keep the deliveries of a lost node for a minute.
+        // Requeues are free on RabbitMQ 4.3's quorum queues, which also keep the deliveries of a
+        // lost node for a minute.
         if self.consumer.requeue_is_free() {
             time = time.max(SILENT_NODE_TIME);
         }

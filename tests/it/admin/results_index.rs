@@ -56,6 +56,7 @@ fn the_index_expires_with_results_that_nobody_collects() {
     send(&admin, "--results r --results-expire 5s a");
     assert!(has_index(&admin));
     env::wait_for("the index to expire", || {
+        // Each check starts an Erlang VM, so poll rarely.
         std::thread::sleep(std::time::Duration::from_millis(500));
         (!has_index(&admin)).then_some(())
     });

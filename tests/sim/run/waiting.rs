@@ -16,7 +16,7 @@ use work_queue::worker::core::Input;
 /// returned. This covers a reconnect, the pause between two observations, and the long settle time.
 const DECISION_DEADLINE: Duration = Duration::from_secs(30);
 
-/// Those who wait for the end of the job.
+/// The `worker wait` and the watchers of `--until-done` in one run.
 #[derive(Default)]
 pub(super) struct Waiting {
     wait: Option<Waiter>,
