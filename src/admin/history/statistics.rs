@@ -96,6 +96,10 @@ impl Host {
         self.runs.len()
     }
 
+    pub fn mostly_fails(&self) -> bool {
+        self.failed > self.done() as u64
+    }
+
     pub fn median_us(&self) -> Option<u64> {
         percentile(self.durations(), 50)
     }

@@ -97,21 +97,23 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
     // One scale for all hosts, so that half the speed is half the height.
     let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
     let typical = statistics.typical_host_us();
-    let slowness: Vec<_> = hosts.values().map(|host| slowness(host, typical)).collect();
+    let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
+    let faults: Vec<_> = hosts
+        .values()
+        .map(|host| fault(host, typical, is_job_sound))
+        .collect();
     let rows = hosts
         .iter()
         .zip(&charts)
-        .zip(&slowness)
-        .map(|(((name, host), chart), slowness)| {
+        .zip(&faults)
+        .map(|(((name, host), chart), fault)| {
             [
                 name.clone(),
                 host.done().to_string(),
                 host.failed.to_string(),
                 host.median_us().map_or_else(|| "-".to_owned(), precise),
                 chart.iter().map(|tasks| bar(tasks / peak)).collect(),
-                slowness
-                    .map(|factor| format!("{factor:.1}× slower"))
-                    .unwrap_or_default(),
+fault.clone().unwrap_or_default(),
             ]
         });
     let columns = [
@@ -126,7 +128,7 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
     for (line, _) in lines
         .iter_mut()
         .skip(1)
-        .zip(&slowness)
+        .zip(&faults)
         .filter(|(_, it)| it.is_some())
     {
         *line = format!("{alert}{line}{alert:#}");
@@ -135,9 +137,13 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
     lines
 }
 
-fn slowness(host: &Host, typical_us: Option<u64>) -> Option<f64> {
+/// What sets a host apart from the others. Failures do so only if the job succeeds somewhere.
+fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
+    if is_job_sound && host.mostly_fails() {
+        return Some("mostly fails".to_owned());
+    }
     let factor = host.median_us()? as f64 / typical_us.filter(|it| *it > 0)? as f64;
-    (factor >= SLOW_FACTOR).then_some(factor)
+    (factor >= SLOW_FACTOR).then(|| format!("{factor:.1}× slower"))
 }
 
 /// The bar nearest to `share` of the full height. Only no work at all is blank.
@@ -246,4 +252,44 @@ fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fiel
         "hosts": hosts.collect::<Vec<_>>(),
         "slowest": slowest.collect::<Vec<_>>(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Attempt, Header, Outcome};
+
+    /// The rows for hosts with these numbers of successes and failures, and this time per attempt.
+    fn rows(hosts: &[(&str, usize, usize, u64)]) -> Vec<String> {
+        let mut statistics = Statistics::default();
+        for &(host, done, failed, duration_us) in hosts {
+            let header = Header {
+                host: host.to_owned(),
+                ..Header::default()
+            };
+            for outcome in [[Outcome::Done].repeat(done), [Outcome::Failed].repeat(failed)].concat() {
+                let attempt = Attempt {
+                    outcome,
+                    duration_us: Some(duration_us),
+                    ..Attempt::default()
+                };
+                statistics.add(&header, &attempt);
+            }
+        }
+        host_table(&statistics, 80, Style::new()).split_off(2)
+    }
+
+    #[test]
+    fn slow_and_failing_hosts_are_marked() {
+        let rows = rows(&[("a", 9, 1, 1000), ("b", 0, 8, 1), ("c", 4, 0, 2000)]);
+        assert!(rows[0].trim_end().ends_with(BARS), "{rows:?}");
+        assert!(rows[1].ends_with("mostly fails"), "{rows:?}");
+        assert!(rows[2].ends_with("2.0× slower"), "{rows:?}");
+    }
+
+    #[test]
+    fn no_host_is_blamed_for_a_job_that_fails_everywhere() {
+        let rows = rows(&[("a", 1, 8, 1000), ("b", 0, 8, 1000)]);
+        assert!(rows.iter().all(|row| !row.contains("fails")), "{rows:?}");
+    }
 }
