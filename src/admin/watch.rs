@@ -8,8 +8,8 @@ use super::observe::{Observer, Snapshot};
 use super::wait::{check_permissions, new_warnings};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
-use crate::control::Request;
 use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
+use crate::control::{Request, stream};
 use crate::queues::{Auxiliary, QueueName, inspect, inspect_briefly};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
@@ -59,6 +59,7 @@ pub fn watch(
         completion: Completion::new(OnUnknown::KeepWaiting),
         previous: Snapshot::default(),
         limited_since: None,
+        lacks_stream: true,
     };
     while !is_interrupted(stop) {
         let next_round = Instant::now() + WATCH_INTERVAL;
@@ -93,6 +94,8 @@ struct Watch<'a> {
     previous: Snapshot,
     /// Since when a broker limit has prevented a verdict.
     limited_since: Option<Instant>,
+    /// Every poll so far has found that the stream of cancellations and pauses does not exist.
+    lacks_stream: bool,
 }
 
 impl Watch<'_> {
@@ -145,9 +148,15 @@ impl Watch<'_> {
         let roster = Auxiliary::Roster.name(&self.config.queue.name);
         let roster = inspect_briefly(self.observer.client().connection()?, &roster);
         let workers = roster.ok().flatten().unwrap_or_default().consumers;
+        if self.lacks_stream {
+            let channel = self.observer.client().connection()?.channel();
+            let exists = channel.and_then(|it| stream::exists(&it, &self.config.queue.name));
+            self.lacks_stream = exists.is_ok_and(|exists| !exists);
+        }
         let announcement = Request::Watch {
             watcher: self.identity.watcher,
             workers: workers.try_into().unwrap_or(u16::MAX),
+            lacks_stream: self.lacks_stream,
         };
         // While the queue settles, a survey follows in any case.
         let timeout = if self.completion.is_settling() {

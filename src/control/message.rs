@@ -46,7 +46,14 @@ pub enum Request {
     Stop { targets: Vec<Target> },
     /// This worker is watching for the end of the job, so that the other `workers` need not. Only those
     /// with tasks reply.
-    Watch { watcher: u64, workers: u16 },
+    Watch {
+        watcher: u64,
+        workers: u16,
+        /// The watcher has just seen that nothing was ever paused or cancelled, which saves the
+        /// others their own poll.
+        #[serde(default)]
+        lacks_stream: bool,
+    },
     /// This watcher has found the job finished, with this many dead letters if they can be counted.
     Finished { watcher: u64, dead: Option<u64> },
     /// A worker has hit a broker limit: release the optional resources of that kind.

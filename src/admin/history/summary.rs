@@ -113,7 +113,7 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
                 host.failed.to_string(),
                 host.median_us().map_or_else(|| "-".to_owned(), precise),
                 chart.iter().map(|tasks| bar(tasks / peak)).collect(),
-fault.clone().unwrap_or_default(),
+                fault.clone().unwrap_or_default(),
             ]
         });
     let columns = [
@@ -267,7 +267,12 @@ mod tests {
                 host: host.to_owned(),
                 ..Header::default()
             };
-            for outcome in [[Outcome::Done].repeat(done), [Outcome::Failed].repeat(failed)].concat() {
+            for outcome in [
+                [Outcome::Done].repeat(done),
+                [Outcome::Failed].repeat(failed),
+            ]
+            .concat()
+            {
                 let attempt = Attempt {
                     outcome,
                     duration_us: Some(duration_us),

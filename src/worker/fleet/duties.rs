@@ -79,6 +79,14 @@ impl Schedule {
         self.not_before.insert(duty, until);
     }
 
+    /// Postpones a duty further, unless it is due or its last attempt failed.
+    pub fn extend(&mut self, duty: Duty, until: Instant, now: Instant) {
+        let due = self.not_before.get_mut(&duty).filter(|due| **due > now);
+        if let Some(due) = due.filter(|_| !self.failing.contains_key(&duty)) {
+            *due = until.max(*due);
+        }
+    }
+
     /// Makes a duty due at once, unless its last attempt failed. Returns whether it did so.
     pub fn expedite(&mut self, duty: Duty) -> bool {
         if self.impossible.contains(&duty) || self.failing.contains_key(&duty) {
@@ -140,6 +148,20 @@ mod tests {
         );
         schedule.refused(Duty::Requests, &Fault::new(Kind::Refused, "403"), now, now);
         assert!(!schedule.has_duties());
+    }
+
+    #[test]
+    fn a_probe_that_the_worker_waits_for_is_not_postponed() {
+        let now = Instant::now();
+        let [soon, later] = [1, 5].map(|seconds| now + Duration::from_secs(seconds));
+        let mut schedule = Schedule::new(now);
+        schedule.assign([Duty::Probe].into());
+        schedule.postpone(Duty::Probe, soon);
+        schedule.extend(Duty::Probe, later, now);
+        assert_eq!(schedule.next(|_| false), Some((later, Duty::Probe)));
+        schedule.expedite(Duty::Probe);
+        schedule.extend(Duty::Probe, later, now);
+        assert_eq!(schedule.next(|_| false), Some((now, Duty::Probe)));
     }
 
     #[test]

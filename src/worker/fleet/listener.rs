@@ -243,6 +243,13 @@ impl Listener {
         let Some(request) = Request::decode(&delivery.body) else {
             return;
         };
+        if let Request::Watch {
+            lacks_stream: true, ..
+        } = request
+        {
+            let now = Instant::now();
+            self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
+        }
         let id = delivery.properties.correlation_id().unwrap_or_default();
         if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
             return;

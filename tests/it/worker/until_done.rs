@@ -107,6 +107,30 @@ fn a_paused_job_is_not_finished() {
 }
 
 #[test]
+fn a_cancellation_that_nobody_announces_is_noticed_while_a_peer_watches() {
+    let (broker, admin, gate) = (env::shared(), new_queue(), Gate::new());
+    env::new_task(broker, &admin.queue, &["--id", "unwanted", "x"]).expect(0);
+    let mut busy = start(&admin, &[], &gate.before("true"));
+    busy.event("received");
+    let idle = start(&admin, &[], &env::sh("true"));
+    let_time_pass();
+
+    // This user may not write to the control exchange.
+    let user = env::unique("canceller");
+    let write = format!(r"^(amq\.default|{})$", admin.queue);
+    broker.add_users([(user.as_str(), "secret", [r"\.cancelled$", &write, "^$"])]);
+    let url = broker.url_with(&format!("{user}:secret"), "");
+    let mut cancel = env::on("worker", &url, &admin.queue);
+    cancel.args(["--cancel", "unwanted"]);
+    env::spawn(cancel).ended().expect(0);
+    broker.delete_users([user.as_str()]);
+
+    assert_eq!(busy.ended().expect(0).bodies("cancelled"), ["x"]);
+    idle.ended().expect(0);
+    run(&admin, &["delete", "--yes"]).expect(0);
+}
+
+#[test]
 fn options_under_which_the_end_cannot_be_seen_are_refused() {
     let admin = new_queue();
     for option in ["--exit-when-empty", "--no-declare", "--ack=never"] {

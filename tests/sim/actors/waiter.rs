@@ -163,7 +163,12 @@ impl Waiter {
             .insert(self.seen.id.clone(), self.port);
         if let Some(watcher) = self.watcher {
             let workers = world.roster().try_into().unwrap();
-            world.broadcast(&control::Request::Watch { watcher, workers }, "");
+            let announcement = control::Request::Watch {
+                watcher,
+                workers,
+                lacks_stream: false,
+            };
+            world.broadcast(&announcement, "");
         }
         self.count(world, WORK.to_owned(), Step::CountingConsumers);
     }

@@ -12,7 +12,9 @@ impl Fleet {
         let outcome = match request {
             Request::Status => Outcome::Applied,
             Request::Refresh { record } => return self.refresh(record, reply_to),
-            Request::Watch { watcher, workers } => {
+            Request::Watch {
+                watcher, workers, ..
+            } => {
                 self.input(Input::Watched {
                     by: watcher,
                     workers,
