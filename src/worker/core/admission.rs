@@ -57,7 +57,7 @@ impl Worker {
         if let Some(cause) = self.admission.holds.keys().next() {
             return Err(Blocker::Hold(*cause));
         }
-        let remaining = self.max_tasks().saturating_sub(self.history.started);
+        let remaining = self.max_tasks().saturating_sub(self.tally.started);
         if remaining == 0 {
             return Err(Blocker::MaxTasks);
         }
@@ -143,7 +143,7 @@ impl Worker {
 
     /// When the first waiting task has waited too long for a permit.
     pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
-        let may_release = self.settings.ack == Ack::After && !self.history.cannot_copy;
+        let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if self.admission.permit != Permit::Requested || !may_release || self.is_suspended() {
             return None;
         }

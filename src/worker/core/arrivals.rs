@@ -100,7 +100,7 @@ impl Worker {
         let count = redeliveries(&held.job);
         let limit = u64::from(self.settings.max_redeliveries);
         let delivery_count = headers::count(&held.job.task, headers::DELIVERY_COUNT);
-        let is_near_queue_limit = delivery_count >= MAX_DELIVERY_COUNT && !self.history.cannot_copy;
+        let is_near_queue_limit = delivery_count >= MAX_DELIVERY_COUNT && !self.tally.cannot_copy;
         if limit == 0 || (count < limit && !is_near_queue_limit) {
             return None;
         }
@@ -110,7 +110,7 @@ impl Worker {
 
     /// Whether redeliveries are counted, which requires publishing copies.
     pub(super) fn counts_redeliveries(&self) -> bool {
-        self.settings.max_redeliveries > 0 && !self.history.cannot_copy
+        self.settings.max_redeliveries > 0 && !self.tally.cannot_copy
     }
 }
 

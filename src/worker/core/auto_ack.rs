@@ -13,7 +13,7 @@ impl Worker {
     /// Publishes the waiting tasks in order, once no more can arrive or start.
     pub(super) fn republish_waiting(&mut self) {
         let has_stopped = matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
-        if has_stopped && self.may_start().is_err() && !self.history.cannot_copy {
+        if has_stopped && self.may_start().is_err() && !self.tally.cannot_copy {
             for held in self.tasks.take_all(WAITING) {
                 self.republish(held);
             }
@@ -37,7 +37,7 @@ impl Worker {
             }
             PublishOutcome::Withdrawn => {}
         }
-        self.history.cannot_copy = true;
+        self.tally.cannot_copy = true;
         self.put(Stage::Ready, held);
     }
 

@@ -284,7 +284,7 @@ impl Worker {
         if self.settings.exit.max_tasks.is_none() {
             return usize::MAX;
         }
-        let taken = self.history.started + self.tasks.count(WAITING);
+        let taken = self.tally.started + self.tasks.count(WAITING);
         let remaining = self.max_tasks().saturating_sub(taken);
         let redeliveries = self.tasks.in_progress().filter(|held| held.token.is_none());
         remaining.saturating_add(redeliveries.count())

@@ -68,10 +68,10 @@ impl Worker {
     fn announce(&mut self) {
         self.deferral.announce_at = None;
         self.idle.reset_timer(self.now);
-        self.history.unacknowledged = 0;
+        self.tally.unacknowledged = 0;
         self.report(Event::Consuming {
-            is_first: !self.history.has_consumed,
+            is_first: !self.tally.has_consumed,
         });
-        self.history.has_consumed = true;
+        self.tally.has_consumed = true;
     }
 }

@@ -76,7 +76,7 @@ impl Worker {
     pub(super) fn places_last_attempts(&self) -> bool {
         self.settings.breaker != BreakerMode::Off
             && self.settings.policy.has_retries()
-            && !self.history.cannot_copy
+            && !self.tally.cannot_copy
     }
 
     pub(super) fn placement(&self, task: &Task) -> Placement {
@@ -101,9 +101,9 @@ impl Worker {
     fn own_prospect(&self, task: &Task) -> Prospect {
         Prospect {
             has_not_failed_task: !headers::has_failed_on(task, &self.settings.worker_id),
-            has_succeeded: self.history.done > 0,
+            has_succeeded: self.tally.done > 0,
             is_not_failing: self.breaker.failed_tasks() == 0,
-            has_never_failed: self.history.failed == 0,
+            has_never_failed: self.tally.failed == 0,
         }
     }
 
@@ -112,7 +112,7 @@ impl Worker {
         let (stalled_since, timeout) = match self.settings.breaker {
             _ if self.is_awaited(task) => (Some(peer.unchanged_since), DEFERRAL_TIMEOUT),
             // Nothing speaks for this host, so the peer's tasks may take any time.
-            _ if self.history.done == 0 => (peer.idle_since, DEFERRAL_TIMEOUT),
+            _ if self.tally.done == 0 => (peer.idle_since, DEFERRAL_TIMEOUT),
             BreakerMode::Outage(limit) => (Some(peer.unchanged_since), limit),
             BreakerMode::Peers | BreakerMode::Off => (Some(peer.unchanged_since), DEFERRAL_TIMEOUT),
         };

@@ -75,7 +75,7 @@ impl Worker {
             .map(|start| start + self.estimator.long_task_threshold());
         let is_long = becomes_long.is_some_and(|at| at <= self.now);
         let may_prefetch = !self.estimator.has_priorities()
-            && !self.history.cannot_copy
+            && !self.tally.cannot_copy
             && !self.breaker.is_open()
             && self.settings.exit.max_tasks.is_none();
         let is_prefetching =

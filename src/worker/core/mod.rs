@@ -96,13 +96,13 @@ pub struct Worker {
     idle: idle::Idle,
     until_done: until_done::UntilDone,
     stop: stop::Stop,
-    history: History,
+    tally: Tally,
     actions: VecDeque<Action>,
 }
 
 /// What the worker has done and learned since it started.
 #[derive(Debug, Default)]
-struct History {
+struct Tally {
     /// Started attempts that count towards `--max-tasks`.
     started: usize,
     /// Finished attempts that count towards `--max-tasks`.
@@ -152,7 +152,7 @@ impl Worker {
             idle: idle::Idle::default(),
             until_done: until_done::UntilDone::default(),
             stop: stop::Stop::default(),
-            history: History::default(),
+            tally: Tally::default(),
             actions: VecDeque::from([Action::Connect]),
             settings,
         }
@@ -373,7 +373,7 @@ impl Worker {
 
     /// Warns only the first time for each `text`, since the problem may affect many tasks.
     fn warn_once(&mut self, text: &'static str, details: &str) {
-        if self.history.warned.insert(text) {
+        if self.tally.warned.insert(text) {
             self.warn(format!("{text}{details}"));
         }
     }

@@ -25,13 +25,13 @@ impl Worker {
         } else if self.settings.ack != Ack::After {
             self.complete_attempt(held, outcome);
         } else if self.cancelled.has(&held.job.task) {
-            self.history.started -= 1;
+            self.tally.started -= 1;
             self.cancel(held);
         } else if self.was_stopped_with_worker(&outcome)
             || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
             || self.detect_missing_program(&held.job.task, &outcome)
         {
-            self.history.started -= 1;
+            self.tally.started -= 1;
             self.release(held);
         } else {
             self.complete_attempt(held, outcome);
@@ -64,18 +64,18 @@ impl Worker {
         };
         self.report_task(&held, event);
         if disposition == Disposition::Done {
-            self.history.done += 1;
+            self.tally.done += 1;
         } else {
-            self.history.failed += 1;
+            self.tally.failed += 1;
         }
         if outcome.is_truncated {
             self.warn_about(&held, OUTPUT_CUT);
         }
         self.update_breaker(&held, &outcome);
         if disposition.ends_attempt() {
-            self.history.finished += 1;
+            self.tally.finished += 1;
         } else {
-            self.history.started -= 1;
+            self.tally.started -= 1;
         }
         if self.settings.ack == Ack::After {
             self.settle(
@@ -84,7 +84,7 @@ impl Worker {
                 AttemptReport::of(outcome, elapsed, self.wall),
             );
         }
-        if self.history.finished >= self.max_tasks() {
+        if self.tally.finished >= self.max_tasks() {
             self.stop(StopReason::MaxTasks);
         }
     }
@@ -109,12 +109,12 @@ impl Worker {
             ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
                 return false;
             }
-            _ => self.history.program_exists = true,
+            _ => self.tally.program_exists = true,
         }
-        if self.history.program_exists {
+        if self.tally.program_exists {
             return false;
         }
-        let tasks = &mut self.history.program_missing_for;
+        let tasks = &mut self.tally.program_missing_for;
         let is_new = tasks.insert(messages::hash((task.id(), &task.body)));
         if is_new && tasks.len() == MISSING_PROGRAM_THRESHOLD {
             let text = format!(

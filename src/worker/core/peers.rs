@@ -154,7 +154,7 @@ impl Worker {
     /// Whether only other workers have ever succeeded, and those have left. Their leaving is no
     /// reason to trust this host.
     pub(super) fn is_left_behind(&self) -> bool {
-        self.history.done == 0
+        self.tally.done == 0
             && self.peers.has_seen_success
             && !self.peers.candidates().any(Peer::has_succeeded)
     }

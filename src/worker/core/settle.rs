@@ -57,8 +57,8 @@ impl Worker {
     }
 
     fn publish(&mut self, mut held: Held) {
-        self.history.messages += 1;
-        let number = self.history.messages;
+        self.tally.messages += 1;
+        let number = self.tally.messages;
         held.settlement.number = number;
         let (to, payload) = messages::next(&self.settings, &held.job, &held.settlement, self.wall);
         self.act(Action::Publish(Box::new(Outgoing {
@@ -145,7 +145,7 @@ impl Worker {
     fn requeue_unconfirmed(&mut self, held: Held, fault: &Fault) {
         self.warn_about(&held, &format!("{fault}; the task is requeued"));
         if held.settlement.disposition == Disposition::Done {
-            self.history.requeued_done += 1;
+            self.tally.requeued_done += 1;
         }
         self.requeue(held);
     }
@@ -181,11 +181,11 @@ impl Worker {
     fn on_copy_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot count redeliveries or release prefetched tasks to other workers: ";
         self.warn_once(text, &fault.to_string());
-        self.history.cannot_copy |= affects_all_messages(fault);
+        self.tally.cannot_copy |= affects_all_messages(fault);
         let settlement = std::mem::take(&mut held.settlement);
         if settlement.disposition == Disposition::CountRedelivery {
             self.run_uncounted(held);
-        } else if self.history.cannot_copy && self.is_paused() && held.token.is_some() {
+        } else if self.tally.cannot_copy && self.is_paused() && held.token.is_some() {
             self.put(Stage::Ready, held);
         } else {
             // The task must not wait behind a long one. Prefetching stops, so this happens once.
@@ -245,7 +245,7 @@ impl Worker {
             self.put(Stage::AckPending, held);
             return;
         }
-        self.history.unacknowledged += u64::from(!self.is_connected());
+        self.tally.unacknowledged += u64::from(!self.is_connected());
         let text = "done, but the connection was lost, so it cannot be acknowledged; the broker \
             will deliver it again";
         self.warn_about(&held, text);
@@ -282,7 +282,7 @@ impl Worker {
     /// where it is free, unless this worker's consumer would receive the task again.
     pub(super) fn release(&mut self, held: Held) {
         let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
-        if is_free || held.token.is_none() || self.history.cannot_copy {
+        if is_free || held.token.is_none() || self.tally.cannot_copy {
             self.requeue(held);
         } else {
             self.settle(held, Disposition::Release, AttemptReport::default());
@@ -292,7 +292,7 @@ impl Worker {
     /// Releases all prefetched tasks once the consumer has stopped. A worker that cannot publish
     /// keeps them, because repeated requeues would exceed their redelivery limit.
     pub(super) fn release_prefetched(&mut self) {
-        let may_copy = self.settings.ack == Ack::After && !self.history.cannot_copy;
+        let may_copy = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if may_copy && self.phase() == Phase::Stopped {
             for held in self.tasks.take_all(STARTABLE) {
                 self.release(held);

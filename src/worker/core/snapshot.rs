@@ -20,7 +20,7 @@ impl Worker {
 
     /// Whether [`super::Event::Consuming`] has been reported at least once.
     pub fn has_consumed(&self) -> bool {
-        self.history.has_consumed
+        self.tally.has_consumed
     }
 
     pub fn slots(&self) -> usize {
@@ -94,8 +94,8 @@ impl Worker {
             reason: self.state_reason().to_owned(),
             simulated: self.settings.is_simulated,
             slots: self.slots() as u64,
-            done: self.history.done,
-            failed: self.history.failed,
+            done: self.tally.done,
+            failed: self.tally.failed,
             start_interval: self.settings.start_interval,
             failures_in_a_row: self.breaker.failed_tasks() as u64,
             prefetched: self.prefetched() as u64,

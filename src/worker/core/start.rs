@@ -116,7 +116,7 @@ impl Worker {
     }
 
     fn mark_running(&mut self, mut held: Held, slot: usize) -> Job {
-        self.history.started += 1;
+        self.tally.started += 1;
         self.spend_permit();
         self.stop.on_task_start(self.now);
         held.job.slot = Some(slot);
@@ -158,7 +158,7 @@ impl Worker {
     /// Tries again to start the command for a task that has a slot.
     pub(super) fn retry_start(&mut self, held: Held) {
         if self.cancelled.has(&held.job.task) {
-            self.history.started -= 1;
+            self.tally.started -= 1;
             self.cancel(held);
             return;
         }
@@ -175,7 +175,7 @@ impl Worker {
     /// Takes tasks whose command could not be started out of their slots, to wait like the others.
     pub(super) fn release_unstarted(&mut self) {
         for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
-            self.history.started -= 1;
+            self.tally.started -= 1;
             held.job.slot = None;
             if held.token.is_some() {
                 self.put(Stage::Ready, held);

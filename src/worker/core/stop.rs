@@ -224,7 +224,7 @@ impl Worker {
 
     pub(super) fn on_not_acknowledged(&mut self, count: usize) {
         if count > 0 {
-            self.history.unacknowledged += count as u64;
+            self.tally.unacknowledged += count as u64;
             let tasks = counted(count as u64, "finished task");
             self.warn(tasks + " could not be acknowledged; the broker will deliver them again");
         }
@@ -370,7 +370,7 @@ impl Worker {
         }
         for held in self.tasks.take_all(SETTLING) {
             if held.settlement.disposition == Disposition::Done {
-                self.history.requeued_done += 1;
+                self.tally.requeued_done += 1;
             }
             self.act(Action::Withdraw(held.settlement.number));
             self.nack(held.token);
@@ -378,8 +378,8 @@ impl Worker {
         self.requeue_waiting();
         self.stop.has_exited = true;
         let mut fault = self.stop.fault.take();
-        if self.history.unacknowledged > 0 && !is_forced {
-            let tasks = counted(self.history.unacknowledged, "finished task");
+        if self.tally.unacknowledged > 0 && !is_forced {
+            let tasks = counted(self.tally.unacknowledged, "finished task");
             let text = format!("{tasks} could not be acknowledged and will run again");
             fault = Some(match fault.or(self.stop.connection_loss.take()) {
                 Some(cause) => Fault::new(cause.kind, format!("{cause}; {text}")),
@@ -394,7 +394,7 @@ impl Worker {
         self.act(Action::Exit(Exit {
             reason,
             fault,
-            requeued_done: self.history.requeued_done,
+            requeued_done: self.tally.requeued_done,
         }));
     }
 }

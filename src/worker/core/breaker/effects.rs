@@ -17,7 +17,7 @@ impl Worker {
             && may_repeat
             && !would_wait_for_ever
             // A free retry needs a copy: a quorum queue discards a task that is requeued too often.
-            && !self.history.cannot_copy
+            && !self.tally.cannot_copy
     }
 
     /// Records the result of an attempt that has just finished.
@@ -37,7 +37,7 @@ impl Worker {
             self.breaker.on_failure(&failure, is_fresh);
             // The peers that succeed may have left by the time of the last attempt.
             let seeks_success = self.places_last_attempts()
-                && self.history.done == 0
+                && self.tally.done == 0
                 && !self.peers.has_seen_success();
             if self.breaker.awaits_survey() || (seeks_success && !is_fresh) {
                 self.survey_peers();

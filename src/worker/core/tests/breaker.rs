@@ -39,7 +39,7 @@ impl Script {
     fn fails(&mut self, task: &Task) -> bool {
         self.deliver(task);
         let actions = self.finish(0, 1);
-        self.confirmed(self.worker.history.messages);
+        self.confirmed(self.worker.tally.messages);
         actions.contains(&"check peers".to_owned())
     }
 
@@ -66,7 +66,7 @@ impl Script {
             Action::Publish(copy) => Some(*copy),
             _ => None,
         });
-        self.confirmed(self.worker.history.messages);
+        self.confirmed(self.worker.tally.messages);
         copy.unwrap()
     }
 }
