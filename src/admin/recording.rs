@@ -7,7 +7,7 @@ use crate::base::{Fault, Kind, Limit, escape};
 use crate::control::stream::{Appended, Change, append};
 use crate::control::{Client, Request, Survey, WorkerStatus};
 use crate::output::Report;
-use crate::queues::IndexWriter;
+use crate::queues::{Index, IndexWriter};
 use std::time::Duration;
 
 /// How long a command waits for the next reply while some are missing.
@@ -22,7 +22,7 @@ pub(super) fn record(
     let queue = &config.queue.name;
     let (appended, connection) = config.connect(report, |mut connection| {
         config.existing_queue(&connection)?;
-        let appended = append_making_room(config, &mut connection, change)?;
+        let appended = append_making_room(config, &mut connection, change, report)?;
         Ok((appended, connection))
     })?;
     let mut client =
@@ -57,13 +57,17 @@ fn append_making_room(
     config: &Config,
     connection: &mut Connection,
     change: &Change,
+    report: &Report,
 ) -> Result<Appended, Fault> {
     let queue = &config.queue.name;
     match append(connection, queue, change.clone()) {
         Err(fault) if fault.limit() == Some(Limit::Queues) => {}
         result => return result,
     }
-    IndexWriter::new(&config.connector, &config.queue).delete_all();
+    let writer = IndexWriter::new(&config.connector, &config.queue);
+    for index in Index::DELETION_ORDER {
+        writer.make_room(index, |text| report.warn(&text));
+    }
     let request = Request::FreeResources {
         resource: Limit::Queues,
     };

@@ -3,6 +3,7 @@
 //! An index is a classic queue with one message per entry. Whoever creates a delay queue or named
 //! results appends an entry; only administrative commands read them. Work never depends on an
 //! index: a failed write costs only a warning, and the indexes are deleted when `max-queues` is reached.
+//! Whoever thereby hides delayed tasks from `worker wait` warns.
 //!
 //! The index of results goes with what it lists: it expires as they do, and the collector of the
 //! last results deletes it. Delay queues are permanent, and so is their index.
@@ -51,6 +52,9 @@ pub enum Index {
 }
 
 impl Index {
+    /// The order in which the indexes give way. Results that are not listed still expire.
+    pub const DELETION_ORDER: [Self; 2] = [Self::Results, Self::Delays];
+
     fn object(self) -> Auxiliary<'static> {
         match self {
             Self::Delays => Auxiliary::DelayIndex,
@@ -232,15 +236,17 @@ impl IndexWriter {
         request: &DeclareRequest,
         channel: Channel,
         version: BrokerVersion,
-        warn: impl FnOnce(String),
+        mut warn: impl FnMut(String),
     ) -> (Result<(), Fault>, Option<Channel>) {
         let (mut result, channel) = request.put(channel, version);
-        if let Err(fault) = &result {
-            if let Some(delay) = self.missing_delay(request, fault) {
-                if let Some(warning) = self.record_delay(delay) {
-                    warn(warning);
-                }
-            } else if fault.limit() == Some(Limit::Queues) && self.delete_all() {
+        let fault = result.as_ref().err();
+        let new_delay = fault.and_then(|fault| self.missing_delay(request, fault));
+        if let Some(warning) = new_delay.and_then(|delay| self.record_delay(delay)) {
+            warn(warning);
+        }
+        let is_refused = |fault: &Fault| fault.limit() == Some(Limit::Queues);
+        for index in Index::DELETION_ORDER {
+            if result.as_ref().is_err_and(is_refused) && self.make_room(index, &mut warn) {
                 let _ = self.with_connection(|connection| {
                     (result, _) = request.put(connection.channel()?, version);
                     Ok(())
@@ -257,22 +263,26 @@ impl IndexWriter {
         Auxiliary::delay_of(&request.queue, &self.work.name).filter(|_| is_missing)
     }
 
-    /// Deletes the indexes to make room for a queue that the work needs. Returns whether there was one.
-    pub fn delete_all(&self) -> bool {
-        let mut has_deleted = false;
+    /// Deletes `index` to make room for a queue that the work needs. Returns whether it existed.
+    pub fn make_room(&self, index: Index, warn: impl FnOnce(String)) -> bool {
         let work = &self.work.name;
-        for index in [Index::Delays, Index::Results] {
-            let queue = index.object().name(work);
-            let _ = self.with_connection(|connection| {
-                if inspect_briefly(connection, &queue)?.is_some()
-                    && index.is_own(connection, work)?
-                {
-                    connection.channel()?.delete(&queue)?;
-                    has_deleted = true;
-                }
-                Ok(())
-            });
-        }
+        let queue = index.object().name(work);
+        let mut has_deleted = false;
+        let _ = self.with_connection(|connection| {
+            if inspect_briefly(connection, &queue)?.is_none() || !index.is_own(connection, work)? {
+                return Ok(());
+            }
+            let hides_tasks = index == Index::Delays && may_list_unusual_delays(connection, work);
+            connection.channel()?.delete(&queue)?;
+            has_deleted = true;
+            if hides_tasks {
+                warn(format!(
+                    "`worker wait`, `status` and `delete` may overlook delayed tasks: `{queue}` was \
+                     deleted to make room; raise the broker's `max-queues`"
+                ));
+            }
+            Ok(())
+        });
         has_deleted
     }
 
@@ -301,6 +311,15 @@ impl IndexWriter {
         let _ = connection.close();
         changed
     }
+}
+
+/// Whether the index of delays has an entry that nobody would guess, or cannot be read.
+fn may_list_unusual_delays(connection: &mut Connection, work: &QueueName) -> bool {
+    let Ok(entries) = Index::Delays.read(connection, work) else {
+        return true;
+    };
+    let mut delays = entries.iter().flatten().flat_map(|entry| entry.parse());
+    delays.any(|ms| !GUESSED_DELAYS.contains(&Duration::from_millis(ms)))
 }
 
 /// Whether a queue of the results that `entry` names still exists.

@@ -254,15 +254,20 @@ impl<'a, C: Client> Driver<'a, C> {
                 result,
                 warning,
             } => {
-                if let Some(text) = warning.filter(|_| !self.has_warned_unindexed) {
-                    self.has_warned_unindexed = true;
-                    self.client.on_connection(ConnectionEvent::Unindexed(&text));
+                if let Some(text) = warning {
+                    self.warn_unindexed(&text);
                 }
                 let result = result.map_err(|fault| self.declare_failed(fault));
                 self.core.handle(Input::Reply { number, result }, now);
             }
         }
         Ok(())
+    }
+
+    fn warn_unindexed(&mut self, text: &str) {
+        if !std::mem::replace(&mut self.has_warned_unindexed, true) {
+            self.client.on_connection(ConnectionEvent::Unindexed(text));
+        }
     }
 
     /// Makes `max-queues` a transient error for a while, during which workers release their

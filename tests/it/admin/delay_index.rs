@@ -42,26 +42,45 @@ fn without_an_index_common_delays_and_those_of_workers_are_found() {
     }
 }
 
-#[test]
-fn the_index_gives_way_under_max_queues() {
+/// Runs each command line in a new vhost with this `max-queues`, and returns which of them warned
+/// that delayed tasks may be overlooked.
+fn warnings_under_limit<const N: usize>(max_queues: u32, lines: [&str; N]) -> [bool; N] {
     let broker = env::shared();
     let vhost = env::unique("tight");
     broker.ctl(&["add_vhost", &vhost]);
     broker.ctl(&["set_permissions", "-p", &vhost, "guest", ".*", ".*", ".*"]);
-    broker.ctl(&["set_vhost_limits", "-p", &vhost, r#"{"max-queues": 3}"#]);
+    let limits = format!(r#"{{"max-queues": {max_queues}}}"#);
+    broker.ctl(&["set_vhost_limits", "-p", &vhost, &limits]);
     let url = broker.url_with("guest:guest", &format!("/{vhost}"));
-    // The work queue, one delay queue and the dead-letter queue fill the vhost.
-    for (name, line) in [
-        ("new_task", "--delay 17ms a"),
-        (
-            "worker",
-            "--max-tasks 2 --retries 1 --backoff 17ms -- false",
-        ),
-        ("worker", "dead list --exit-code 1"),
-    ] {
+    let warnings = lines.map(|line| {
+        let (name, arguments) = line.split_once(' ').unwrap();
         let mut command = env::on(name, &url, "q");
-        command.args(line.split(' '));
-        env::spawn(command).ended().expect(0);
-    }
+        command.args(arguments.split(' '));
+        let ended = env::spawn(command).ended().expect(0);
+        ended.stderr.contains("may overlook")
+    });
     broker.ctl(&["delete_vhost", &vhost]);
+    warnings
+}
+
+#[test]
+fn the_index_gives_way_under_max_queues() {
+    // The work queue, one delay queue and the dead-letter queue fill the vhost.
+    let lines = [
+        "new_task --delay 17ms a",
+        "worker --max-tasks 2 --retries 1 --backoff 17ms -- false",
+        "worker dead list --exit-code 1",
+    ];
+    assert_eq!(warnings_under_limit(3, lines), [false, true, false]);
+}
+
+#[test]
+fn deleting_the_index_causes_a_warning_only_if_that_hides_tasks() {
+    let (common, unusual) = ("new_task --delay 5m a", "new_task --delay 7m a");
+    assert_eq!(warnings_under_limit(2, [common]), [false]);
+    assert_eq!(warnings_under_limit(2, [unusual]), [true]);
+    assert_eq!(
+        warnings_under_limit(3, [unusual, "worker pause"]),
+        [false, true]
+    );
 }
