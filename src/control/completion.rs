@@ -157,9 +157,11 @@ impl Completion {
         self.idle.is_some()
     }
 
-    /// Applies the knowledge that tasks are left, which needed no whole observation.
+    /// Applies the knowledge that tasks are left, which needed no whole observation. Meanwhile a lost
+    /// node may return unseen, and be lost again with these tasks.
     pub fn record_tasks(&mut self) {
         self.idle = None;
+        self.lost_node = None;
     }
 
     /// Applies an observation that was made `during` this time, by an observer that has lost its

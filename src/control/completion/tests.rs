@@ -165,6 +165,14 @@ fn a_further_silent_consumer_restarts_the_wait_for_a_lost_node() {
 }
 
 #[test]
+fn a_node_that_was_not_observed_in_between_may_have_been_lost_again() {
+    let lost = lost_node(1, true);
+    let mut script = Script::after(&lost);
+    script.completion.record_tasks();
+    assert_eq!(script.see(80_000, &lost), script.settling(155_100));
+}
+
+#[test]
 fn a_lost_node_is_not_awaited_once_it_is_back_or_if_it_is_ignored() {
     let lost = lost_node(1, true);
     let back = Observation::default();
