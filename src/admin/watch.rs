@@ -59,7 +59,7 @@ pub fn watch(
         completion: Completion::new(OnUnknown::KeepWaiting),
         previous: Snapshot::default(),
         limited_since: None,
-        lacks_stream: true,
+        polls_stream: true,
     };
     while !is_interrupted(stop) {
         let next_round = Instant::now() + WATCH_INTERVAL;
@@ -94,8 +94,8 @@ struct Watch<'a> {
     previous: Snapshot,
     /// Since when a broker limit has prevented a verdict.
     limited_since: Option<Instant>,
-    /// Every poll so far has found that the stream of cancellations and pauses does not exist.
-    lacks_stream: bool,
+    /// False once the stream of cancellations and pauses exists, or the user may not ask.
+    polls_stream: bool,
 }
 
 impl Watch<'_> {
@@ -148,15 +148,10 @@ impl Watch<'_> {
         let roster = Auxiliary::Roster.name(&self.config.queue.name);
         let roster = inspect_briefly(self.observer.client().connection()?, &roster);
         let workers = roster.ok().flatten().unwrap_or_default().consumers;
-        if self.lacks_stream {
-            let channel = self.observer.client().connection()?.channel();
-            let exists = channel.and_then(|it| stream::exists(&it, &self.config.queue.name));
-            self.lacks_stream = exists.is_ok_and(|exists| !exists);
-        }
         let announcement = Request::Watch {
             watcher: self.identity.watcher,
             workers: workers.try_into().unwrap_or(u16::MAX),
-            lacks_stream: self.lacks_stream,
+            lacks_stream: self.lacks_stream()?,
         };
         // While the queue settles, a survey follows in any case.
         let timeout = if self.completion.is_settling() {
@@ -180,6 +175,25 @@ impl Watch<'_> {
             Err(fault) if fault.is_unavailable() => Ok(false),
             result => result,
         }
+    }
+
+    /// Whether the broker has just said that nothing was ever paused or cancelled.
+    fn lacks_stream(&mut self) -> Result<bool, Fault> {
+        if !self.polls_stream {
+            return Ok(false);
+        }
+        let queue = self.config.queue.name.clone();
+        let subject = Auxiliary::StreamExchange.name(&queue);
+        let poll =
+            move |connection: &mut Connection| stream::exists(&connection.channel()?, &queue);
+        let connection = self.observer.client().connection()?;
+        let exists = connection.request_briefly(&subject, poll);
+        self.polls_stream = match &exists {
+            Some(Ok(exists)) => !exists,
+            Some(Err(fault)) => fault.is_transient(),
+            None => true,
+        };
+        Ok(matches!(exists, Some(Ok(false))))
     }
 
     /// Fails once the end of the job has been invisible for [`LIMIT_TIMEOUT`].

@@ -243,6 +243,12 @@ impl Listener {
         let Some(request) = Request::decode(&delivery.body) else {
             return;
         };
+        let id = delivery.properties.correlation_id().unwrap_or_default();
+        if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
+            return;
+        }
+        self.recent_requests.push_front(id.to_owned());
+        self.recent_requests.truncate(REMEMBERED_REQUESTS);
         if let Request::Watch {
             lacks_stream: true, ..
         } = request
@@ -250,12 +256,6 @@ impl Listener {
             let now = Instant::now();
             self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
         }
-        let id = delivery.properties.correlation_id().unwrap_or_default();
-        if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
-            return;
-        }
-        self.recent_requests.push_front(id.to_owned());
-        self.recent_requests.truncate(REMEMBERED_REQUESTS);
         // A request must not make the worker publish into a queue.
         let address = delivery
             .properties
