@@ -80,6 +80,24 @@ fn a_sender_that_may_not_create_the_index_warns_or_appends_to_it() {
 }
 
 #[test]
+fn a_collector_with_the_documented_permissions_deletes_the_index() {
+    let broker = env::shared();
+    let admin = Admin::new(broker, "rights");
+    let queue = admin.queue.as_str();
+    env::new_task(broker, queue, &["--results", "r", "x"]).expect(0);
+    run(queue, &["--exit-when-empty", "--", "true"]).expect(0);
+    let has_index = || run(queue, &["delete"]).stdout.contains(".index.results");
+    assert!(has_index());
+    let collects = Permissions::of("new_task --collect`, to delete `Q.index.results", queue);
+    let users = Users::new(broker, std::slice::from_ref(&collects));
+    users
+        .run(&collects, queue, &["new_task", "--collect", "r"])
+        .expect(0);
+    assert!(!has_index());
+    run(queue, &["delete", "--yes"]).expect(0);
+}
+
+#[test]
 fn until_done_takes_no_task_without_its_permissions() {
     let broker = env::shared();
     let admin = Admin::new(broker, "rights");
