@@ -3,6 +3,7 @@
 use crate::env::{self, Admin, Ended, Gate, Kind, shared};
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 fn run(admin: &Admin, arguments: &[&str]) -> Ended {
     let mut worker = env::on("worker", &shared().url, &admin.queue);
@@ -109,4 +110,25 @@ fn an_unusable_directory_stops_a_worker_only_before_its_first_task() {
         1,
         "{ended}"
     );
+}
+
+#[test]
+fn a_limit_on_the_file_size_costs_a_warning_and_not_the_task() {
+    let admin = Admin::with_queue(shared(), "large-log", Kind::Plain);
+    admin.publish(&["x"]);
+    let folder = tempfile::tempdir().unwrap();
+    let mut limited = Command::new("sh");
+    limited
+        .args([
+            "-c",
+            r#"ulimit -f 8; exec "$0" "$@""#,
+            env!("CARGO_BIN_EXE_worker"),
+        ])
+        .args(["--url", &shared().url, "--queue", &admin.queue])
+        .args(["--exit-when-empty", "--log-dir"])
+        .arg(folder.path())
+        .args(["--", "seq", "10000"]);
+    let ended = env::spawn(limited).ended().expect(0);
+    let ended = ended.says("cannot write a log").says("1 done");
+    assert!(ended.stdout.contains(&env::numbered(10_000)));
 }
