@@ -182,7 +182,10 @@ mod tests {
             ..EnvironmentConfig::default()
         };
         let all = Environment::new(names.map(own), config).common;
-        assert_eq!(all, [c"PATH=x", c"TASK_DB=x", c"TASK_QUEUE=q"]);
+        assert_eq!(
+            all,
+            [c"PATH=x", c"TASK_DB=x", c"TASK_QUEUE=q"].map(CString::from)
+        );
     }
 
     #[test]
@@ -193,6 +196,9 @@ mod tests {
         }
         let mut all = job_variables(&Job::new(task, false));
         all.retain(|variable| variable.to_bytes().starts_with(HEADER_PREFIX.as_bytes()));
-        assert_eq!(all, [c"TASK_HEADER_A=3 4", c"TASK_HEADER_B=2"]);
+        assert_eq!(
+            all,
+            [c"TASK_HEADER_A=3 4", c"TASK_HEADER_B=2"].map(CString::from)
+        );
     }
 }
