@@ -7,7 +7,7 @@ use super::config::{Config, Consent};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, counted, escape};
 use crate::output::Report;
-use crate::queues::{Auxiliary, ObjectType, QueueName};
+use crate::queues::{Auxiliary, ObjectType, QueueName, inspect_work_queue};
 use find::{Contents, Found, find_queues, is_own_exchange};
 use guard::Guard;
 use serde_json::json;
@@ -16,6 +16,8 @@ use serde_json::json;
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let work = &config.queue.name;
     let (queues, mut connection) = config.connect(report, |mut connection| {
+        // Fails if the counts that follow would be false.
+        inspect_work_queue(&connection, work)?;
         Ok((find_queues(config, &mut connection, report)?, connection))
     })?;
     if queues.is_empty() {

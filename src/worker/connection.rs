@@ -6,8 +6,11 @@ use crate::amqp::{
     Consuming, Declared, Delivery, Prefetch,
 };
 use crate::base::{Fault, Kind, refusal};
-use crate::queues::{Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect};
+use crate::queues::{
+    Declare, KnownQueue, QueueType, WorkQueue, check_majority, consumer_timeout, inspect,
+};
 use crossbeam_channel::Receiver;
+use std::cell::Cell;
 use std::time::Duration;
 
 /// From this version on, a task requeued to a quorum queue keeps its position and does not count
@@ -22,6 +25,8 @@ pub struct QueueConnection<'a> {
     queue_type: Option<QueueType>,
     /// Channels without a consumer that still have unsettled deliveries.
     retired: Vec<Channel>,
+    /// The previous count was not all zeros, so the queue had a leader then.
+    had_leader: Cell<bool>,
 }
 
 impl<'a> QueueConnection<'a> {
@@ -35,6 +40,7 @@ impl<'a> QueueConnection<'a> {
             queue,
             queue_type,
             retired: Vec::new(),
+            had_leader: Cell::new(false),
         }
     }
 
@@ -109,6 +115,16 @@ impl<'a> QueueConnection<'a> {
         self.queue_type == Some(QueueType::Quorum)
     }
 
+    /// Fails if `counts` may be the zeros of a cluster without a majority. Checking that takes a
+    /// channel, which a worker saves if it has just seen its own consumer in a count.
+    fn check_zeros(&self, counts: Declared) -> Result<(), Fault> {
+        let had_leader = self.had_leader.replace(!counts.is_blank());
+        if counts.is_blank() && self.is_quorum() && !had_leader {
+            check_majority(self.connection, &self.queue.name)?;
+        }
+        Ok(())
+    }
+
     /// Treats a deleted work queue as a lost connection, so that reconnecting declares it again.
     fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
         let name = &self.queue.name;
@@ -177,13 +193,12 @@ impl Subscription<'_, '_> {
             .consumer
             .channel()
             .count(self.owner.queue.name.as_str());
-        let Declared {
-            ready, consumers, ..
-        } = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        let found = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        self.owner.check_zeros(found)?;
         Ok(Counts {
-            ready,
+            ready: found.ready,
             delayed,
-            consumers,
+            consumers: found.consumers,
             includes_cancelled: self.owner.is_quorum(),
         })
     }

@@ -11,7 +11,7 @@ use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::control::{Client, Request, WorkerState, WorkerStatus, stream};
 use crate::output::Report;
-use crate::queues::{Auxiliary, QueueName, inspect_briefly};
+use crate::queues::{Auxiliary, QueueName, inspect_briefly, inspect_work_queue};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -196,30 +196,16 @@ fn count_work(
     snapshot: &Snapshot,
 ) -> Result<Declared, Fault> {
     let counts = work_queue(connection, name)?;
-    let cause = if !counts.is_blank() {
-        return Ok(counts);
-    } else if snapshot.total(|worker| worker.consumers) > 0 {
-        "it may be electing a leader"
-    } else if !has_majority(connection, name) {
-        "the cluster may have lost its majority"
-    } else {
-        return Ok(counts);
-    };
-    let text = format!("queue `{name}` cannot be counted: {cause}");
-    Err(Fault::new(Kind::Unavailable, text))
-}
-
-/// Without a majority, a cluster still counts queues, but leaves every change unanswered.
-fn has_majority(connection: &Connection, work: &QueueName) -> bool {
-    let writable = Auxiliary::ControlExchange.name(work);
-    let readable = Auxiliary::StreamExchange.name(work);
-    let probe = move |shared: &mut Connection| shared.channel()?.probe(&writable, &readable);
-    connection.request_briefly("", probe).is_some()
+    if counts.is_blank() && snapshot.total(|worker| worker.consumers) > 0 {
+        let text = format!("queue `{name}` cannot be counted: it may be electing a leader");
+        return Err(Fault::new(Kind::Unavailable, text));
+    }
+    Ok(counts)
 }
 
 /// The counts of the work queue, which must exist.
 pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
-    inspect_briefly(connection, name.as_str())?.ok_or_else(|| {
+    inspect_work_queue(connection, name)?.ok_or_else(|| {
         let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
         Fault::new(Kind::Queue, text)
     })

@@ -1,6 +1,7 @@
-//! A cluster of three nodes, one of which is down.
+//! A cluster of three nodes, one or two of which are down.
 
 use crate::env::{self, Broker, Gate, Running};
+use rustix::process::Signal;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -67,5 +68,29 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     done.sort();
     done.dedup();
     assert_eq!(done, ["a", "b", "c", "d"]);
+
+    run("new_task", "job", "--each e f");
+    cluster.kill_node(2);
+    nothing_trusts_the_zeros_of(&cluster, "job");
     cluster.script("stop");
+}
+
+/// The cluster has lost its majority, so it reports the queue as empty although tasks are waiting.
+fn nothing_trusts_the_zeros_of(cluster: &Broker, queue: &str) {
+    let start = |line: &str| {
+        let mut process = env::on("worker", &cluster.url, queue);
+        process.args(["--log-format", "json"]).args(line.split(' '));
+        env::spawn(process)
+    };
+    env::wait_for("the leader to be missed", || {
+        let status = start("status").ended().events("status").pop()?;
+        status["waiting"].is_null().then_some(())
+    });
+    let worker = start("--exit-when-empty -- true");
+    for command in ["--status", "purge", "delete"].map(start) {
+        command.ended().expect(69);
+    }
+    worker.signal(Signal::KILL);
+    let ended = worker.ended();
+    assert!(ended.events("stopped").is_empty(), "{ended}");
 }
