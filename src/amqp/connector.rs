@@ -7,8 +7,8 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long to keep trying while the broker cannot be reached.
@@ -54,6 +54,9 @@ pub struct Connector {
     pub password_file: Option<PathBuf>,
     /// Whether any login has succeeded yet.
     pub has_connected: Arc<AtomicBool>,
+    /// The address of the node that has responded last, which every clone tries first. Each of a
+    /// process's connections would otherwise wait for a frozen node until `--connect-timeout`.
+    pub preferred_node: Arc<Mutex<Option<String>>>,
 }
 
 /// A progress event from [`Connector::connect_on_thread`].
@@ -162,13 +165,17 @@ impl Connector {
         }
     }
 
-    /// Moves the first node that responds promptly to the front. Each connection would otherwise
-    /// wait for a frozen node until `--connect-timeout`.
-    pub fn prefer_responsive_node(&mut self) {
+    /// Prefers the first node that responds promptly.
+    pub fn prefer_responsive_node(&self) {
         if self.endpoints.len() > 1 {
-            let first = self.endpoints.iter().position(|node| self.responds(node));
-            self.endpoints.rotate_left(first.unwrap_or(0));
+            let first = self.endpoints.iter().find(|node| self.responds(node));
+            *self.preferred_node() = first.map(Endpoint::address);
         }
+    }
+
+    fn preferred_node(&self) -> MutexGuard<'_, Option<String>> {
+        let address = self.preferred_node.lock();
+        address.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// A refused login is a response too.
@@ -190,17 +197,18 @@ impl Connector {
     fn try_each_node(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
         let mut failures: Vec<Fault> = Vec::new();
         let password = self.password();
-        let is_avoided = |endpoint: &&Endpoint| avoid == Some(endpoint.address().as_str());
-        let preferred = self
-            .endpoints
-            .iter()
-            .filter(|endpoint| !is_avoided(endpoint));
-        for endpoint in preferred.chain(self.endpoints.iter().filter(is_avoided)) {
-            let mut endpoint = endpoint.clone();
+        let preferred = self.preferred_node().clone();
+        let mut endpoints = self.endpoints.clone();
+        endpoints.sort_by_key(|endpoint| {
+            let address = Some(endpoint.address());
+            (address.as_deref() == avoid, address != preferred)
+        });
+        for mut endpoint in endpoints {
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
                 Ok(connection) => {
                     self.has_connected.store(true, Ordering::Relaxed);
+                    *self.preferred_node() = Some(endpoint.address());
                     return Ok(connection);
                 }
                 Err(fault) if fault.is_transient() => failures.push(fault),

@@ -261,6 +261,7 @@ impl Common {
             endpoints,
             password_file: self.password_file.clone(),
             has_connected: Arc::default(),
+            preferred_node: Arc::default(),
             options: OpenOptions {
                 timeout: options.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT),
                 heartbeat: options.heartbeat.unwrap_or(DEFAULT_HEARTBEAT),

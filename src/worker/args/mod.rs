@@ -109,7 +109,7 @@ impl WorkerArgs {
             Action::Wait(_) | Action::Status(Refresh::Watch) => RetryFor::Forever,
             _ => ADMIN_RETRY_FOR,
         });
-        let mut connector = self
+        let connector = self
             .common
             .connector(connection_name, retry_for, interrupt, scheme)?;
         if matches!(action, Action::Status(_) | Action::Wait(_)) {
