@@ -9,6 +9,8 @@ use crate::control::completion::{Completion, JobState, OnUnknown};
 use crate::output::Report;
 use crate::queues::QueueName;
 use serde_json::json;
+use std::collections::BTreeSet;
+use std::mem::replace;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +33,7 @@ pub(super) fn run(
     let mut poller = Poller::new(config);
     let mut observer = Observer::new(config);
     let mut completion = Completion::new(on_unknown);
-    let mut previous = Snapshot::default();
+    let mut warnings = Warnings::default();
     loop {
         let started = Instant::now();
         let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
@@ -39,7 +41,7 @@ pub(super) fn run(
         if on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot() {
             check_permissions(&snapshot, "; or use --management or --ignore-unknown")?;
         }
-        for warning in new_warnings(&config.queue.name, &previous, &snapshot, on_unknown, HINT) {
+        for warning in warnings.update(&config.queue.name, &snapshot, on_unknown, HINT) {
             report.warn(&warning);
         }
         let mut next_poll = started + POLL_INTERVAL;
@@ -51,7 +53,6 @@ pub(super) fn run(
             }
             JobState::Finished => return finish(config, &snapshot, on_unknown, report),
         }
-        previous = snapshot;
         config.sleep_until(next_poll)?;
     }
 }
@@ -88,26 +89,38 @@ pub(super) fn check_permissions(snapshot: &Snapshot, remedy: &str) -> Result<(),
     Err(Fault::new(Kind::Refused, text))
 }
 
-/// The warnings that apply `now` and did not `before`. `hint` follows a blind spot that is waited for.
-pub(super) fn new_warnings(
-    queue: &QueueName,
-    before: &Snapshot,
-    now: &Snapshot,
-    on_unknown: OnUnknown,
-    hint: &str,
-) -> Vec<String> {
-    let printed = warnings_for(queue, before, on_unknown, hint);
-    let mut warnings = warnings_for(queue, now, on_unknown, hint);
-    warnings.retain(|warning| !printed.contains(warning));
-    let has_left = now.silent < before.silent
-        && now.lost_node.is_none()
-        && now.workers.len() <= before.workers.len();
-    if has_left && now.stats.is_none() {
-        let text = "a consumer that did not reply has stopped consuming; if it still runs tasks, \
-                    only `worker wait --management` sees them";
-        warnings.push(text.to_owned());
+/// Yields each warning once, until a snapshot has none. A frozen node changes them with every poll.
+#[derive(Default)]
+pub(super) struct Warnings {
+    printed: BTreeSet<String>,
+    /// The silent consumers and the replying workers of the previous snapshot.
+    previous: (u64, usize),
+}
+
+impl Warnings {
+    /// The new warnings for `now`. `hint` follows a blind spot that is waited for.
+    pub fn update(
+        &mut self,
+        queue: &QueueName,
+        now: &Snapshot,
+        on_unknown: OnUnknown,
+        hint: &str,
+    ) -> Vec<String> {
+        let mut warnings = warnings_for(queue, now, on_unknown, hint);
+        if warnings.is_empty() {
+            self.printed.clear();
+        }
+        let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
+        let has_left =
+            now.silent < silent && now.lost_node.is_none() && now.workers.len() <= workers;
+        if has_left && now.stats.is_none() {
+            let text = "a consumer that did not reply has stopped consuming; if it still runs \
+                        tasks, only `worker wait --management` sees them";
+            warnings.push(text.to_owned());
+        }
+        warnings.retain(|warning| self.printed.insert(warning.clone()));
+        warnings
     }
-    warnings
 }
 
 /// What keeps the job from being finished.

@@ -4,8 +4,8 @@
 //! for their status only once no task is known to be left.
 
 use super::config::Config;
-use super::observe::{Observer, Snapshot};
-use super::wait::{check_permissions, new_warnings};
+use super::observe::Observer;
+use super::wait::{Warnings, check_permissions};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
 use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
@@ -57,7 +57,7 @@ pub fn watch(
         connection: OptionalConnection::default(),
         observer: Observer::new(config),
         completion: Completion::new(OnUnknown::KeepWaiting),
-        previous: Snapshot::default(),
+        warnings: Warnings::default(),
         limited_since: None,
         polls_stream: true,
     };
@@ -91,7 +91,7 @@ struct Watch<'a> {
     connection: OptionalConnection,
     observer: Observer<'a>,
     completion: Completion,
-    previous: Snapshot,
+    warnings: Warnings,
     /// Since when a broker limit has prevented a verdict.
     limited_since: Option<Instant>,
     /// False once the stream of cancellations and pauses exists, or the user may not ask.
@@ -117,11 +117,13 @@ impl Watch<'_> {
             self.wait_for_limit("this worker cannot reply, probably because of a broker limit")?;
         }
         let queue = &self.config.queue.name;
-        for warning in new_warnings(queue, &self.previous, &snapshot, OnUnknown::KeepWaiting, "") {
+        for warning in self
+            .warnings
+            .update(queue, &snapshot, OnUnknown::KeepWaiting, "")
+        {
             (self.warn)(warning);
         }
-        self.previous = snapshot;
-        let seen = self.previous.observation();
+        let seen = snapshot.observation();
         match self
             .completion
             .handle(started..Instant::now(), self.identity.reconnects, &seen)
