@@ -27,6 +27,14 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
         "--queue-type quorum --delay 10ms --each a b c d",
     );
     run("new_task", "other", "--queue-type quorum a");
+    // A quorum queue's leader is on the node that declares it.
+    let mut sender = env::on(
+        "new_task",
+        cluster.url.split(',').nth(1).unwrap(),
+        "leaderless",
+    );
+    sender.args(["--queue-type", "quorum", "a"]);
+    env::spawn(sender).ended().expect(0);
     let gate = Gate::new();
     let mut worker = start(
         "worker",
@@ -69,23 +77,19 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     done.dedup();
     assert_eq!(done, ["a", "b", "c", "d"]);
 
-    run("new_task", "job", "--each e f");
     cluster.kill_node(2);
-    nothing_trusts_the_zeros_of(&cluster, "job");
+    nothing_trusts_the_zeros_of(&cluster, "leaderless");
     cluster.script("stop");
 }
 
-/// The cluster has lost its majority, so it reports the queue as empty although tasks are waiting.
+/// The cluster has lost its majority, and the queue's leader. The last node reports the queue as empty
+/// although a task is waiting, or with Mnesia stops accepting connections.
 fn nothing_trusts_the_zeros_of(cluster: &Broker, queue: &str) {
     let start = |line: &str| {
         let mut process = env::on("worker", &cluster.url, queue);
         process.args(["--log-format", "json"]).args(line.split(' '));
         env::spawn(process)
     };
-    env::wait_for("the leader to be missed", || {
-        let status = start("status").ended().events("status").pop()?;
-        status["waiting"].is_null().then_some(())
-    });
     let worker = start("--exit-when-empty -- true");
     for command in ["--status", "purge", "delete"].map(start) {
         command.ended().expect(69);
