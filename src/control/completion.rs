@@ -130,8 +130,9 @@ pub struct Completion {
     on_unknown: OnUnknown,
     /// The counters of the consecutive observations without any task, and when they have settled.
     idle: Option<(Counters, Instant)>,
-    /// The consumers of the lost node, and since when every observation has shown that many.
-    lost_node: Option<(u64, Instant)>,
+    /// For numbers of a lost node's consumers, since when every observation has shown at least that
+    /// many. A worker whose reply is late counts among them, but only for that observation.
+    lost_since: BTreeMap<u64, Instant>,
 }
 
 /// What must not change while the queue settles.
@@ -148,7 +149,7 @@ impl Completion {
         Self {
             on_unknown,
             idle: None,
-            lost_node: None,
+            lost_since: BTreeMap::new(),
         }
     }
 
@@ -161,7 +162,7 @@ impl Completion {
     /// node may return unseen, and be lost again with these tasks.
     pub fn record_tasks(&mut self) {
         self.idle = None;
-        self.lost_node = None;
+        self.lost_since.clear();
     }
 
     /// Applies an observation that was made `during` this time, by an observer that has lost its
@@ -199,10 +200,13 @@ impl Completion {
 
     /// Until when a lost node may hide tasks, unless that is to be ignored.
     fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
-        self.lost_node
-            .take_if(|(consumers, _)| node.is_none_or(|node| node.consumers != *consumers));
-        let node = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting)?;
-        let &mut (_, since) = self.lost_node.get_or_insert((node.consumers, now));
+        let Some(node) = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting) else {
+            self.lost_since.clear();
+            return None;
+        };
+        let at_least_as_many = self.lost_since.split_off(&node.consumers);
+        let since = at_least_as_many.into_values().min().unwrap_or(now);
+        self.lost_since.insert(node.consumers, since);
         Some(if node.is_certain {
             since + DEAD_NODE_TIME
         } else {

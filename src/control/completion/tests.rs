@@ -165,6 +165,16 @@ fn a_further_silent_consumer_restarts_the_wait_for_a_lost_node() {
 }
 
 #[test]
+fn a_late_reply_does_not_restart_the_wait_for_a_lost_node() {
+    let (one, two) = (lost_node(1, true), lost_node(2, true));
+    let mut script = Script::after(&one);
+    assert_eq!(script.see(30_000, &two), script.settling(105_100));
+    assert_eq!(script.see(31_000, &one), script.settling(75_100));
+    assert_eq!(script.see(80_000, &two), script.settling(155_100));
+    assert_eq!(script.see(81_000, &one), JobState::Finished);
+}
+
+#[test]
 fn a_node_that_was_not_observed_in_between_may_have_been_lost_again() {
     let lost = lost_node(1, true);
     let mut script = Script::after(&lost);
