@@ -114,7 +114,9 @@ impl Watch<'_> {
         if snapshot.alarm.is_some() || snapshot.workers.iter().any(|worker| worker.id == *own) {
             self.limited_since = None;
         } else {
-            self.wait_for_limit("this worker cannot reply, probably because of a broker limit")?;
+            self.wait_for_limit(
+                "this worker cannot reply, probably because of a broker limit or a frozen node",
+            )?;
         }
         let queue = &self.config.queue.name;
         for warning in self
