@@ -164,9 +164,13 @@ mod tests {
         let path = folder.path().join("notify");
         let manager = UnixDatagram::bind(&path).unwrap();
         manager.set_nonblocking(true).unwrap();
-        let filler = UnixDatagram::unbound().unwrap();
-        filler.set_nonblocking(true).unwrap();
-        while filler.send_to(b"x", &path).is_ok() {}
+        // Under systemd the queue holds 512 messages, more than the buffer of a single sender.
+        let fill = || {
+            let filler = UnixDatagram::unbound()?;
+            filler.set_nonblocking(true)?;
+            filler.send_to(b"x", &path)
+        };
+        while fill().is_ok() {}
         let mut notifier = Notifier {
             socket: path.into(),
             keepalive: MAX_INTERVAL,
