@@ -27,6 +27,8 @@ pub struct Connection {
     pub(super) address: String,
     /// Whether the broker's name shows that it is Amazon MQ.
     pub is_amazon_mq: bool,
+    /// Whether the user has listed several nodes.
+    pub is_clustered: bool,
     pub(super) stalls: Stalls,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
@@ -45,6 +47,7 @@ impl Connection {
             watchdog: Arc::clone(&self.watchdog),
             address: self.address.clone(),
             is_amazon_mq: self.is_amazon_mq,
+            is_clustered: self.is_clustered,
             stalls: self.stalls.clone(),
             spare: None,
             checks_queue: false,

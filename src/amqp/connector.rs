@@ -206,7 +206,8 @@ impl Connector {
         for mut endpoint in endpoints {
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
-                Ok(connection) => {
+                Ok(mut connection) => {
+                    connection.is_clustered = self.endpoints.len() > 1;
                     self.has_connected.store(true, Ordering::Relaxed);
                     *self.preferred_node() = Some(endpoint.address());
                     return Ok(connection);

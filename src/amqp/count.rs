@@ -51,6 +51,18 @@ impl Channel {
         let text = format!("queue `{queue}` cannot be counted: its leader is slow or unreachable");
         Err(Fault::new(Kind::Unavailable, text))
     }
+
+    /// Asks for a message, which only a leader with a majority can answer. Without one, the broker
+    /// stays silent or closes the connection.
+    ///
+    /// A message is requeued and may then count as redelivered, so this is only for a queue that was
+    /// just counted as empty. It takes *read* on the queue.
+    pub fn confirm_empty(&self, queue: &str) -> Result<bool, Fault> {
+        self.request(|channel| match channel.basic_get(queue, false)? {
+            Some(message) => message.nack(channel, true).map(|()| false),
+            None => Ok(true),
+        })
+    }
 }
 
 #[cfg(test)]

@@ -160,6 +160,7 @@ impl Attempt<'_> {
             watchdog,
             address: self.endpoint.address(),
             is_amazon_mq: self.endpoint.is_amazon_mq(),
+            is_clustered: false,
             stalls: self.options.stalls.clone(),
             spare: None,
             checks_queue: self.options.expected_queue.is_some(),

@@ -83,18 +83,21 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
 }
 
 /// The cluster has lost its majority, and the queue's leader. The last node reports the queue as empty
-/// although a task is waiting, or with Mnesia stops accepting connections.
+/// although a task is waiting.
 fn nothing_trusts_the_zeros_of(cluster: &Broker, queue: &str) {
     let start = |line: &str| {
         let mut process = env::on("worker", &cluster.url, queue);
         process.args(["--log-format", "json"]).args(line.split(' '));
         env::spawn(process)
     };
-    let worker = start("--exit-when-empty -- true");
+    let waiting = ["--exit-when-empty -- true", "wait"].map(start);
     for command in ["--status", "purge", "delete"].map(start) {
         command.ended().expect(69);
     }
-    worker.signal(Signal::KILL);
-    let ended = worker.ended();
-    assert!(ended.events("stopped").is_empty(), "{ended}");
+    for command in waiting {
+        command.signal(Signal::KILL);
+        let ended = command.ended();
+        assert!(ended.events("stopped").is_empty(), "{ended}");
+        assert!(ended.events("idle").is_empty(), "{ended}");
+    }
 }

@@ -61,9 +61,11 @@ impl Broker {
         Self::start(&["--management", "--tls"])
     }
 
-    /// A private cluster of three nodes. Its `url` lists them all, the first node first.
+    /// A private cluster of three nodes. Its `url` lists them all, the first node first. As by
+    /// default, a node in the minority keeps accepting connections.
     pub fn cluster() -> Self {
-        Self::start(&["--cluster", "3"])
+        let conf = Scratch::file("settings", "cluster_partition_handling = ignore\n");
+        Self::start(&["--cluster", "3", "--conf", conf.as_str()])
     }
 
     /// Kills a node of a cluster, counted from 1.
