@@ -36,16 +36,20 @@ pub(super) fn run(
     let mut warnings = Warnings::default();
     loop {
         let started = Instant::now();
-        let snapshot = poller.poll(report, |connection| observer.snapshot(connection, report))?;
-        let seen = snapshot.observation();
-        if on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot() {
+        let mut snapshot =
+            poller.poll(report, |connection| observer.snapshot(connection, report))?;
+        if on_unknown == OnUnknown::KeepWaiting && snapshot.observation().has_blind_spot() {
             check_permissions(&snapshot, "; or use --management or --ignore-unknown")?;
         }
+        if let Some(outage) = poller.take_outage() {
+            completion.record_outage(outage);
+        }
+        let state = decide(&mut completion, started, poller.reconnects(), &mut snapshot);
         for warning in warnings.update(&config.queue.name, &snapshot, on_unknown, HINT) {
             report.warn(&warning);
         }
         let mut next_poll = started + POLL_INTERVAL;
-        match completion.handle(started..Instant::now(), poller.reconnects(), &seen) {
+        match state {
             JobState::Unfinished => sleep_during_backlog(config, &mut poller, report)?,
             JobState::Settling { until } => {
                 observer.guess_delays_again();
@@ -55,6 +59,18 @@ pub(super) fn run(
         }
         config.sleep_until(next_poll)?;
     }
+}
+
+/// Applies a snapshot that was begun at `started`, and adds to it what earlier ones have shown.
+pub(super) fn decide(
+    completion: &mut Completion,
+    started: Instant,
+    reconnects: u64,
+    snapshot: &mut Snapshot,
+) -> JobState {
+    let state = completion.handle(started..Instant::now(), reconnects, &snapshot.observation());
+    snapshot.may_hold_delays = completion.may_hold_delays(started);
+    state
 }
 
 /// Returns when no task is ready, or when the next snapshot is due.
@@ -132,16 +148,19 @@ fn warnings_for(
 ) -> Vec<String> {
     let seen = snapshot.observation();
     let blind = format!("waiting, because unseen tasks may remain{hint}");
+    let held = format!("waiting that long{hint}");
     let consequence = match on_unknown {
         _ if seen.has_unknown_count => "waiting",
         OnUnknown::Ignore => "ignoring any unseen tasks",
         OnUnknown::KeepWaiting if seen.has_blind_spot() => &blind,
+        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &held,
         OnUnknown::KeepWaiting => {
             "waiting a minute or two for hidden tasks, then going by what is visible"
         }
     };
     let mut warnings = snapshot.obstacles(queue);
-    if seen.has_blind_spot() || seen.has_unknown_count || seen.lost_node.is_some() {
+    let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
+    if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
         let spots = snapshot.blind_spots().into_iter();
         warnings.extend(spots.map(|spot| format!("{spot}; {consequence}")));
     }

@@ -4,8 +4,8 @@
 //! for their status only once no task is known to be left.
 
 use super::config::Config;
-use super::observe::Observer;
-use super::wait::{Warnings, check_permissions};
+use super::observe::{Observer, Queued};
+use super::wait::{Warnings, check_permissions, decide};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
 use crate::control::completion::{Completion, JobState, OnUnknown, WATCH_INTERVAL};
@@ -33,6 +33,13 @@ pub struct Identity {
     pub reconnects: u64,
 }
 
+/// What the watcher tells its worker before the verdict.
+pub enum Notice {
+    Warning(String),
+    /// The worker must remember these through an outage, which ends the watcher.
+    DelayedTasks,
+}
+
 /// The verdict that the job is finished.
 pub struct Finished {
     /// The number of dead letters, if they can be counted.
@@ -47,13 +54,13 @@ pub fn watch(
     config: &Config,
     identity: Identity,
     stop: &WhenInterrupted,
-    warn: &dyn Fn(String),
+    notify: &dyn Fn(Notice),
 ) -> Result<Option<Finished>, Fault> {
     let mut watch = Watch {
         config,
         identity,
         stop,
-        warn,
+        notify,
         connection: OptionalConnection::default(),
         observer: Observer::new(config),
         completion: Completion::new(OnUnknown::KeepWaiting),
@@ -87,7 +94,7 @@ struct Watch<'a> {
     config: &'a Config,
     identity: Identity,
     stop: &'a WhenInterrupted,
-    warn: &'a dyn Fn(String),
+    notify: &'a dyn Fn(Notice),
     connection: OptionalConnection,
     observer: Observer<'a>,
     completion: Completion,
@@ -108,7 +115,7 @@ impl Watch<'_> {
         }
         let started = Instant::now();
         let connection = self.connection.get(&self.config.connector)?;
-        let snapshot = self.observer.count_tasks(connection)?;
+        let mut snapshot = self.observer.count_tasks(connection)?;
         check_permissions(&snapshot, "")?;
         let own = &self.identity.worker;
         if snapshot.alarm.is_some() || snapshot.workers.iter().any(|worker| worker.id == *own) {
@@ -118,18 +125,21 @@ impl Watch<'_> {
                 "this worker cannot reply, probably because of a broker limit or a frozen node",
             )?;
         }
+        let state = decide(
+            &mut self.completion,
+            started,
+            self.identity.reconnects,
+            &mut snapshot,
+        );
         let queue = &self.config.queue.name;
         for warning in self
             .warnings
             .update(queue, &snapshot, OnUnknown::KeepWaiting, "")
         {
-            (self.warn)(warning);
+            (self.notify)(Notice::Warning(warning));
         }
-        let seen = snapshot.observation();
-        match self
-            .completion
-            .handle(started..Instant::now(), self.identity.reconnects, &seen)
-        {
+        let dead = snapshot.dead.exact();
+        match state {
             JobState::Unfinished => Ok(ControlFlow::Continue(None)),
             JobState::Settling { until } => {
                 self.observer.guess_delays_again();
@@ -138,11 +148,11 @@ impl Watch<'_> {
             JobState::Finished => {
                 let verdict = Request::Finished {
                     watcher: self.identity.watcher,
-                    dead: seen.dead,
+                    dead,
                 };
                 // Workers that miss the verdict elect another watcher.
                 let _ = self.observer.client().broadcast(&verdict, Duration::ZERO);
-                Ok(ControlFlow::Break(Finished { dead: seen.dead }))
+                Ok(ControlFlow::Break(Finished { dead }))
             }
         }
     }
@@ -174,10 +184,16 @@ impl Watch<'_> {
             return Ok(true);
         }
         let connection = self.connection.get(&self.config.connector)?;
-        match self.observer.has_queued_tasks(connection) {
+        match self.observer.queued_tasks(connection) {
+            Ok(Queued::Nothing) => Ok(false),
+            Ok(Queued::Ready) => Ok(true),
+            Ok(Queued::Delayed) => {
+                (self.notify)(Notice::DelayedTasks);
+                Ok(true)
+            }
             // The full observation explains why.
             Err(fault) if fault.is_unavailable() => Ok(false),
-            result => result,
+            Err(fault) => Err(fault),
         }
     }
 

@@ -11,7 +11,8 @@
 //! leaves a worker is never missed: the worker reports it until the broker has confirmed its copy.
 //!
 //! A cluster node that is down hides more: the tasks that were delivered through it, until the broker
-//! requeues them, and its classic queues. The decision waits until the former must be back.
+//! requeues them, and its classic queues. The decision waits until the former must be back. It also
+//! waits for the delayed tasks that a restarted broker may hold back.
 //!
 //! `--exit-when-empty` (`worker/core/idle.rs`) asks a narrower question: is anything left for this
 //! worker? It ignores the tasks and retries of other workers, and rules out a delivery in transit by
@@ -19,6 +20,7 @@
 //! counts (`amqp/count.rs`).
 
 use super::headcount::LostNode;
+use super::held_delays::{HOLD_TIME, HeldDelays};
 use super::status::WorkerStatus;
 use crate::amqp::ELECTION_TIME;
 use std::collections::BTreeMap;
@@ -133,6 +135,8 @@ pub struct Completion {
     /// For numbers of a lost node's consumers, since when every observation has shown at least that
     /// many. A worker whose reply is late counts among them, but only for that observation.
     lost_since: BTreeMap<u64, Instant>,
+    /// From this observer's own outages, and from what workers have reported.
+    held_delays: HeldDelays,
 }
 
 /// What must not change while the queue settles.
@@ -150,6 +154,7 @@ impl Completion {
             on_unknown,
             idle: None,
             lost_since: BTreeMap::new(),
+            held_delays: HeldDelays::default(),
         }
     }
 
@@ -165,6 +170,16 @@ impl Completion {
         self.lost_since.clear();
     }
 
+    /// Applies the knowledge that the broker could not be used `during` this time.
+    pub fn record_outage(&mut self, during: Range<Instant>) {
+        self.held_delays.record_outage(during);
+    }
+
+    /// Whether the broker may be holding back delayed tasks.
+    pub fn may_hold_delays(&self, now: Instant) -> bool {
+        self.held_delays.until(now).is_some()
+    }
+
     /// Applies an observation that was made `during` this time, by an observer that has lost its
     /// connection `reconnects` times so far.
     pub fn handle(
@@ -173,7 +188,9 @@ impl Completion {
         reconnects: u64,
         seen: &Observation,
     ) -> JobState {
-        let hidden_until = self.hidden_until(seen.lost_node, during.end);
+        let hidden_until = self
+            .hidden_until(seen.lost_node, during.end)
+            .max(self.held_until(&during, seen));
         let is_blind = self.on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot();
         if is_blind || seen.may_have_tasks() {
             self.idle = None;
@@ -196,6 +213,23 @@ impl Completion {
         } else {
             JobState::Settling { until }
         }
+    }
+
+    /// Until when delayed tasks may be held back, unless that is to be ignored or the management API
+    /// counts them.
+    fn held_until(&mut self, during: &Range<Instant>, seen: &Observation) -> Option<Instant> {
+        let delays = &mut self.held_delays;
+        if seen.delayed > 0 {
+            delays.expect(during.end);
+        } else if !seen.has_unknown_count {
+            delays.was_running(during.start);
+        }
+        let reported = seen.workers.iter().map(|worker| worker.delays_held_ms);
+        if let Some(ms) = reported.filter(|ms| *ms > 0).max() {
+            delays.hold_until(during.end + Duration::from_millis(ms).min(HOLD_TIME));
+        }
+        let is_blind = self.on_unknown == OnUnknown::KeepWaiting && seen.unacknowledged.is_none();
+        delays.until(during.start).filter(|_| is_blind)
     }
 
     /// Until when a lost node may hide tasks, unless that is to be ignored.

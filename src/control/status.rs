@@ -27,6 +27,8 @@ pub struct WorkerStatus {
     pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
+    /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw.
+    pub delays_held_ms: u64,
     pub dead_letter_queue: String,
     /// How many of the consumers that the broker counts on the work queue are this worker's.
     pub consumers: u64,

@@ -17,6 +17,8 @@ pub enum Fault {
     KillBroker(Duration),
     /// The broker shuts down cleanly and restarts after this time.
     RestartBroker(Duration),
+    /// Likewise, and the delay queues start before the work queue.
+    RestartAndHoldDelays(Duration),
     Freeze(Duration),
     Alarm(Duration),
     /// An actor's connections break. The durations are the detection delays of the actor and the
@@ -57,6 +59,7 @@ pub enum Queue {
 #[derive(Clone, Debug)]
 pub enum Repair {
     StartBroker,
+    StartAndHoldDelays,
     Thaw,
     ClearAlarm,
     Empty(String),
@@ -141,6 +144,10 @@ impl Fault {
             Self::RestartBroker(down) => {
                 world.broker.stop();
                 Some((*down, Repair::StartBroker))
+            }
+            Self::RestartAndHoldDelays(down) => {
+                world.broker.stop();
+                Some((*down, Repair::StartAndHoldDelays))
             }
             Self::Freeze(length) => {
                 world.broker.freeze();
@@ -236,6 +243,12 @@ impl Repair {
             .note(world.now, || format!("repaired: {self:?}"));
         match self {
             Self::StartBroker => world.broker.start(),
+            Self::StartAndHoldDelays => {
+                world.broker.start();
+                world.broker.limit_length(WORK, Some(0));
+                world.broker.advance(world.now);
+                world.broker.limit_length(WORK, None);
+            }
             Self::Thaw => {
                 world.broker.advance(world.now);
                 world.flow();

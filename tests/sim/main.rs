@@ -30,6 +30,7 @@ mod fatal_bodies;
 
 /// Broken hosts, outages, rate limits and concurrency changes.
 mod fleet;
+mod held_delays;
 
 /// Jobs in which no good task may die on a bad host.
 mod bad_hosts;

@@ -94,13 +94,17 @@ class Job:
         begun = time.time()
         self.workers.append(Worker(self, "until-done", WorkerPlan(["--until-done"], self.plan.workers[0].retries)))
         self.workers[-1].start()
-        waiting = threading.Thread(target=subcommands.run, args=(self, ["wait"], 3600), daemon=True)
+        waiting = threading.Thread(target=subcommands.run, args=(self, ["wait"], subcommands.NEVER), daemon=True)
         waiting.start()
         self.drain()
         finished.await_return(self, "wait", lambda: not waiting.is_alive())
-        finished.await_return(
-            self, "--until-done", lambda: any(run.has_finished_job and run.ended > begun for run in self.runs)
-        )
+
+        def has_returned_or_is_held():
+            logs = self.folder.glob("*-worker-*.log")
+            is_held = any(finished.HOLD_WARNING in log.read_text(errors="replace") for log in logs)
+            return is_held or any(run.has_finished_job and run.ended > begun for run in self.runs)
+
+        finished.await_return(self, "--until-done", has_returned_or_is_held)
 
     def stop_workers(self):
         self.drained.set()

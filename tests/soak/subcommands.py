@@ -8,6 +8,7 @@ import time
 from dataclasses import dataclass
 
 from broker import BIN, ENVIRONMENT
+from finished import HOLD_WARNING
 from ledger import SHARED, Discard
 from tasks import kind_of
 
@@ -32,6 +33,8 @@ FEATURES = [
 ]
 # These commands may not end by themselves, and get Ctrl+C after a few seconds.
 ENDLESS = ("wait", "status --watch")
+# For the `wait` that must see the end of the job, in seconds.
+NEVER = 3600
 # A broker fault or another command may make a subcommand fail, but never with a usage error or a panic.
 EXIT_CODES = (0, 1, 69, 73, 75, 130, -signal.SIGINT)
 
@@ -61,6 +64,8 @@ def run(job, words, interrupt_after=None, url=None):
     process = subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=ENVIRONMENT
     )
+    if words == ["wait"] and interrupt_after == NEVER:
+        interrupt_if_held(process)
     for seconds, number in ((interrupt_after or 240, signal.SIGINT), (60, signal.SIGKILL), (None, None)):
         try:
             stdout, stderr = process.communicate(timeout=seconds)
@@ -76,6 +81,16 @@ def run(job, words, interrupt_after=None, url=None):
     job.calls.append(call)
     record_discards(job, call)
     return call
+
+
+def interrupt_if_held(process):
+    """Returns when `wait` has exited, or has been interrupted because it waits for held-back tasks."""
+    while process.poll() is None:
+        try:
+            process.communicate(timeout=0.5)
+        except subprocess.TimeoutExpired as running:
+            if HOLD_WARNING.encode() in (running.stderr or b""):
+                return process.send_signal(signal.SIGINT)
 
 
 def record_discards(job, call):

@@ -117,14 +117,15 @@ impl Management {
         for page in 1_u64.. {
             // 500 is the API's maximum page size.
             let list = format!(
-                "?{TOTALS}&columns=messages_ready&page={page}&page_size=500&use_regex=true&name={pattern}"
+                "?{TOTALS}&columns=messages&page={page}&page_size=500&use_regex=true&name={pattern}"
             );
             let response = self.queues(&list, deadline)?;
             let Some(items) = response["items"].as_array() else {
                 return Ok(None);
             };
-            let ready = items.iter().map(|item| item["messages_ready"].as_u64());
-            sum = ready.flatten().fold(sum, u64::saturating_add);
+            // Unlike `messages_ready`, this includes tasks that are due and could not be moved yet.
+            let counts = items.iter().map(|item| item["messages"].as_u64());
+            sum = counts.flatten().fold(sum, u64::saturating_add);
             let pages = response["page_count"].as_u64();
             if pages.is_none_or(|pages| page >= pages) {
                 break;

@@ -34,6 +34,13 @@ pub struct Observer<'a> {
     pause: Option<CachedPause>,
 }
 
+/// The first place in which tasks were found.
+pub enum Queued {
+    Ready,
+    Delayed,
+    Nothing,
+}
+
 struct CachedPause {
     state: PauseState,
     read_at: Instant,
@@ -65,10 +72,15 @@ impl<'a> Observer<'a> {
         &mut self.client
     }
 
-    /// Whether tasks are certainly waiting or delayed. This costs no request to the workers.
-    pub fn has_queued_tasks(&mut self, connection: &mut Connection) -> Result<bool, Fault> {
-        Ok(work_queue(connection, &self.config.queue.name)?.ready > 0
-            || self.delays.search(connection)?.tasks() > 0)
+    /// Where tasks certainly are. This costs no request to the workers.
+    pub fn queued_tasks(&mut self, connection: &mut Connection) -> Result<Queued, Fault> {
+        if work_queue(connection, &self.config.queue.name)?.ready > 0 {
+            Ok(Queued::Ready)
+        } else if self.delays.search(connection)?.tasks() > 0 {
+            Ok(Queued::Delayed)
+        } else {
+            Ok(Queued::Nothing)
+        }
     }
 
     /// [`Self::count_tasks`], with the pause and the counts of the management API.
@@ -110,6 +122,7 @@ impl<'a> Observer<'a> {
         for worker in &snapshot.workers {
             self.remember_queues(worker);
         }
+        snapshot.may_hold_delays = snapshot.total(|worker| worker.delays_held_ms) > 0;
         snapshot.delays = self.delays.search(connection)?;
         match count_work(connection, name, &snapshot) {
             Ok(work) => snapshot.work = work,

@@ -4,6 +4,7 @@ use crate::admin::config::{Config, Refresh, interrupted};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, is_interrupted};
 use crate::output::Report;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// A connection that is opened on first use and reopened after a transient error.
@@ -11,6 +12,8 @@ pub struct Poller<'a> {
     config: &'a Config,
     connection: OptionalConnection,
     reconnects: u64,
+    /// From the first loss of the connection to the last reconnect, since this was last taken.
+    outage: Option<Range<Instant>>,
 }
 
 impl<'a> Poller<'a> {
@@ -19,12 +22,18 @@ impl<'a> Poller<'a> {
             config,
             connection: OptionalConnection::default(),
             reconnects: 0,
+            outage: None,
         }
     }
 
     /// How often the connection has been lost.
     pub fn reconnects(&self) -> u64 {
         self.reconnects
+    }
+
+    /// The time without a connection since the last call, if there was any.
+    pub fn take_outage(&mut self) -> Option<Range<Instant>> {
+        self.outage.take()
     }
 
     /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
@@ -43,8 +52,12 @@ impl<'a> Poller<'a> {
             }
             self.connection.discard();
             self.reconnects += 1;
+            self.outage.get_or_insert(Instant::now()..Instant::now());
         }
         self.config.connect(report, |mut connection| {
+            if let Some(outage) = &mut self.outage {
+                outage.end = Instant::now();
+            }
             let observation = observe(&mut connection)?;
             self.connection = OptionalConnection::new(connection);
             Ok(observation)

@@ -6,6 +6,7 @@ use crate::admin::management::QueueStats;
 use crate::amqp::Declared;
 use crate::base::{Fault, counted};
 use crate::control::completion::Observation;
+use crate::control::held_delays::HOLD_REASON;
 use crate::control::stream::Pause;
 use crate::control::{LostNode, WorkerStatus};
 use crate::queues::{Auxiliary, QueueName};
@@ -29,6 +30,8 @@ pub struct Snapshot {
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
     pub delays: DelayQueues,
+    /// The broker may be holding back delayed tasks, which only the management API counts.
+    pub may_hold_delays: bool,
     pub dead: Count,
     /// Why a dead-letter queue could not be counted.
     pub dead_fault: Option<Fault>,
@@ -90,6 +93,19 @@ impl Snapshot {
     }
 
     pub fn delayed(&self) -> Count {
+        match self.in_delay_queues() {
+            count if self.hides_held_delays() => Count::AtLeast(count.minimum()),
+            count => count,
+        }
+    }
+
+    /// Whether delayed tasks may be missing from all counts for a while.
+    pub fn hides_held_delays(&self) -> bool {
+        self.may_hold_delays && self.stats.is_none()
+    }
+
+    /// The delayed tasks that the broker counts.
+    fn in_delay_queues(&self) -> Count {
         let found = self.delays.tasks();
         // Silent consumers may be workers that do not maintain the index.
         let all_found =
@@ -112,8 +128,9 @@ impl Snapshot {
     /// The facts that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
         // A queue on a lost node may never return, so it is waited for only as long as that node.
-        let has_lost_index = self.delayed().exact().is_none()
-            && self.delays.fault().is_some_and(Fault::is_unavailable);
+        let delayed = self.in_delay_queues();
+        let has_lost_index =
+            delayed.exact().is_none() && self.delays.fault().is_some_and(Fault::is_unavailable);
         let has_lost_dead = self.dead_fault.as_ref().is_some_and(Fault::is_unavailable);
         let of_queues = (has_lost_index || has_lost_dead).then_some(LostNode {
             consumers: 0,
@@ -124,9 +141,9 @@ impl Snapshot {
             workers: &self.workers,
             misses_workers: self.misses_workers(),
             lost_node: self.lost_node.or(of_queues),
-            delayed: self.delayed().minimum(),
+            delayed: delayed.minimum(),
             has_delay_queues: !self.delays.found.is_empty(),
-            misses_delay_queues: self.delayed().exact().is_none() && !has_lost_index,
+            misses_delay_queues: delayed.exact().is_none() && !has_lost_index,
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             has_unknown_count: self.work_fault.is_some()
@@ -204,9 +221,10 @@ impl Snapshot {
             )),
         }
         spots.extend(self.lost_node.map(|node| node.to_string()));
-        if let (Some(fault), None) = (self.delays.fault(), self.delayed().exact()) {
+        if let (Some(fault), None) = (self.delays.fault(), self.in_delay_queues().exact()) {
             spots.push(format!("cannot find all delayed tasks: {fault}"));
         }
+        spots.extend(self.hides_held_delays().then(|| HOLD_REASON.to_owned()));
         let dead_fault = self
             .dead_fault
             .iter()

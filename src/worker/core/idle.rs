@@ -2,12 +2,14 @@
 //!
 //! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
 //! cancels its consumer and counts a second time before it exits. That count is repeated while it
-//! may hide tasks: during an election, or while a lost connection may still hold deliveries.
+//! may hide tasks: during an election, while a lost connection may still hold deliveries, or while a
+//! restarted broker may hold back this worker's retries.
 
 use super::consumer::Phase;
 use super::tasks::{IN_SLOT, SETTLING, STARTABLE};
 use super::{Action, ConsumeOn, Counts, Event, HoldCause, StopReason, Worker};
 use crate::amqp::ELECTION_TIME;
+use crate::control::held_delays::HOLD_REASON;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -18,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A generous bound on the time that a task needs from its delay queue to the work queue.
-const TRANSIT_TIME: Duration = Duration::from_millis(200);
+pub(super) const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
 /// This long after this worker's last retry was due, tasks in its delay queue belong to others.
 const RETRY_OVERDUE: Duration = Duration::from_secs(5);
@@ -48,7 +50,6 @@ pub(super) struct Idle {
     next_poll: Option<Instant>,
     /// The earliest time for the final count, if it cannot follow the cancel at once.
     final_count_at: Option<Instant>,
-    has_explained_wait: bool,
 }
 
 impl Idle {
@@ -163,7 +164,12 @@ impl Worker {
             EmptyCheck::FinalCount
                 if is_empty && others > 0 && self.lost_deliveries.are_possible() =>
             {
-                self.await_redeliveries();
+                self.await_hidden_tasks("the broker may still hold tasks for the lost connection");
+            }
+            EmptyCheck::FinalCount
+                if is_empty && !self.held_retries.remaining(self.now).is_zero() =>
+            {
+                self.await_hidden_tasks(HOLD_REASON);
             }
             EmptyCheck::FinalCount if is_empty => self.stop(StopReason::Empty),
             _ => self.idle.restart_check(),
@@ -180,13 +186,12 @@ impl Worker {
 
     /// Repeats the final count. The worker stays without a consumer, so that several workers that
     /// have lost a connection do not wait for each other.
-    fn await_redeliveries(&mut self) {
+    fn await_hidden_tasks(&mut self, reason: &'static str) {
         self.idle.check = EmptyCheck::Cancelling;
         self.idle.final_count_at = Some(self.now + SLOW_POLL_INTERVAL);
-        if !std::mem::replace(&mut self.idle.has_explained_wait, true) {
-            let text = "the queue is empty, but the broker may still hold tasks for the lost \
-                        connection; waiting for them";
-            self.report(Event::Note(text.to_owned()));
+        if self.tally.warned.insert(reason) {
+            let text = format!("the queue is empty, but {reason}; waiting for them");
+            self.report(Event::Note(text));
         }
     }
 

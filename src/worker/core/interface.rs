@@ -65,6 +65,8 @@ pub enum Input {
         by: u64,
         workers: u16,
     },
+    /// This worker's watcher has counted tasks in a delay queue.
+    DelayedTasksSeen,
     /// This watcher has found the job finished. `dead` is the number of dead letters, if known.
     JobFinished {
         watcher: u64,

@@ -13,6 +13,7 @@ mod cancelling;
 mod deferral;
 mod failing;
 mod false_counts;
+mod held_retries;
 mod last_attempt;
 mod missing_program;
 mod next_tasks;

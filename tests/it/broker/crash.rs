@@ -11,7 +11,7 @@ const TYPES: [&str; 2] = ["classic", "quorum"];
 
 #[test]
 fn confirmed_data_survives_a_broker_crash() {
-    let broker = Broker::private("", "");
+    let broker = Broker::with_fast_dead_lettering();
     let checks = thread::scope(|scope| {
         let broker = &broker;
         let others = [results, retries, delayed_tasks, cancellations];

@@ -3,6 +3,9 @@
 /// State that survives a broker crash. This slowest test starts early because its name sorts early.
 mod crash;
 
+/// Delayed tasks that a restarted broker holds back.
+mod held_delays;
+
 /// Peers that send malformed, oversized or slow replies.
 mod invalid_replies;
 
@@ -36,7 +39,7 @@ mod variants;
 /// Differences between RabbitMQ versions.
 mod versions;
 
-/// A cluster with one node down.
+/// A cluster with nodes down.
 mod node_down;
 
 /// The false counts of a quorum queue whose leader is slow.

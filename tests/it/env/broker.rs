@@ -56,6 +56,13 @@ impl Broker {
         broker
     }
 
+    /// A private broker that repeats a failed move from a delay queue after a second, not three
+    /// minutes. Moves fail while the work queue is full, and may while the broker starts.
+    pub fn with_fast_dead_lettering() -> Self {
+        let advanced = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 1000}]}].\n";
+        Self::private("", advanced)
+    }
+
     /// A private broker with TLS and the management API. Its `url` starts with `amqps://`.
     pub fn with_tls() -> Self {
         Self::start(&["--management", "--tls"])

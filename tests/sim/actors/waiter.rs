@@ -39,6 +39,7 @@ pub struct Waiter {
     wire: Option<ConnectionId>,
     channel: ChannelId,
     reconnects: u64,
+    lost_at: Option<Time>,
     step: Step,
     seen: Seen,
 }
@@ -101,6 +102,7 @@ impl Waiter {
             wire: None,
             channel: 0,
             reconnects: 0,
+            lost_at: None,
             step: Step::Connecting,
             seen: Seen::default(),
         }
@@ -110,6 +112,10 @@ impl Waiter {
         match (event, &self.step) {
             (ActorEvent::Connected(wire), _) => {
                 self.wire = Some(wire);
+                if let Some(lost_at) = self.lost_at.take() {
+                    let outage = world.instant_of(lost_at)..world.instant();
+                    self.completion.record_outage(outage);
+                }
                 self.observe(world);
             }
             (ActorEvent::CannotConnect, _) => world.connect(self.port, POLL_INTERVAL, None),
@@ -131,7 +137,13 @@ impl Waiter {
     fn reconnect(&mut self, world: &mut World) {
         self.disconnect(world);
         self.reconnects += 1;
+        self.lost_at = Some(world.now);
         world.connect(self.port, POLL_INTERVAL, None);
+    }
+
+    /// Whether an outage keeps this waiter from deciding.
+    pub fn awaits_held_delays(&self, world: &World) -> bool {
+        self.completion.may_hold_delays(world.instant())
     }
 
     pub fn disconnect(&mut self, world: &mut World) {
@@ -143,7 +155,10 @@ impl Waiter {
 
     fn observe(&mut self, world: &mut World) {
         let control = &mut world.control;
-        let may_fail = control.has_false_zeros && self.state == JobState::Unfinished;
+        // A second election in a row would outlast the time that `wait` allows for one.
+        let may_fail = control.has_false_zeros
+            && self.state == JobState::Unfinished
+            && !world.broker.has_false_zeros();
         if may_fail && control.random.chance(FALSE_ZERO_PERCENT) {
             let (cause, longest) = *control.random.pick(&FALSE_ZEROS);
             let length = control.random.between(longest / 4, longest);

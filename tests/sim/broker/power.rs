@@ -90,6 +90,10 @@ impl Broker {
         self.false_zeros = (self.now + duration, cause);
     }
 
+    pub fn has_false_zeros(&self) -> bool {
+        self.now < self.false_zeros.0
+    }
+
     /// Raises a memory alarm.
     pub fn raise_alarm(&mut self) {
         if self.power == Power::On {

@@ -60,6 +60,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     crate::bad_hosts::replace(&mut scenario, &mut ledger, seed);
     crate::fleet::extend(&mut scenario, seed);
     crate::steering::extend(&mut scenario, seed);
+    crate::held_delays::replace(&mut scenario, seed);
     let mut run = Run::new(scenario, ledger, random, sabotage, record);
     run.run_to_end();
     Report {

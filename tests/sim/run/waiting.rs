@@ -5,11 +5,13 @@ use super::Run;
 use crate::actors::{ProcessState, Sender, Waiter};
 use crate::broker::Time;
 use crate::fault::WORK;
+use crate::held_delays;
 use crate::world::{ActorEvent, Port};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::control::Request;
 use work_queue::control::completion::JobState;
+use work_queue::control::held_delays::HOLD_TIME;
 use work_queue::worker::core::Input;
 
 /// How long after the last task and the last fault `worker wait` and `--until-done` must have
@@ -27,6 +29,8 @@ pub(super) struct Waiting {
     finished: BTreeSet<usize>,
     /// Since when all faults are repaired and nothing is left to do.
     quiet_since: Option<Time>,
+    /// Added to [`DECISION_DEADLINE`] if the broker may have held back retries during that time.
+    allowance: Duration,
 }
 
 impl Run {
@@ -90,8 +94,12 @@ impl Run {
     }
 
     fn declare_finished(&mut self) {
-        // The manual says that `wait` cannot see retries that the work queue refuses.
-        if !self.world.broker.has_refused_transfers() {
+        // The manual says that `wait` cannot see retries that the work queue refuses. Those that a
+        // restart holds back are known to their worker, unless it has crashed.
+        let mut workers = self.workers.iter();
+        let are_known = held_delays::is_drawn(&self.scenario)
+            && workers.all(|it| it.generation() == 0 && it.state != ProcessState::Crashed);
+        if are_known || !self.world.broker.has_refused_transfers() {
             let dead = self.world.broker.messages(&format!("{WORK}.dead"));
             self.ledger.declare_finished(&dead);
         }
@@ -107,10 +115,15 @@ impl Run {
             return true;
         };
         let quiet_since = *self.waiting.quiet_since.get_or_insert(self.world.now);
-        let is_overdue = self.world.now > quiet_since + DECISION_DEADLINE;
+        let waiting = &mut self.waiting;
+        let mut all = waiting.wait.iter().chain(waiting.watchers.values());
+        if all.any(|waiter| waiter.awaits_held_delays(&self.world)) {
+            waiting.allowance = HOLD_TIME;
+        }
+        let deadline = DECISION_DEADLINE + waiting.allowance;
+        let is_overdue = self.world.now > quiet_since + deadline;
         if is_overdue {
-            let text =
-                format!("`{who}` has not returned {DECISION_DEADLINE:?} after the last task");
+            let text = format!("`{who}` has not returned {deadline:?} after the last task");
             self.ledger.violation(text);
         }
         is_overdue

@@ -12,9 +12,28 @@ fn reports_counts_from_a_real_broker() {
     let ca = broker.certificates().join("ca.pem").display().to_string();
     let [http, https] = broker.management_urls();
     a_held_task_is_counted(&broker, &http, &https, &ca);
+    a_task_that_cannot_leave_its_delay_queue_is_counted(&broker, &http);
     queues_of_any_name_are_found(&broker, &http);
     untrusted_apis_get_no_password(&broker, &https);
     explains_missing_permissions(&broker, &http);
+}
+
+fn a_task_that_cannot_leave_its_delay_queue_is_counted(broker: &Broker, http: &str) {
+    let admin = Admin::new(broker, "refusing");
+    let queue = &admin.queue;
+    let refuse = r#"{"overflow": "reject-publish", "max-length": 0}"#;
+    broker.ctl(&["set_policy", queue, &format!("^{queue}$"), refuse]);
+    let arguments = ["--queue-type", "classic", "--delay", "1ms", "a"];
+    env::new_task(broker, queue, &arguments).expect(0);
+    let delay_queue = format!("{queue}.delay.1");
+    admin.wait_for_ready_in(&delay_queue, 0);
+    wait_until("the API to count the task", || {
+        let found = spawn(status(broker, queue, &["--management", http])).ended();
+        let is_counted = found.stdout.contains("ready 0") && found.stdout.contains("delayed 1");
+        is_counted.then_some(()).ok_or(found)
+    });
+    broker.ctl(&["clear_policy", queue]);
+    admin.delete_queue(&delay_queue);
 }
 
 fn a_held_task_is_counted(broker: &Broker, http: &str, https: &str, ca: &str) {

@@ -41,15 +41,9 @@ fn expired_messages_reach_the_work_queue_with_death_headers() {
     }
 }
 
-/// A broker that retries refused dead-lettering after one second.
-fn fast_retry_broker() -> Broker {
-    let advanced = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 1000}]}].\n";
-    Broker::private("", advanced)
-}
-
 #[test]
 fn expired_messages_wait_for_a_missing_or_full_work_queue() {
-    let broker = fast_retry_broker();
+    let broker = Broker::with_fast_dead_lettering();
     let mut comparison = Comparison::with(&broker, &broker.url, |settings| {
         settings.dead_letter_retry = Duration::from_secs(1);
     });
