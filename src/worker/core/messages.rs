@@ -60,7 +60,7 @@ pub(super) fn next(
         (_, Disposition::Release) => (Destination::Work, released(task)),
         (_, Disposition::FreeRetry { delay }) => (
             delay.map_or(Destination::Work, Destination::Delay),
-            failed_here(fresh_copy(task)),
+            failed_here(uncounted_copy(task)),
         ),
         (_, Disposition::Defer { delay }) => (
             delay.map_or(Destination::Work, Destination::Delay),
@@ -154,13 +154,18 @@ pub fn with_failed_attempt(task: &Task) -> Task {
     with_headers(fresh_copy(task), [(ATTEMPTS, attempt(task).to_string())])
 }
 
-/// A copy of an unstarted task for other workers. This delivery is not counted, and the TTL stays.
-pub fn released(task: &Task) -> Task {
-    let copy = match redeliveries(task, false) {
+/// A copy that counts neither an attempt nor this delivery, and keeps the earlier redeliveries.
+fn uncounted_copy(task: &Task) -> Task {
+    match redeliveries(task, false) {
         0 => task.with(task.properties.for_republish()),
         // A quorum queue's count restarts for the copy.
         returns => with_redeliveries(task, returns),
-    };
+    }
+}
+
+/// A copy of an unstarted task for other workers. The TTL stays.
+pub fn released(task: &Task) -> Task {
+    let copy = uncounted_copy(task);
     let properties = copy.properties.with_expiration_of(&task.properties);
     Task { properties, ..copy }
 }

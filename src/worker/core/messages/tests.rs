@@ -31,6 +31,22 @@ fn a_dead_letter_records_the_failure() {
     assert_eq!(header(ATTEMPTS).as_deref(), Some("1"));
 }
 
+/// A broken host that probes with a task must not hide that the task kills the healthy ones.
+#[test]
+fn a_failure_that_uses_no_retry_keeps_the_redeliveries() {
+    let job = Job::new(with_redeliveries(&task("x"), 7), false);
+    let after = |disposition| {
+        let settlement = Settlement {
+            disposition,
+            ..Settlement::default()
+        };
+        let (_, copy) = next(&settings(), &job, &settlement, moment().wall);
+        redeliveries(&copy, false)
+    };
+    assert_eq!(after(Disposition::FreeRetry { delay: None }), 7);
+    assert_eq!(after(Disposition::Retry(Duration::from_secs(1))), 0);
+}
+
 fn result_of(disposition: Disposition, report: AttemptReport, is_reduced: bool) -> Task {
     let of = Settlement {
         disposition,
