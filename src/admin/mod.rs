@@ -24,7 +24,7 @@ pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
 pub use history::Filter;
 pub use steer::Steering;
-pub use watch::{Identity, Notice, check_may_watch, watch};
+pub use watch::{Identity, check_may_watch, watch};
 
 use crate::base::{ExitCode, Fault, Kind, is_interrupted};
 use crate::output::Report;

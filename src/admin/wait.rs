@@ -41,8 +41,8 @@ pub(super) fn run(
         if on_unknown == OnUnknown::KeepWaiting && snapshot.observation().has_blind_spot() {
             check_permissions(&snapshot, "; or use --management or --ignore-unknown")?;
         }
-        if let Some(outage) = poller.take_outage() {
-            completion.record_outage(outage);
+        if poller.take_outage() {
+            completion.record_outage(Instant::now());
         }
         let state = decide(&mut completion, started, poller.reconnects(), &mut snapshot);
         for warning in warnings.update(&config.queue.name, &snapshot, on_unknown, HINT) {

@@ -4,7 +4,7 @@
 //! for their status only once no task is known to be left.
 
 use super::config::Config;
-use super::observe::{Observer, Queued};
+use super::observe::Observer;
 use super::wait::{Warnings, check_permissions, decide};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
@@ -33,13 +33,6 @@ pub struct Identity {
     pub reconnects: u64,
 }
 
-/// What the watcher tells its worker before the verdict.
-pub enum Notice {
-    Warning(String),
-    /// The worker must remember these through an outage, which ends the watcher.
-    DelayedTasks,
-}
-
 /// The verdict that the job is finished.
 pub struct Finished {
     /// The number of dead letters, if they can be counted.
@@ -54,13 +47,13 @@ pub fn watch(
     config: &Config,
     identity: Identity,
     stop: &WhenInterrupted,
-    notify: &dyn Fn(Notice),
+    warn: &dyn Fn(String),
 ) -> Result<Option<Finished>, Fault> {
     let mut watch = Watch {
         config,
         identity,
         stop,
-        notify,
+        warn,
         connection: OptionalConnection::default(),
         observer: Observer::new(config),
         completion: Completion::new(OnUnknown::KeepWaiting),
@@ -94,7 +87,7 @@ struct Watch<'a> {
     config: &'a Config,
     identity: Identity,
     stop: &'a WhenInterrupted,
-    notify: &'a dyn Fn(Notice),
+    warn: &'a dyn Fn(String),
     connection: OptionalConnection,
     observer: Observer<'a>,
     completion: Completion,
@@ -136,7 +129,7 @@ impl Watch<'_> {
             .warnings
             .update(queue, &snapshot, OnUnknown::KeepWaiting, "")
         {
-            (self.notify)(Notice::Warning(warning));
+            (self.warn)(warning);
         }
         let dead = snapshot.dead.exact();
         match state {
@@ -184,16 +177,10 @@ impl Watch<'_> {
             return Ok(true);
         }
         let connection = self.connection.get(&self.config.connector)?;
-        match self.observer.queued_tasks(connection) {
-            Ok(Queued::Nothing) => Ok(false),
-            Ok(Queued::Ready) => Ok(true),
-            Ok(Queued::Delayed) => {
-                (self.notify)(Notice::DelayedTasks);
-                Ok(true)
-            }
+        match self.observer.has_queued_tasks(connection) {
             // The full observation explains why.
             Err(fault) if fault.is_unavailable() => Ok(false),
-            Err(fault) => Err(fault),
+            result => result,
         }
     }
 

@@ -129,6 +129,11 @@ impl Fault {
         self.limit().is_some()
     }
 
+    /// Whether no node accepts connections, as opposed to refusing this one because of a limit.
+    pub fn is_outage(&self) -> bool {
+        self.kind == Kind::Unreachable && !self.is_limit()
+    }
+
     /// Whether a queue does not respond, although the connection does.
     pub fn is_unavailable(&self) -> bool {
         self.kind == Kind::Unavailable

@@ -170,14 +170,14 @@ impl Completion {
         self.lost_since.clear();
     }
 
-    /// Applies the knowledge that the broker could not be used `during` this time.
-    pub fn record_outage(&mut self, during: Range<Instant>) {
-        self.held_delays.record_outage(during);
+    /// Applies the knowledge that this observer has just reconnected after an outage.
+    pub fn record_outage(&mut self, now: Instant) {
+        self.held_delays.extend(now, HOLD_TIME);
     }
 
-    /// Whether the broker may be holding back delayed tasks.
+    /// Whether the broker may be holding back the tasks of any delay queue.
     pub fn may_hold_delays(&self, now: Instant) -> bool {
-        self.held_delays.until(now).is_some()
+        !self.held_delays.remaining(now).is_zero()
     }
 
     /// Applies an observation that was made `during` this time, by an observer that has lost its
@@ -218,18 +218,14 @@ impl Completion {
     /// Until when delayed tasks may be held back, unless that is to be ignored or the management API
     /// counts them.
     fn held_until(&mut self, during: &Range<Instant>, seen: &Observation) -> Option<Instant> {
-        let delays = &mut self.held_delays;
-        if seen.delayed > 0 {
-            delays.expect(during.end);
-        } else if !seen.has_unknown_count {
-            delays.was_running(during.start);
+        for worker in seen.workers {
+            let remaining = Duration::from_millis(worker.delays_held_ms);
+            self.held_delays.extend(during.end, remaining);
         }
-        let reported = seen.workers.iter().map(|worker| worker.delays_held_ms);
-        if let Some(ms) = reported.filter(|ms| *ms > 0).max() {
-            delays.hold_until(during.end + Duration::from_millis(ms).min(HOLD_TIME));
-        }
-        let is_blind = self.on_unknown == OnUnknown::KeepWaiting && seen.unacknowledged.is_none();
-        delays.until(during.start).filter(|_| is_blind)
+        let is_blind = self.on_unknown == OnUnknown::KeepWaiting
+            && seen.has_delay_queues
+            && seen.unacknowledged.is_none();
+        is_blind.then(|| during.start + self.held_delays.remaining(during.start))
     }
 
     /// Until when a lost node may hide tasks, unless that is to be ignored.

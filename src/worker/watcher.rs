@@ -44,11 +44,7 @@ impl Watcher {
         let outbox = self.outbox.clone();
         let started = spawn("watcher", move || {
             observed.connector.prefer_responsive_node();
-            let notify = |notice| match notice {
-                admin::Notice::Warning(text) => outbox.warn(text),
-                admin::Notice::DelayedTasks => outbox.input(Input::DelayedTasksSeen),
-            };
-            match admin::watch(&observed, identity, &stop, &notify) {
+            match admin::watch(&observed, identity, &stop, &|text| outbox.warn(text)) {
                 Ok(Some(finished)) => outbox.input(Input::JobFinished {
                     watcher,
                     dead: finished.dead,

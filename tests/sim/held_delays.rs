@@ -1,10 +1,9 @@
-//! Schedules whose only fault is a restart, after which the broker holds back the retries that are due.
+//! Schedules whose only fault is a restart, after which the broker holds back the tasks that are due.
 
 use crate::fault::Fault;
 use crate::random::Random;
 use crate::scenario::{Scenario, ScheduleKind};
 use std::time::Duration;
-use work_queue::publisher::core::Destination;
 
 /// Replaces the faults of some seeds, chosen so that older regression seeds keep their schedules.
 pub fn replace(scenario: &mut Scenario, seed: u64) {
@@ -18,12 +17,6 @@ pub fn replace(scenario: &mut Scenario, seed: u64) {
     scenario.lost_reply_percent = Some(0);
     for worker in &mut scenario.workers {
         worker.fleet.until_done = !worker.exit_when_empty && random.chance(50);
-    }
-    // Nobody knows of a sender's delayed task that falls due before `wait` has started.
-    for sender in &mut scenario.senders {
-        for planned in &mut sender.planned_tasks {
-            planned.to = Destination::Work;
-        }
     }
 }
 

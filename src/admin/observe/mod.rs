@@ -9,7 +9,7 @@ mod stats;
 
 pub use count::Count;
 pub use delays::DelayFinder;
-pub use observer::{Observer, Queued, paused_workers, work_queue};
+pub use observer::{Observer, paused_workers, work_queue};
 pub use poll::{Poller, repeat};
 pub use snapshot::Snapshot;
 pub use stats::StatsPoller;

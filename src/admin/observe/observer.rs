@@ -34,13 +34,6 @@ pub struct Observer<'a> {
     pause: Option<CachedPause>,
 }
 
-/// The first place in which tasks were found.
-pub enum Queued {
-    Ready,
-    Delayed,
-    Nothing,
-}
-
 struct CachedPause {
     state: PauseState,
     read_at: Instant,
@@ -72,15 +65,10 @@ impl<'a> Observer<'a> {
         &mut self.client
     }
 
-    /// Where tasks certainly are. This costs no request to the workers.
-    pub fn queued_tasks(&mut self, connection: &mut Connection) -> Result<Queued, Fault> {
-        if work_queue(connection, &self.config.queue.name)?.ready > 0 {
-            Ok(Queued::Ready)
-        } else if self.delays.search(connection)?.tasks() > 0 {
-            Ok(Queued::Delayed)
-        } else {
-            Ok(Queued::Nothing)
-        }
+    /// Whether tasks are certainly waiting or delayed. This costs no request to the workers.
+    pub fn has_queued_tasks(&mut self, connection: &mut Connection) -> Result<bool, Fault> {
+        Ok(work_queue(connection, &self.config.queue.name)?.ready > 0
+            || self.delays.search(connection)?.tasks() > 0)
     }
 
     /// [`Self::count_tasks`], with the pause and the counts of the management API.

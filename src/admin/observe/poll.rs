@@ -4,7 +4,6 @@ use crate::admin::config::{Config, Refresh, interrupted};
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, is_interrupted};
 use crate::output::Report;
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// A connection that is opened on first use and reopened after a transient error.
@@ -12,8 +11,7 @@ pub struct Poller<'a> {
     config: &'a Config,
     connection: OptionalConnection,
     reconnects: u64,
-    /// From the first loss of the connection to the last reconnect, since this was last taken.
-    outage: Option<Range<Instant>>,
+    had_outage: bool,
 }
 
 impl<'a> Poller<'a> {
@@ -22,7 +20,7 @@ impl<'a> Poller<'a> {
             config,
             connection: OptionalConnection::default(),
             reconnects: 0,
-            outage: None,
+            had_outage: false,
         }
     }
 
@@ -31,9 +29,9 @@ impl<'a> Poller<'a> {
         self.reconnects
     }
 
-    /// The time without a connection since the last call, if there was any.
-    pub fn take_outage(&mut self) -> Option<Range<Instant>> {
-        self.outage.take()
+    /// Whether the broker has been unreachable since the last call.
+    pub fn take_outage(&mut self) -> bool {
+        std::mem::take(&mut self.had_outage)
     }
 
     /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
@@ -52,16 +50,18 @@ impl<'a> Poller<'a> {
             }
             self.connection.discard();
             self.reconnects += 1;
-            self.outage.get_or_insert(Instant::now()..Instant::now());
         }
-        self.config.connect(report, |mut connection| {
-            if let Some(outage) = &mut self.outage {
-                outage.end = Instant::now();
-            }
+        let first_step = |mut connection| {
             let observation = observe(&mut connection)?;
             self.connection = OptionalConnection::new(connection);
             Ok(observation)
-        })
+        };
+        self.config
+            .connector
+            .connect_with(None, first_step, |fault| {
+                self.had_outage |= fault.is_outage();
+                report.warn(&format!("{fault}; retrying"));
+            })
     }
 }
 

@@ -30,7 +30,7 @@ pub struct Snapshot {
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
     pub delays: DelayQueues,
-    /// The broker may be holding back delayed tasks, which only the management API counts.
+    /// The broker had an outage recently, and may be holding back the tasks of any delay queue.
     pub may_hold_delays: bool,
     pub dead: Count,
     /// Why a dead-letter queue could not be counted.
@@ -101,7 +101,7 @@ impl Snapshot {
 
     /// Whether delayed tasks may be missing from all counts for a while.
     pub fn hides_held_delays(&self) -> bool {
-        self.may_hold_delays && self.stats.is_none()
+        self.may_hold_delays && !self.delays.found.is_empty() && self.stats.is_none()
     }
 
     /// The delayed tasks that the broker counts.

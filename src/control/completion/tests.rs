@@ -192,32 +192,26 @@ fn a_lost_node_is_not_awaited_once_it_is_back_or_if_it_is_ignored() {
 }
 
 #[test]
-fn an_outage_postpones_the_end_only_if_tasks_were_delayed_before_it() {
-    let empty = Observation::default();
-    let delayed = seen(|seen| seen.delayed = 1);
-    for (last, outage, until) in [
-        (delayed, 5000, 192_000),
-        (delayed, 900, 10_600),
-        (seen(|seen| seen.ready = 1), 5000, 10_600),
-    ] {
-        let mut script = Script::after(&delayed);
-        script.see(1000, &last);
-        let outage = script.time(2000)..script.time(2000 + outage);
-        script.completion.record_outage(outage);
-        assert_eq!(script.see(10_000, &empty), script.settling(until));
-        assert_eq!(script.see(until, &empty), JobState::Finished);
+fn an_outage_postpones_the_end_only_if_there_are_delay_queues() {
+    let with_queues = seen(|seen| seen.has_delay_queues = true);
+    for (idle, until) in [(with_queues, 187_000), (Observation::default(), 10_600)] {
+        let mut script = Script::new(OnUnknown::KeepWaiting);
+        script.completion.record_outage(script.time(2000));
+        assert_eq!(script.see(10_000, &idle), script.settling(until));
+        assert_eq!(script.see(until, &idle), JobState::Finished);
     }
 }
 
 #[test]
 fn a_hold_outlasts_the_worker_that_reported_it_unless_the_management_api_counts() {
-    let workers = worker(|worker| worker.delays_held_ms = 60_000);
-    let reported = seen(|seen| seen.workers = &workers);
-    let mut script = Script::after(&reported);
-    assert_eq!(
-        script.see(9000, &Observation::default()),
-        script.settling(60_100)
-    );
-    let managed = seen(|seen| seen.unacknowledged = Some(0));
+    let idle = seen(|seen| seen.has_delay_queues = true);
+    let workers = &worker(|worker| worker.delays_held_ms = 60_000);
+    let mut script = Script::after(&Observation { workers, ..idle });
+    assert_eq!(script.see(9000, &idle), script.settling(60_100));
+    let unacknowledged = Some(0);
+    let managed = Observation {
+        unacknowledged,
+        ..idle
+    };
     assert_eq!(script.see(10_000, &managed), JobState::Finished);
 }

@@ -22,7 +22,7 @@ impl Worker {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
         self.lost_deliveries.on_delivery(&job);
-        self.held_retries.on_delivery(self.now);
+        self.idle.on_broker_activity(self.now);
         // The redelivered flag is not enough: a killed broker may forget a delivery, and 4.3 counts
         // no redelivery after cancelling the consumer itself.
         let may_be_repeat = job.redelivered

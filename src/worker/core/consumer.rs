@@ -161,7 +161,6 @@ impl Worker {
     pub(super) fn on_opened(&mut self, has_unknown_arguments: bool, requeue_is_free: bool) {
         self.consumer.requeue_is_free = requeue_is_free;
         self.await_lost_deliveries();
-        self.held_retries.on_opened(self.now);
         // With `x-single-active-consumer`, replacing the consumer would activate another worker
         // while a task still runs here.
         if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
@@ -339,7 +338,6 @@ impl Worker {
 
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
         self.record_lost_deliveries(&fault);
-        self.record_start_of_outage();
         self.consumer = Consumer::default();
         self.deferral = Deferral::default();
         self.idle.disconnected();

@@ -2,14 +2,13 @@
 //!
 //! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
 //! cancels its consumer and counts a second time before it exits. That count is repeated while it
-//! may hide tasks: during an election, while a lost connection may still hold deliveries, or while a
-//! restarted broker may hold back this worker's retries.
+//! may hide tasks: during an election, or while a lost connection may still hold deliveries.
 
 use super::consumer::Phase;
 use super::tasks::{IN_SLOT, SETTLING, STARTABLE};
 use super::{Action, ConsumeOn, Counts, Event, HoldCause, StopReason, Worker};
 use crate::amqp::ELECTION_TIME;
-use crate::control::held_delays::HOLD_REASON;
+use crate::control::held_delays::{HOLD_REASON, HOLD_TIME};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -20,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A generous bound on the time that a task needs from its delay queue to the work queue.
-pub(super) const TRANSIT_TIME: Duration = Duration::from_millis(200);
+const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
 /// This long after this worker's last retry was due, tasks in its delay queue belong to others.
 const RETRY_OVERDUE: Duration = Duration::from_secs(5);
@@ -50,6 +49,7 @@ pub(super) struct Idle {
     next_poll: Option<Instant>,
     /// The earliest time for the final count, if it cannot follow the cancel at once.
     final_count_at: Option<Instant>,
+    has_explained_wait: bool,
 }
 
 impl Idle {
@@ -68,7 +68,13 @@ impl Idle {
     }
 
     pub fn expect_retry(&mut self, delay_queue: String, due: Instant) {
-        self.retries_due.insert(delay_queue, due);
+        let last = self.retries_due.entry(delay_queue).or_insert(due);
+        *last = due.max(*last);
+    }
+
+    /// Forgets overdue retries. Time alone does not suffice, because an outage may be noticed late.
+    pub fn on_broker_activity(&mut self, now: Instant) {
+        self.forget_retries_older_than(RETRY_OVERDUE, now);
     }
 
     /// Whether the consumer was cancelled in order to confirm that the queue is empty.
@@ -94,9 +100,22 @@ impl Worker {
         !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
 
+    /// After an outage, expects this worker's retries as late as a restarted broker may move them.
+    pub(super) fn review_retries_after_connect(&mut self) {
+        if !self.held_delays.on_connected(self.now) {
+            return self.idle.on_broker_activity(self.now);
+        }
+        for due in self.idle.retries_due.values_mut() {
+            *due = (self.now + HOLD_TIME).max(*due);
+        }
+        if self.settings.exit.exit_when_empty && !self.idle.retries_due.is_empty() {
+            let text = format!("{HOLD_REASON}, so --exit-when-empty stays at least that long");
+            self.report(Event::Note(text));
+        }
+    }
+
     /// Stops an idle worker after `--idle-timeout`, or advances the check for an empty queue.
     pub(super) fn check_for_exit(&mut self) {
-        self.idle.forget_retries_older_than(RETRY_OVERDUE, self.now);
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= self.now);
         let has_pending_retry = self.idle.has_pending_retry(self.now);
         if is_due(self.idle_timeout_at()) {
@@ -142,6 +161,7 @@ impl Worker {
         let others = (counts.consumers as usize).saturating_sub(own);
         self.long_tasks.record_other_consumers(others, self.now);
         self.idle.is_counting = false;
+        self.idle.on_broker_activity(self.now);
         self.lost_deliveries.expire(self.now);
         let check = self.idle.check;
         if self.is_stopping() || matches!(check, EmptyCheck::NotStarted | EmptyCheck::Cancelling) {
@@ -164,12 +184,7 @@ impl Worker {
             EmptyCheck::FinalCount
                 if is_empty && others > 0 && self.lost_deliveries.are_possible() =>
             {
-                self.await_hidden_tasks("the broker may still hold tasks for the lost connection");
-            }
-            EmptyCheck::FinalCount
-                if is_empty && !self.held_retries.remaining(self.now).is_zero() =>
-            {
-                self.await_hidden_tasks(HOLD_REASON);
+                self.await_redeliveries();
             }
             EmptyCheck::FinalCount if is_empty => self.stop(StopReason::Empty),
             _ => self.idle.restart_check(),
@@ -186,12 +201,13 @@ impl Worker {
 
     /// Repeats the final count. The worker stays without a consumer, so that several workers that
     /// have lost a connection do not wait for each other.
-    fn await_hidden_tasks(&mut self, reason: &'static str) {
+    fn await_redeliveries(&mut self) {
         self.idle.check = EmptyCheck::Cancelling;
         self.idle.final_count_at = Some(self.now + SLOW_POLL_INTERVAL);
-        if self.tally.warned.insert(reason) {
-            let text = format!("the queue is empty, but {reason}; waiting for them");
-            self.report(Event::Note(text));
+        if !std::mem::replace(&mut self.idle.has_explained_wait, true) {
+            let text = "the queue is empty, but the broker may still hold tasks for the lost \
+                        connection; waiting for them";
+            self.report(Event::Note(text.to_owned()));
         }
     }
 

@@ -18,6 +18,8 @@ use std::time::{Duration, Instant, SystemTime};
 pub enum Input {
     /// The reply to [`Action::Connect`].
     Connected,
+    /// No node has accepted a connection. [`Action::Connect`] keeps trying.
+    Unreachable,
     /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].
     Opened {
         /// The queue may have arguments such as `x-single-active-consumer`.
@@ -65,8 +67,6 @@ pub enum Input {
         by: u64,
         workers: u16,
     },
-    /// This worker's watcher has counted tasks in a delay queue.
-    DelayedTasksSeen,
     /// This watcher has found the job finished. `dead` is the number of dead letters, if known.
     JobFinished {
         watcher: u64,

@@ -23,8 +23,8 @@
 //! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `idle`, `lost_deliveries`, `held_retries`, `until_done`, `stop` and `auto_ack` decide when and how
-//! the worker exits. `snapshot` describes its state.
+//! `idle`, `lost_deliveries`, `until_done`, `stop` and `auto_ack` decide when and how the worker
+//! exits. `snapshot` describes its state.
 
 mod admission;
 mod arrivals;
@@ -36,7 +36,6 @@ mod deferral;
 mod exit_status;
 #[cfg(test)]
 mod fuzz;
-mod held_retries;
 mod idle;
 mod interface;
 mod job;
@@ -61,7 +60,7 @@ pub(super) mod testing;
 mod turns;
 mod until_done;
 
-use crate::control::completion::WATCH_INTERVAL;
+use crate::control::held_delays::HeldDelays;
 use consumer::Phase;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Instant, SystemTime};
@@ -95,7 +94,7 @@ pub struct Worker {
     cancelled: cancellations::CancelledTasks,
     recently_finished: recently_finished::RecentlyFinished,
     lost_deliveries: lost_deliveries::LostDeliveries,
-    held_retries: held_retries::HeldRetries,
+    held_delays: HeldDelays,
     idle: idle::Idle,
     until_done: until_done::UntilDone,
     stop: stop::Stop,
@@ -152,7 +151,7 @@ impl Worker {
                 settings.loss_detection_time,
             ),
             lost_deliveries: lost_deliveries::LostDeliveries::default(),
-            held_retries: held_retries::HeldRetries::default(),
+            held_delays: HeldDelays::default(),
             idle: idle::Idle::default(),
             until_done: until_done::UntilDone::default(),
             stop: stop::Stop::default(),
@@ -190,7 +189,11 @@ impl Worker {
             return;
         }
         match input {
-            Input::Connected if !self.is_stopping() => self.consume(ConsumeOn::New),
+            Input::Connected if !self.is_stopping() => {
+                self.review_retries_after_connect();
+                self.consume(ConsumeOn::New);
+            }
+            Input::Unreachable => self.held_delays.on_unreachable(),
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {
@@ -219,7 +222,6 @@ impl Worker {
             Input::Peers(survey) => self.on_peers(survey),
             Input::Permit { expires } => self.on_permit(expires),
             Input::Watched { by, workers } => self.on_watched(by, workers),
-            Input::DelayedTasksSeen => self.held_retries.expect(self.now + WATCH_INTERVAL),
             Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
             Input::Prepared(slot) => self.prepared.on_prepared(slot),
             Input::Signal => self.on_signal(),

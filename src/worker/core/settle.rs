@@ -90,7 +90,6 @@ impl Worker {
             PublishOutcome::Confirmed(queue) => {
                 if let Some(delay) = disposition.delay() {
                     self.idle.expect_retry(queue, self.now + delay);
-                    self.held_retries.expect(self.now + delay);
                 }
                 self.queue_result(held);
             }

@@ -97,7 +97,7 @@ impl Worker {
             done: self.tally.done,
             failed: self.tally.failed,
             start_interval: self.settings.start_interval,
-            delays_held_ms: milliseconds(self.held_retries.remaining(now)),
+            delays_held_ms: milliseconds(self.held_delays.remaining(now)),
             failures_in_a_row: self.breaker.failed_tasks() as u64,
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,

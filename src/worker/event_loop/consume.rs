@@ -71,6 +71,9 @@ impl EventLoop<'_> {
                 recv(progress) -> step => match step {
                     Ok(Connecting::Retrying(fault)) => {
                         self.reporter.warn(&self.reconnector.retry_warning(&fault));
+                        if fault.is_outage() {
+                            self.input(Input::Unreachable);
+                        }
                     }
                     Ok(Connecting::Done(connection)) if !self.core.is_stopping() => {
                         return Continue(connection);

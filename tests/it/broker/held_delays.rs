@@ -1,8 +1,6 @@
 //! Delayed tasks that the broker holds back after a restart, outside all counts of AMQP.
 
 use crate::env::{self, Admin, Broker, Gate, Running};
-use std::thread;
-use std::time::Duration;
 
 const REASON: &str = "may hold back delayed tasks";
 
@@ -31,16 +29,17 @@ fn whoever_saw_the_outage_keeps_the_job_unfinished() {
     early.message("no worker is connected");
 
     broker.ctl(&["stop_app"]);
-    thread::sleep(Duration::from_secs(2));
+    worker.message("cannot connect");
+    early.message("cannot connect");
     broker.ctl(&["start_app"]);
     worker.event("reconnected");
 
-    // This `wait` has seen the delayed task and the outage itself.
+    // This `wait` has seen the outage itself.
     early.message(REASON);
     early.stopped().expect(130);
     Admin::new(&broker, "x").delete_queue(&format!("{delayed}.delay.3600000"));
 
-    // Later commands learn of both from the worker.
+    // Later commands learn of the outage from the worker.
     let status = env::wait_for("the worker's reply", || {
         let ended = start(&broker, &retried, "status").ended().expect(0);
         let status = ended.events("status").remove(0);

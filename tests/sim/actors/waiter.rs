@@ -39,7 +39,7 @@ pub struct Waiter {
     wire: Option<ConnectionId>,
     channel: ChannelId,
     reconnects: u64,
-    lost_at: Option<Time>,
+    had_outage: bool,
     step: Step,
     seen: Seen,
 }
@@ -102,7 +102,7 @@ impl Waiter {
             wire: None,
             channel: 0,
             reconnects: 0,
-            lost_at: None,
+            had_outage: false,
             step: Step::Connecting,
             seen: Seen::default(),
         }
@@ -112,13 +112,15 @@ impl Waiter {
         match (event, &self.step) {
             (ActorEvent::Connected(wire), _) => {
                 self.wire = Some(wire);
-                if let Some(lost_at) = self.lost_at.take() {
-                    let outage = world.instant_of(lost_at)..world.instant();
-                    self.completion.record_outage(outage);
+                if std::mem::take(&mut self.had_outage) {
+                    self.completion.record_outage(world.instant());
                 }
                 self.observe(world);
             }
-            (ActorEvent::CannotConnect, _) => world.connect(self.port, POLL_INTERVAL, None),
+            (ActorEvent::CannotConnect, _) => {
+                self.had_outage = true;
+                world.connect(self.port, POLL_INTERVAL, None);
+            }
             (ActorEvent::Disconnected(wire), _) if self.wire == Some(wire) => self.reconnect(world),
             (ActorEvent::Received { wire, reply, .. }, _) if self.wire == Some(wire) => {
                 self.on_reply(world, wire, &reply);
@@ -137,7 +139,6 @@ impl Waiter {
     fn reconnect(&mut self, world: &mut World) {
         self.disconnect(world);
         self.reconnects += 1;
-        self.lost_at = Some(world.now);
         world.connect(self.port, POLL_INTERVAL, None);
     }
 

@@ -95,7 +95,7 @@ impl Run {
 
     fn declare_finished(&mut self) {
         // The manual says that `wait` cannot see retries that the work queue refuses. Those that a
-        // restart holds back are known to their worker, unless it has crashed.
+        // restart holds back are awaited while the workers that saw it are there.
         let mut workers = self.workers.iter();
         let are_known = held_delays::is_drawn(&self.scenario)
             && workers.all(|it| it.generation() == 0 && it.state != ProcessState::Crashed);

@@ -1,13 +1,14 @@
-//! A worker knows when a restarted broker may hold back its retries.
+//! A worker knows when a restarted broker may hold back retries.
 
 use super::super::testing::task;
 use super::*;
 use crate::control::held_delays::HOLD_TIME;
 
-/// A worker whose retry is due in a second.
-fn with_retry() -> Script {
+/// A worker with `--exit-when-empty` whose retry is due in a second.
+fn with_retry(idle_timeout: Option<Duration>) -> Script {
     let mut settings = settings();
     settings.exit.exit_when_empty = true;
+    settings.exit.idle_timeout = idle_timeout;
     let mut script = Script::new(settings);
     script.deliver(&task("x"));
     script.on(ready(0));
@@ -16,15 +17,17 @@ fn with_retry() -> Script {
     script
 }
 
-fn outage(script: &mut Script, seconds: f64) {
+/// Returns the actions after the reconnect.
+fn outage(script: &mut Script) -> Vec<String> {
     script.disconnect();
-    script.advance_clock(seconds);
+    script.on(Input::Unreachable);
+    script.advance_clock(10.0);
     script.on(Input::Connected);
-    script.on(Input::Opened {
-        has_unknown_arguments: false,
-        requeue_is_free: false,
-    });
-    script.on(Input::Consuming);
+    script.on(Input::Consuming)
+}
+
+fn counts(actions: &[String]) -> bool {
+    actions.iter().any(|action| action.starts_with("count"))
 }
 
 fn held_for(script: &Script) -> Duration {
@@ -32,54 +35,41 @@ fn held_for(script: &Script) -> Duration {
 }
 
 #[test]
-fn exit_when_empty_waits_for_a_retry_that_was_due_in_an_outage() {
-    let mut script = with_retry();
-    outage(&mut script, 10.0);
-    assert_eq!(script.on(ready(0)), ["cancel"]);
-    assert_eq!(script.on(Input::ConsumerStopped), ["count"]);
-    assert_eq!(script.on(ready(0)), [""; 0]);
-    assert_eq!(script.wait(184.0), ["count"]);
-    assert_eq!(script.on(ready(0)), [""; 0]);
-    assert_eq!(script.wait(1.0), ["count"]);
-    assert_eq!(script.on(ready(0)), ["end empty"]);
-}
+fn exit_when_empty_waits_for_a_retry_unless_the_broker_was_seen_to_outlast_it() {
+    // The heartbeats reveal only after a minute that the broker's machine has failed.
+    let mut silent = with_retry(None);
+    assert_eq!(silent.wait(2.0), ["count somewhere"]);
+    silent.wait(60.0);
+    assert!(!counts(&outage(&mut silent)));
+    assert_eq!(silent.wait(185.0), [""; 0]);
+    assert_eq!(silent.wait(0.3), ["count somewhere"]);
 
-#[test]
-fn nothing_is_held_after_a_failover_or_once_the_broker_has_outlasted_the_retry() {
-    let mut failed_over = with_retry();
-    outage(&mut failed_over, 0.9);
-    assert_eq!(held_for(&failed_over), Duration::ZERO);
-
-    let mut supplied = with_retry();
-    supplied.advance_clock(2.0);
+    let mut supplied = with_retry(None);
+    supplied.advance_clock(7.0);
     supplied.deliver(&task("y"));
-    outage(&mut supplied, 10.0);
-    assert_eq!(held_for(&supplied), Duration::ZERO);
-
-    // Without a delivery, only the heartbeats prove that the broker was running.
-    for (idle, expected) in [(59.0, HOLD_TIME), (62.0, Duration::ZERO)] {
-        let mut script = with_retry();
-        script.advance_clock(idle);
-        outage(&mut script, 10.0);
-        assert_eq!(held_for(&script), expected);
-    }
+    supplied.finish(0, 0);
+    assert!(counts(&outage(&mut supplied)));
 }
 
 #[test]
-fn the_hold_is_reported_before_the_worker_has_reconnected() {
-    let mut script = with_retry();
+fn the_idle_timeout_ends_the_wait() {
+    let mut script = with_retry(Some(Duration::from_secs(30)));
+    outage(&mut script);
+    assert_eq!(script.wait(30.0), ["draining 0", "cancel"]);
+}
+
+#[test]
+fn every_outage_is_reported_from_its_start_but_no_failover() {
+    let mut script = Script::new(settings());
     script.disconnect();
     script.advance_clock(10.0);
-    assert_eq!(held_for(&script), HOLD_TIME);
-}
+    script.connect();
+    assert_eq!(held_for(&script), Duration::ZERO);
 
-#[test]
-fn a_second_outage_renews_the_hold_for_tasks_that_the_watcher_saw() {
-    let mut script = Script::new(settings());
-    script.on(Input::DelayedTasksSeen);
-    outage(&mut script, 10.0);
+    outage(&mut script);
     script.advance_clock(100.0);
     assert_eq!(held_for(&script), Duration::from_secs(85));
-    outage(&mut script, 10.0);
+    script.disconnect();
+    script.on(Input::Unreachable);
     assert_eq!(held_for(&script), HOLD_TIME);
 }

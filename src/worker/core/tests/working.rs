@@ -89,7 +89,7 @@ fn waiting_for_a_retry_times_out() {
     assert!(script.on(ready(0)).is_empty());
     script.finish(0, 1);
     script.confirmed(1);
-    assert_eq!(script.wait(5.9), ["count somewhere"]);
+    assert_eq!(script.wait(6.0), ["count somewhere"]);
     let delayed = Counts {
         ready: 0,
         delayed: 1,

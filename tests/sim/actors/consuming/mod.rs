@@ -131,7 +131,7 @@ impl Consuming {
                 self.tries += 1;
                 let pause = Duration::from_millis(100) * 2_u32.pow(self.tries.min(6));
                 self.connect(world, pause);
-                None
+                Some(Input::Unreachable)
             }
             ActorEvent::Received {
                 wire,
