@@ -4,7 +4,7 @@ use super::config::{Config, Consent};
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, counted};
 use crate::output::Report;
-use crate::queues::check_majority;
+use crate::queues::verify_zeros;
 use serde_json::json;
 
 /// Purges the work queue. Tasks that workers hold and delayed tasks are not affected.
@@ -14,10 +14,7 @@ use serde_json::json;
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
     let queue = &config.queue.name;
     let count = config.connect(report, |mut connection| {
-        let found = config.existing_queue(&connection)?;
-        if found.is_blank() {
-            check_majority(&connection, queue)?;
-        }
+        let found = verify_zeros(&connection, queue, config.existing_queue(&connection)?)?;
         let count = match consent {
             Consent::Given => purge(&mut connection, queue.as_str())?,
             Consent::Missing => found.ready,

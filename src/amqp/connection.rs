@@ -4,7 +4,7 @@ use super::channel::Channel;
 use super::stalls::Stalls;
 use super::watchdog::Watchdog;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
-use crate::base::{Fault, Kind, escape, spawn};
+use crate::base::{Endpoint, Fault, Kind, escape, spawn};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::{Receiver, bounded, select};
 use std::sync::atomic::Ordering;
@@ -27,8 +27,8 @@ pub struct Connection {
     pub(super) address: String,
     /// Whether the broker's name shows that it is Amazon MQ.
     pub is_amazon_mq: bool,
-    /// Whether the user has listed several nodes.
-    pub is_clustered: bool,
+    /// The other nodes that the user has listed.
+    pub other_nodes: Arc<[Endpoint]>,
     pub(super) stalls: Stalls,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
@@ -47,7 +47,7 @@ impl Connection {
             watchdog: Arc::clone(&self.watchdog),
             address: self.address.clone(),
             is_amazon_mq: self.is_amazon_mq,
-            is_clustered: self.is_clustered,
+            other_nodes: Arc::clone(&self.other_nodes),
             stalls: self.stalls.clone(),
             spare: None,
             checks_queue: false,

@@ -207,7 +207,9 @@ impl Connector {
             endpoint.password = password.clone().unwrap_or(endpoint.password);
             match amqp::open(&endpoint, &self.options) {
                 Ok(mut connection) => {
-                    connection.is_clustered = self.endpoints.len() > 1;
+                    let others = self.endpoints.iter();
+                    let others = others.filter(|other| other.address() != endpoint.address());
+                    connection.other_nodes = others.cloned().collect();
                     self.has_connected.store(true, Ordering::Relaxed);
                     *self.preferred_node() = Some(endpoint.address());
                     return Ok(connection);

@@ -52,15 +52,18 @@ impl Channel {
         Err(Fault::new(Kind::Unavailable, text))
     }
 
-    /// Asks for a message, which only a leader with a majority can answer. Without one, the broker
-    /// stays silent or closes the connection.
+    /// Counts the ready messages by asking for one, which only a leader with a majority can answer.
+    /// Without one, the broker stays silent or closes the connection.
     ///
-    /// A message is requeued and may then count as redelivered, so this is only for a queue that was
-    /// just counted as empty. It takes *read* on the queue.
-    pub fn confirm_empty(&self, queue: &str) -> Result<bool, Fault> {
-        self.request(|channel| match channel.basic_get(queue, false)? {
-            Some(message) => message.nack(channel, true).map(|()| false),
-            None => Ok(true),
+    /// A message is requeued and may then count as redelivered, so this is a last resort. It takes
+    /// *read* on the queue.
+    pub fn count_by_leader(&self, queue: &str) -> Result<u32, Fault> {
+        self.request(|channel| {
+            let Some(message) = channel.basic_get(queue, false)? else {
+                return Ok(0);
+            };
+            let ready = message.message_count.saturating_add(1);
+            message.nack(channel, true).map(|()| ready)
         })
     }
 }

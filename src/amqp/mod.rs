@@ -52,7 +52,7 @@ pub use consuming::{ConsumeOptions, ConsumerEvent, Consuming, Prefetch};
 pub use count::ELECTION_TIME;
 pub use delivery::{AckMode, AckToken, Delivery};
 pub use name::check_name;
-pub use open::{OpenOptions, open};
+pub use open::{OpenOptions, is_listening, open};
 pub use optional::OptionalConnection;
 pub use properties::{DIRECT_REPLY_TO, Properties};
 pub use queue::{Argument, Declared, ExchangeKind, QueueArguments};

@@ -91,6 +91,11 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
     attempt.handshake(socket, tls)
 }
 
+/// Whether the node's port accepts a connection within `timeout`. No handshake is attempted.
+pub fn is_listening(endpoint: &Endpoint, timeout: Duration) -> bool {
+    dial(endpoint, timeout).is_ok()
+}
+
 /// Connects to the first address that accepts, allowing `timeout` for each.
 fn dial(endpoint: &Endpoint, timeout: Duration) -> Result<TcpStream, Fault> {
     let addresses = (endpoint.host.as_str(), endpoint.port).to_socket_addrs();
@@ -160,7 +165,7 @@ impl Attempt<'_> {
             watchdog,
             address: self.endpoint.address(),
             is_amazon_mq: self.endpoint.is_amazon_mq(),
-            is_clustered: false,
+            other_nodes: Arc::default(),
             stalls: self.options.stalls.clone(),
             spare: None,
             checks_queue: self.options.expected_queue.is_some(),

@@ -1,46 +1,61 @@
-//! Recognizes the zeros that a cluster reports for a quorum queue without a majority of its nodes.
+//! Recognizes the zeros that a cluster reports for a quorum queue without a leader or a majority.
 
 use super::auxiliary::Auxiliary;
 use super::name::QueueName;
 use super::request::inspect_briefly;
-use crate::amqp::{Connection, Declared};
+use crate::amqp::{Connection, Declared, is_listening};
 use crate::base::{Fault, Kind};
+use std::time::Duration;
 
-/// [`inspect_briefly`] for the work queue, whose zeros count only if the cluster has a majority.
+/// A node that takes longer to accept a connection is treated as down, which costs one request.
+const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// [`inspect_briefly`] for the work queue, with [`verify_zeros`].
 pub fn inspect_work_queue(
     connection: &Connection,
     work: &QueueName,
 ) -> Result<Option<Declared>, Fault> {
     let found = inspect_briefly(connection, work.as_str())?;
-    if found.is_some_and(Declared::is_blank) {
-        check_majority(connection, work)?;
-    }
-    Ok(found)
+    found
+        .map(|counts| verify_zeros(connection, work, counts))
+        .transpose()
 }
 
-/// Checks that the zeros which were just counted for the work queue are true.
+/// Returns the `counts` of the work queue, corrected if they are false zeros.
 ///
 /// # Errors
 /// [`Kind::Unavailable`] if they may be false, or a transient fault if the check cost the connection.
-pub fn check_majority(connection: &Connection, work: &QueueName) -> Result<(), Fault> {
+pub fn verify_zeros(
+    connection: &Connection,
+    work: &QueueName,
+    counts: Declared,
+) -> Result<Declared, Fault> {
     let unknown = |kind, why| Fault::new(kind, format!("queue `{work}` cannot be counted: {why}"));
+    if !counts.is_blank() {
+        return Ok(counts);
+    }
     if !accepts_changes(connection, work) {
         let why = "the cluster may have lost its majority";
         return Err(unknown(Kind::Unavailable, why));
     }
-    if !connection.is_clustered {
-        return Ok(());
+    let down = nodes_down(connection);
+    if down == 0 {
+        return Ok(counts);
     }
     // Mnesia accepts changes even in a minority, and the queue may have fewer nodes than the cluster.
     let name = work.clone();
-    let request = move |shared: &mut Connection| shared.channel()?.confirm_empty(name.as_str());
+    let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
+    let is_in_minority = 2 * down > connection.other_nodes.len() + 1;
     match connection.request_briefly(work.as_str(), request) {
-        Some(Ok(true)) => Ok(()),
-        Some(Ok(false)) => Err(unknown(Kind::Unavailable, "a task has just appeared")),
+        Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
+        Some(Err(fault)) if fault.is_transient() => Err(unknown(fault.kind, no_leader)),
+        Some(Err(fault)) if fault.kind == Kind::Refused && is_in_minority => Err(unknown(
+            Kind::Unavailable,
+            "most nodes are down, and asking its leader needs the read permission",
+        )),
         // The user may not read, or the queue has a single active consumer.
-        Some(Err(fault)) if !fault.is_transient() => Ok(()),
-        Some(Err(fault)) => Err(unknown(fault.kind, no_leader)),
+        Some(Err(_)) => Ok(counts),
         None => Err(unknown(Kind::Unavailable, no_leader)),
     }
 }
@@ -52,4 +67,12 @@ fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
     let readable = Auxiliary::StreamExchange.name(work);
     let probe = move |shared: &mut Connection| shared.channel()?.probe(&writable, &readable);
     connection.request_briefly("", probe).is_some()
+}
+
+/// How many of the listed nodes accept no connection.
+fn nodes_down(connection: &Connection) -> usize {
+    let nodes = connection.other_nodes.iter();
+    nodes
+        .filter(|node| !is_listening(node, DIAL_TIMEOUT))
+        .count()
 }

@@ -22,7 +22,7 @@ pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
 pub use index::{GUESSED_DELAYS, Index, IndexWriter};
 pub use lock::lock;
-pub use majority::{check_majority, inspect_work_queue};
+pub use majority::{inspect_work_queue, verify_zeros};
 pub use name::{DEFAULT_QUEUE, QueueName};
 pub use queue_type::QueueType;
 pub use request::{

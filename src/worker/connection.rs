@@ -7,7 +7,7 @@ use crate::amqp::{
 };
 use crate::base::{Fault, Kind, refusal};
 use crate::queues::{
-    Declare, KnownQueue, QueueType, WorkQueue, check_majority, consumer_timeout, inspect,
+    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, verify_zeros,
 };
 use crossbeam_channel::Receiver;
 use std::cell::Cell;
@@ -115,14 +115,14 @@ impl<'a> QueueConnection<'a> {
         self.queue_type == Some(QueueType::Quorum)
     }
 
-    /// Fails if `counts` may be the zeros of a cluster without a majority. Checking that takes a
-    /// channel, which a worker saves if it has just seen its own consumer in a count.
-    fn check_zeros(&self, counts: Declared) -> Result<(), Fault> {
+    /// [`verify_zeros`] takes a channel, which a worker saves if it has just seen its own consumer in
+    /// a count.
+    fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
         let had_leader = self.had_leader.replace(!counts.is_blank());
-        if counts.is_blank() && self.is_quorum() && !had_leader {
-            check_majority(self.connection, &self.queue.name)?;
+        if self.is_quorum() && !had_leader {
+            return verify_zeros(self.connection, &self.queue.name, counts);
         }
-        Ok(())
+        Ok(counts)
     }
 
     /// Treats a deleted work queue as a lost connection, so that reconnecting declares it again.
@@ -194,7 +194,7 @@ impl Subscription<'_, '_> {
             .channel()
             .count(self.owner.queue.name.as_str());
         let found = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
-        self.owner.check_zeros(found)?;
+        let found = self.owner.verified(found)?;
         Ok(Counts {
             ready: found.ready,
             delayed,

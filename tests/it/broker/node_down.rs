@@ -20,6 +20,7 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     };
     let run = |program, queue, line| start(program, queue, line, &[]).ended().expect(0);
     let status = |queue| -> Value { run("worker", queue, "status").events("status").remove(0) };
+    cluster.add_users([("observer", "observer", ["^$", ".*", "^$"])]);
     run("new_task", "classic", "--queue-type classic a");
     run(
         "new_task",
@@ -90,14 +91,18 @@ fn nothing_trusts_the_zeros_of(cluster: &Broker, queue: &str) {
         process.args(["--log-format", "json"]).args(line.split(' '));
         env::spawn(process)
     };
+    let url = cluster.url.replace("guest:guest", "observer:observer");
+    let mut restricted = env::on("worker", &url, queue);
+    restricted.arg("--status");
+    let restricted = env::spawn(restricted);
     let waiting = ["--exit-when-empty -- true", "wait"].map(start);
     for command in ["--status", "purge", "delete"].map(start) {
         command.ended().expect(69);
     }
+    restricted.ended().expect(69);
     for command in waiting {
         command.signal(Signal::KILL);
         let ended = command.ended();
-        assert!(ended.events("stopped").is_empty(), "{ended}");
-        assert!(ended.events("idle").is_empty(), "{ended}");
+        assert_eq!(ended.status.code(), None, "{ended}");
     }
 }
