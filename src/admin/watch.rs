@@ -111,12 +111,11 @@ impl Watch<'_> {
         let mut snapshot = self.observer.count_tasks(connection)?;
         check_permissions(&snapshot, "")?;
         let own = &self.identity.worker;
-        if snapshot.alarm.is_some() || snapshot.workers.iter().any(|worker| worker.id == *own) {
+        let is_unasked = snapshot.alarm.is_some() || snapshot.observation().is_request_stuck();
+        if is_unasked || snapshot.workers.iter().any(|worker| worker.id == *own) {
             self.limited_since = None;
         } else {
-            self.wait_for_limit(
-                "this worker cannot reply, probably because of a broker limit or a frozen node",
-            )?;
+            self.wait_for_limit("this worker cannot reply, probably because of a broker limit")?;
         }
         let state = decide(
             &mut self.completion,

@@ -20,8 +20,13 @@ const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long the broker may take to confirm a request, unless a node is known not to respond.
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the broker may take to confirm a request. While a worker's queue is on a node that is
+/// frozen or switched off, RabbitMQ 4.3 routes a channel's first request only when its attempt to
+/// reach that node has failed, after up to seven seconds (`net_setuptime`).
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The same for a hurried client, unless a node is known not to respond.
+const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
 /// the broker until its heartbeat fails.
@@ -69,6 +74,7 @@ pub struct Client {
     connection: OptionalConnection,
     /// The last alarm, and when it was seen.
     alarm: Option<(String, Instant)>,
+    is_hurried: bool,
 }
 
 impl Client {
@@ -79,6 +85,7 @@ impl Client {
             queue,
             connection: OptionalConnection::default(),
             alarm: None,
+            is_hurried: false,
         }
     }
 
@@ -86,6 +93,11 @@ impl Client {
     pub fn with_connection(mut self, connection: Connection) -> Self {
         self.connection = OptionalConnection::new(connection);
         self
+    }
+
+    /// Prefers a prompt survey to one that reaches the workers despite a frozen node.
+    pub fn hurry(&mut self) {
+        self.is_hurried = true;
     }
 
     /// The client's connection, for other requests between broadcasts.
@@ -114,7 +126,9 @@ impl Client {
             round: Round::new(1),
             body: request.encode(),
             timeout,
+            is_hurried: self.is_hurried,
             started: Instant::now(),
+            was_confirmed: false,
             last_reply: Instant::now(),
             interrupt: &interrupt,
             headcount,
@@ -183,8 +197,10 @@ struct Broadcast<'a> {
     round: Round,
     body: Vec<u8>,
     timeout: Duration,
+    is_hurried: bool,
     started: Instant,
-    /// When the last reply arrived or, before that, when the broadcast began.
+    was_confirmed: bool,
+    /// When the last reply or the first confirm arrived or, before that, when the broadcast began.
     last_reply: Instant,
     interrupt: &'a WhenInterrupted,
     headcount: Headcount,
@@ -222,11 +238,7 @@ impl Broadcast<'_> {
         confirms.receive_replies_from(&consumer);
         loop {
             self.publish(&channel)?;
-            let confirm_timeout = if connection.has_stalls() {
-                self.timeout
-            } else {
-                CONFIRM_TIMEOUT
-            };
+            let confirm_timeout = self.confirm_timeout(connection);
             if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
                 if matches!(ending, BroadcastOutcome::Alarm(_)) {
                     self.headcount.set_routing(Routing::Nowhere);
@@ -243,6 +255,16 @@ impl Broadcast<'_> {
                 }
                 return Ok(BroadcastOutcome::Finished);
             }
+        }
+    }
+
+    fn confirm_timeout(&self, connection: &Connection) -> Duration {
+        match self.headcount.routing() {
+            // A repeated request is routed at once, and only its nack is late.
+            Routing::Nacked => REPEAT_INTERVAL,
+            _ if !self.is_hurried => CONFIRM_TIMEOUT,
+            _ if connection.has_stalls() => self.timeout,
+            _ => HURRIED_CONFIRM_TIMEOUT,
         }
     }
 
@@ -280,7 +302,9 @@ impl Broadcast<'_> {
         confirms: &mut Confirms<'_>,
         confirm_timeout: Duration,
     ) -> Result<Option<BroadcastOutcome>, Fault> {
-        self.headcount.set_routing(Routing::Unconfirmed);
+        if self.headcount.routing() != Routing::Nacked {
+            self.headcount.set_routing(Routing::Unconfirmed);
+        }
         let mut deadline = Instant::now() + confirm_timeout;
         while !self.is_complete() {
             match confirms.wait(&never::<()>(), self.interrupt, deadline) {
@@ -294,9 +318,15 @@ impl Broadcast<'_> {
                     if self.accept(reply).is_break() {
                         break;
                     }
-                    deadline = self.last_reply + REPEAT_INTERVAL;
+                    if self.is_hurried || self.headcount.routing() != Routing::Unconfirmed {
+                        deadline = self.last_reply + REPEAT_INTERVAL;
+                    }
                 }
                 ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
+                    if !std::mem::replace(&mut self.was_confirmed, true) {
+                        // The workers get their whole time, however late the request was routed.
+                        self.last_reply = Instant::now();
+                    }
                     self.headcount.on_confirm(confirm);
                     deadline = Instant::now() + REPEAT_INTERVAL;
                 }

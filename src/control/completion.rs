@@ -45,9 +45,6 @@ const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 /// minute (`consumer_disconnected_timeout`).
 const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
 
-/// How long tasks stay hidden on a frozen or cut-off node, which the cluster notices after up to 75 s.
-pub const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
-
 /// How often the watcher of `--until-done` announces itself while the job is unfinished.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -89,7 +86,14 @@ pub struct Observation<'a> {
 impl Observation<'_> {
     /// Whether tasks may exist that neither the workers nor the management API have reported.
     pub fn has_blind_spot(&self) -> bool {
-        (self.misses_workers && self.unacknowledged.is_none()) || self.misses_delay_queues
+        let misses_workers = self.misses_workers || self.is_request_stuck();
+        (misses_workers && self.unacknowledged.is_none()) || self.misses_delay_queues
+    }
+
+    /// Whether the request may have reached no worker, because of a frozen node that the cluster has
+    /// not given up yet.
+    pub fn is_request_stuck(&self) -> bool {
+        self.lost_node.is_some_and(|node| !node.is_certain)
     }
 
     fn may_have_tasks(&self) -> bool {
@@ -234,14 +238,14 @@ impl Completion {
             self.lost_since.clear();
             return None;
         };
+        if !node.is_certain {
+            // The broker's minute starts only when the cluster gives the node up.
+            return Some(now + DEAD_NODE_TIME);
+        }
         let at_least_as_many = self.lost_since.split_off(&node.consumers);
         let since = at_least_as_many.into_values().min().unwrap_or(now);
         self.lost_since.insert(node.consumers, since);
-        Some(if node.is_certain {
-            since + DEAD_NODE_TIME
-        } else {
-            since + SILENT_NODE_TIME
-        })
+        Some(since + DEAD_NODE_TIME)
     }
 }
 

@@ -30,6 +30,7 @@ const ERASE_BELOW: &str = "\x1b[J";
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let mut poller = Poller::new(config);
     let mut observer = Observer::new(config);
+    observer.client().hurry();
     let mut seen = SeenWorkers::default();
     let mut follower = Follower::new(&config.queue.name);
     let mut is_first = true;

@@ -149,12 +149,20 @@ fn lost_node(consumers: u64, is_certain: bool) -> Observation<'static> {
 
 #[test]
 fn the_deliveries_of_a_lost_node_are_awaited_from_when_it_was_first_seen() {
-    for (is_certain, until) in [(true, 75_100), (false, 150_100)] {
-        let idle = lost_node(1, is_certain);
-        let mut script = Script::after(&Observation { ready: 1, ..idle });
-        assert_eq!(script.see(30_000, &idle), script.settling(until));
-        assert_eq!(script.see(until, &idle), JobState::Finished);
-    }
+    let idle = lost_node(1, true);
+    let mut script = Script::after(&Observation { ready: 1, ..idle });
+    assert_eq!(script.see(30_000, &idle), script.settling(75_100));
+    assert_eq!(script.see(75_100, &idle), JobState::Finished);
+}
+
+#[test]
+fn the_wait_for_a_frozen_node_starts_when_the_cluster_gives_it_up() {
+    let (frozen, given_up) = (lost_node(3, false), lost_node(1, true));
+    let mut script = Script::after(&frozen);
+    assert_eq!(script.see(200_000, &frozen), JobState::Unfinished);
+    assert_eq!(script.see(210_000, &given_up), script.settling(285_100));
+    assert_eq!(script.see(220_000, &frozen), JobState::Unfinished);
+    assert_eq!(script.see(230_000, &given_up), script.settling(285_100));
 }
 
 #[test]

@@ -7,10 +7,13 @@ use super::recently_finished::fingerprint;
 use super::tasks::Stage;
 use super::{Ack, Job, Worker};
 use crate::base::Fault;
-use crate::control::completion::SILENT_NODE_TIME;
 use std::collections::BTreeSet;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use strum::VariantArray as _;
+
+/// How long tasks stay hidden on a frozen or cut-off node. The cluster notices that after up to 75 s,
+/// and RabbitMQ 4.3 requeues them a minute later.
+const SILENT_NODE_TIME: Duration = Duration::from_secs(150);
 
 #[derive(Debug, Default)]
 pub(super) struct LostDeliveries(Vec<Loss>);

@@ -42,5 +42,8 @@ mod versions;
 /// A cluster with nodes down.
 mod node_down;
 
+/// A cluster with a node that stays frozen.
+mod node_frozen;
+
 /// The false counts of a quorum queue whose leader is slow.
 mod slow_leader;

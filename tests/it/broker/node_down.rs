@@ -11,7 +11,8 @@ const RECOVERY_DEADLINE: Duration = Duration::from_secs(200);
 /// The first node has both queues, the index, and the only worker's connection.
 #[test]
 fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
-    let cluster = Broker::cluster();
+    // As by default, a node in the minority keeps accepting connections.
+    let cluster = Broker::cluster("cluster_partition_handling = ignore\n");
     let start = |program: &str, queue: &str, line: &str, command: &[String]| -> Running {
         let mut process = env::on(program, &cluster.url, queue);
         process.args(["--log-format", "json"]).args(line.split(' '));
@@ -50,7 +51,7 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
         is_ready.then_some(())
     });
 
-    cluster.kill_node(1);
+    cluster.script_for_node(1, "kill");
     let waiting = start("worker", "job", "wait", &[]);
     worker.event("reconnected");
     gate.open();
@@ -78,7 +79,7 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     done.dedup();
     assert_eq!(done, ["a", "b", "c", "d"]);
 
-    cluster.kill_node(2);
+    cluster.script_for_node(2, "kill");
     nothing_trusts_the_zeros_of(&cluster, "leaderless");
     cluster.script("stop");
 }

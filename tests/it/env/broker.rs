@@ -68,17 +68,17 @@ impl Broker {
         Self::start(&["--management", "--tls"])
     }
 
-    /// A private cluster of three nodes. Its `url` lists them all, the first node first. As by
-    /// default, a node in the minority keeps accepting connections.
-    pub fn cluster() -> Self {
-        let conf = Scratch::file("settings", "cluster_partition_handling = ignore\n");
+    /// A private cluster of three nodes, with additions to their `rabbitmq.conf`. Its `url` lists
+    /// them all, the first node first.
+    pub fn cluster(conf: &str) -> Self {
+        let conf = Scratch::file("settings", conf);
         Self::start(&["--cluster", "3", "--conf", conf.as_str()])
     }
 
-    /// Kills a node of a cluster, counted from 1.
-    pub fn kill_node(&self, number: u32) {
+    /// Runs `scripts/broker VERB` for a node of a cluster, counted from 1.
+    pub fn script_for_node(&self, number: u32, verb: &str) {
         let node = format!("{}-{number}", self.name.as_deref().unwrap());
-        let output = script(Some(&node), &["kill"]);
+        let output = script(Some(&node), &[verb]);
         assert!(output.status.success(), "{}", describe(&output));
     }
 

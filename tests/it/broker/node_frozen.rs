@@ -1,0 +1,53 @@
+//! A cluster of three nodes, one of which stays frozen, like a machine that has lost its power.
+
+use crate::env::{self, Broker, Gate, Running, Version};
+use std::time::Duration;
+
+/// Covers the time until the cluster gives the node up, and that for which it may hide deliveries.
+const RECOVERY_DEADLINE: Duration = Duration::from_secs(360);
+
+/// The frozen node has the queue's leader, the roster, and a worker with a task.
+#[test]
+fn the_job_finishes_and_the_live_worker_is_reached() {
+    let version = env::shared().version();
+    if version < Version(4, 3, 0) {
+        return env::report_skipped(
+            version,
+            "a lost node's request queues are deleted before 4.3",
+        );
+    }
+    let cluster = Broker::cluster("net_ticktime = 20\n");
+    let (first, others) = cluster.url.split_once(',').unwrap();
+    let start = |program: &str, url: &str, line: &str, command: &[String]| -> Running {
+        let mut process = env::on(program, url, "job");
+        process.args(["--log-format", "json"]).args(line.split(' '));
+        process.args(command);
+        env::spawn(process)
+    };
+    let wait_for_workers = |count: usize| {
+        env::wait_for("the workers to run a task each and reply", || {
+            let ended = start("worker", others, "status", &[]).ended().expect(0);
+            (ended.events("status")[0]["tasks"].as_array()?.len() == count).then_some(())
+        });
+    };
+    let sending = start("new_task", first, "--queue-type quorum --each a b", &[]);
+    sending.ended().expect(0);
+    let gate = Gate::new();
+    let mut lost = start("worker", first, "-p 1 --", &gate.before("true"));
+    wait_for_workers(1);
+    let live = start("worker", others, "--until-done --", &gate.before("true"));
+    wait_for_workers(2);
+
+    cluster.script_for_node(1, "freeze");
+    lost.kill();
+    gate.open();
+    let waiting = start("worker", others, "wait", &[]);
+    waiting.ended_within(RECOVERY_DEADLINE).expect(0);
+    let ended = live.ended_within(RECOVERY_DEADLINE).expect(0);
+    let mut done = ended.bodies("done");
+    done.sort();
+    done.dedup();
+    assert_eq!(done, ["a", "b"]);
+    cluster.script_for_node(1, "kill");
+    cluster.script("stop");
+}
