@@ -2,14 +2,14 @@
 //! `scripts/fuzz`.
 
 use proptest::strategy::Strategy;
-use proptest::test_runner::{Config, TestCaseError, TestRunner};
+use proptest::test_runner::{Config, RngSeed, TestCaseError, TestRunner};
 use std::time::{Duration, Instant};
 
 /// Cases per property in a normal test run. All properties together take a few seconds.
 const CASES: u32 = 256;
 
-/// Checks `test` against [`CASES`] values from `strategy`, and continues until `FUZZ_SECONDS` have
-/// elapsed if that variable is set. A failing case is shrunk and printed.
+/// Checks `test` against the same [`CASES`] values from `strategy` in every run, or against random
+/// ones for `FUZZ_SECONDS` if that variable is set. A failing case is shrunk and printed.
 pub(crate) fn check<S: Strategy>(
     strategy: &S,
     test: impl Fn(S::Value) -> Result<(), TestCaseError>,
@@ -17,8 +17,14 @@ pub(crate) fn check<S: Strategy>(
     let seconds = std::env::var("FUZZ_SECONDS").ok();
     let limit = seconds.and_then(|seconds| seconds.parse().ok());
     let limit = Duration::from_secs(limit.unwrap_or(0));
+    let rng_seed = if limit.is_zero() {
+        RngSeed::Fixed(1)
+    } else {
+        RngSeed::Random
+    };
     let config = Config {
         cases: CASES,
+        rng_seed,
         // Keep the source tree clean. Turn a failing case into a regular test instead.
         failure_persistence: None,
         ..Config::default()

@@ -180,9 +180,14 @@ fn fuzz_start_ok() {
         .prop_map(|rest| frame((1, 0, [&[0, 10, 0, 11, 0, 0, 0, 2][..], &rest].concat())));
     fuzz::check(&(mutated(start_ok), ".{0,300}"), |(bytes, name)| {
         let next = Outbound::new(name, None).next(&bytes, FRAME_MAX);
-        if let Outgoing::Replace { bytes: frame, .. } = next {
-            let size = u32::from_be_bytes([frame[3], frame[4], frame[5], frame[6]]);
-            prop_assert_eq!(frame.len(), size as usize + 8);
+        if let Outgoing::Replace { bytes, .. } = next {
+            // A mutation can make a `connection.open`, which is replaced by two frames.
+            let mut rest = &bytes[..];
+            while !rest.is_empty() {
+                let size = u32::from_be_bytes([rest[3], rest[4], rest[5], rest[6]]) as usize;
+                prop_assert!(rest.len() >= size + 8);
+                rest = &rest[size + 8..];
+            }
         }
         Ok(())
     });

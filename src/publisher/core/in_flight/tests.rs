@@ -1,4 +1,5 @@
 use super::*;
+use crate::base::fuzz;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
 
@@ -69,25 +70,32 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-proptest! {
-    /// For any sequence of confirms, `InFlight` settles the same tags as a plain set, each once.
-    #[test]
-    fn matches_a_set_of_tags(steps in proptest::collection::vec(step(), 0..40)) {
+/// For any sequence of confirms, `InFlight` settles the same tags as a plain set, each once.
+#[test]
+fn fuzz_in_flight_matches_a_set_of_tags() {
+    fuzz::check(&proptest::collection::vec(step(), 0..40), |steps| {
         let mut outstanding = InFlight::default();
         let mut open = BTreeSet::new();
-            let mut next = 1_u64;
+        let mut next = 1_u64;
         for step in steps {
             match step {
-                Step::Publish(count) => for _ in 0..count {
-                    prop_assert_eq!(outstanding.push(next), next);
-                    open.insert(next);
-                    next += 1;
-                },
+                Step::Publish(count) => {
+                    for _ in 0..count {
+                        prop_assert_eq!(outstanding.push(next), next);
+                        open.insert(next);
+                        next += 1;
+                    }
+                }
                 Step::Confirm { tag, multiple } => {
-                    let covered: Vec<u64> = open.iter().copied().filter(|&candidate| {
-                        // An unassigned tag settles nothing, even with `multiple`.
-                        candidate == tag || multiple && (tag == 0 || candidate < tag && tag < next)
-                    }).collect();
+                    let covered: Vec<u64> = open
+                        .iter()
+                        .copied()
+                        .filter(|&candidate| {
+                            // An unassigned tag settles nothing, even with `multiple`.
+                            candidate == tag
+                                || multiple && (tag == 0 || candidate < tag && tag < next)
+                        })
+                        .collect();
                     prop_assert_eq!(&settle(&mut outstanding, tag, multiple), &covered);
                     for tag in covered {
                         open.remove(&tag);
@@ -97,5 +105,6 @@ proptest! {
             prop_assert_eq!(outstanding.len(), open.len());
         }
         prop_assert!(outstanding.take_all().eq(open));
-    }
+        Ok(())
+    });
 }

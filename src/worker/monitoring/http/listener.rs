@@ -107,6 +107,7 @@ impl Drop for SocketFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use socket2::{Domain, SockAddr, Type};
 
     #[test]
     fn distinguishes_addresses_from_paths() {
@@ -136,7 +137,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
         let address = ListenAddress::Unix(path.clone());
-        drop(UnixListener::bind(&path).unwrap());
+        // It never listens, because another test's child process could inherit it for a moment.
+        let stale = Socket::new(Domain::UNIX, Type::STREAM, None).unwrap();
+        stale.bind(&SockAddr::unix(&path).unwrap()).unwrap();
+        drop(stale);
         assert!(path.exists(), "what a killed process leaves");
         let (active, _, file) = listen(&address).unwrap();
         let refused = listen(&address).unwrap_err();
