@@ -11,8 +11,9 @@ use std::time::Duration;
 /// How long to wait for consumers that do not reply.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The limit for a whole check, including connecting. Tasks may be waiting for it.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The limit for a whole check, including connecting. Tasks may be waiting for it, but a frozen node
+/// delays the request by seconds, and without replies a broken host would take last attempts.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone)]
 pub struct Peers {

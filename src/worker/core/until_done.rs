@@ -8,6 +8,7 @@
 
 use super::{Action, StopReason, Worker};
 use crate::control::completion::WATCH_INTERVAL;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// A shorter time without a task is a gap between two deliveries.
@@ -34,8 +35,10 @@ pub(super) struct UntilDone {
     joined_at: Option<Instant>,
     /// The number of workers in the last announcement of another watcher.
     workers: u16,
-    /// The other watcher that has announced itself last, and when.
-    other: Option<(u64, Instant)>,
+    /// When another watcher has announced itself last.
+    announced_at: Option<Instant>,
+    /// The other watchers so far. Several overlap while announcements are slow.
+    others: BTreeSet<u64>,
     /// The number of dead letters in the verdict.
     dead: Option<u64>,
 }
@@ -78,8 +81,8 @@ impl Worker {
         let idle = (state.idle_since? + MIN_IDLE_TIME).max(state.joined_at? + FIRST_WAIT);
         let extra = TIME_PER_WORKER * state.workers.into();
         let missed = state
-            .other
-            .map(|(_, at)| at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank));
+            .announced_at
+            .map(|at| at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank));
         Some(idle.max(missed.unwrap_or(idle)) + SPREAD.mul_f64(rank))
     }
 
@@ -87,7 +90,8 @@ impl Worker {
         let Some(id) = self.settings.exit.until_done.filter(|id| *id != watcher) else {
             return;
         };
-        self.until_done.other = Some((watcher, self.now));
+        self.until_done.announced_at = Some(self.now);
+        self.until_done.others.insert(watcher);
         self.until_done.workers = workers;
         if watcher < id {
             self.stop_watching();
@@ -98,7 +102,7 @@ impl Worker {
     /// on an earlier job that ended before this worker started.
     pub(super) fn on_job_finished(&mut self, watcher: u64, dead: Option<u64>) {
         let is_known = self.settings.exit.until_done == Some(watcher)
-            || self.until_done.other.is_some_and(|(id, _)| id == watcher);
+            || self.until_done.others.contains(&watcher);
         if !is_known || self.is_stopping() {
             return;
         }

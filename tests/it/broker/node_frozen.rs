@@ -8,7 +8,7 @@ const RECOVERY_DEADLINE: Duration = Duration::from_secs(360);
 
 /// The frozen node has the queue's leader, the roster, and a worker with a task.
 #[test]
-fn the_job_finishes_and_the_live_worker_is_reached() {
+fn the_job_finishes_and_the_live_workers_are_reached() {
     let version = env::shared().version();
     if version < Version(4, 3, 0) {
         return env::report_skipped(
@@ -25,7 +25,7 @@ fn the_job_finishes_and_the_live_worker_is_reached() {
         env::spawn(process)
     };
     let wait_for_workers = |count: usize| {
-        env::wait_for("the workers to run a task each and reply", || {
+        env::wait_for("the workers to run tasks and reply", || {
             let ended = start("worker", others, "status", &[]).ended().expect(0);
             (ended.events("status")[0]["tasks"].as_array()?.len() == count).then_some(())
         });
@@ -35,7 +35,7 @@ fn the_job_finishes_and_the_live_worker_is_reached() {
     let gate = Gate::new();
     let mut lost = start("worker", first, "-p 1 --", &gate.before("true"));
     wait_for_workers(1);
-    let live = start("worker", others, "--until-done --", &gate.before("true"));
+    let live = [(); 3].map(|()| start("worker", others, "--until-done --", &gate.before("true")));
     wait_for_workers(2);
 
     cluster.script_for_node(1, "freeze");
@@ -43,8 +43,8 @@ fn the_job_finishes_and_the_live_worker_is_reached() {
     gate.open();
     let waiting = start("worker", others, "wait", &[]);
     waiting.ended_within(RECOVERY_DEADLINE).expect(0);
-    let ended = live.ended_within(RECOVERY_DEADLINE).expect(0);
-    let mut done = ended.bodies("done");
+    let ended = live.map(|worker| worker.ended_within(RECOVERY_DEADLINE).expect(0));
+    let mut done = ended.map(|worker| worker.bodies("done")).concat();
     done.sort();
     done.dedup();
     assert_eq!(done, ["a", "b"]);

@@ -63,6 +63,7 @@ fn a_verdict_counts_only_after_an_announcement_and_for_an_idle_worker() {
     script.deliver(&task("x"));
     assert_eq!(script.on(finished(7)), [""; 0]);
     script.finish(0, 0);
+    script.on(watched(8));
     script.on(finished(7));
     assert_eq!(script.on(Input::ConsumerStopped), ["end done"]);
 }
