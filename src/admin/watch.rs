@@ -170,9 +170,10 @@ impl Watch<'_> {
         let survey = client.broadcast_with(&announcement, timeout, first_reply)?;
         if !survey.replies.is_empty() {
             // The worker may exit before the next survey, and leave retries in its delay queues.
-            survey
-                .workers()
-                .for_each(|worker| self.observer.remember_queues(worker));
+            for worker in survey.workers() {
+                self.observer.remember_queues(worker);
+                self.completion.record_outage_of(worker, Instant::now());
+            }
             return Ok(true);
         }
         let connection = self.connection.get(&self.config.connector)?;

@@ -179,6 +179,12 @@ impl Completion {
         self.held_delays.extend(now, HOLD_TIME);
     }
 
+    /// Applies what `worker` has just reported of an outage. It may exit before the next observation.
+    pub fn record_outage_of(&mut self, worker: &WorkerStatus, now: Instant) {
+        let remaining = Duration::from_millis(worker.delays_held_ms);
+        self.held_delays.extend(now, remaining);
+    }
+
     /// Whether the broker may be holding back the tasks of any delay queue.
     pub fn may_hold_delays(&self, now: Instant) -> bool {
         !self.held_delays.remaining(now).is_zero()
@@ -223,8 +229,7 @@ impl Completion {
     /// counts them.
     fn held_until(&mut self, during: &Range<Instant>, seen: &Observation) -> Option<Instant> {
         for worker in seen.workers {
-            let remaining = Duration::from_millis(worker.delays_held_ms);
-            self.held_delays.extend(during.end, remaining);
+            self.record_outage_of(worker, during.end);
         }
         let is_blind = self.on_unknown == OnUnknown::KeepWaiting
             && seen.has_delay_queues
