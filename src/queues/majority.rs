@@ -46,13 +46,14 @@ pub fn verify_zeros(
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
-    let is_in_minority = 2 * down > connection.other_nodes.len() + 1;
+    // A list of two usually names a part of a larger cluster.
+    let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
         Some(Err(fault)) if fault.is_transient() => Err(unknown(fault.kind, no_leader)),
         Some(Err(fault)) if fault.kind == Kind::Refused && is_in_minority => Err(unknown(
             Kind::Unavailable,
-            "most nodes are down, and asking its leader needs the read permission",
+            "too many nodes are down, and asking its leader needs the read permission",
         )),
         // The user may not read, or the queue has a single active consumer.
         Some(Err(_)) => Ok(counts),
