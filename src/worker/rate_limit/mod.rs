@@ -27,9 +27,10 @@ const TURN_ROUND_TRIPS: u32 = 80;
 const MIN_TURN: Duration = Duration::from_millis(100);
 const MAX_TURN: Duration = Duration::from_secs(5);
 
-/// A permit that the event loop handles later than this is void: the start could come too close to
-/// the next worker's.
-const PERMIT_LIFETIME: Duration = Duration::from_millis(100);
+/// A permit that the event loop handles too late is void: the start could come too close to the next
+/// worker's. That costs a whole interval, so the limit is a hundredth of it, within these bounds.
+const MIN_PERMIT_LIFETIME: Duration = Duration::from_millis(100);
+const MAX_PERMIT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// A frozen worker keeps the lock until the broker has missed two heartbeats.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(3);
@@ -220,12 +221,13 @@ impl Pacer {
         self.next_start = Instant::now();
         let latency = lock.latency();
         let turn = (latency * TURN_ROUND_TRIPS).clamp(MIN_TURN, MAX_TURN);
+        let lifetime = (self.interval / 100).clamp(MIN_PERMIT_LIFETIME, MAX_PERMIT_LIFETIME);
         let mut turn_end = self.next_start + turn;
         loop {
             ticket.verify()?;
             let now = Instant::now();
             self.outbox.input(Input::Permit {
-                expires: now + PERMIT_LIFETIME,
+                expires: now + lifetime,
             });
             self.has_request = false;
             // Small delays of the timer are made up for. Larger ones would cause a burst.
