@@ -70,7 +70,9 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
     other.ended().expect(0);
 
     waiting.ended_within(RECOVERY_DEADLINE).expect(0);
-    assert_eq!(status("job")["waiting"], 0);
+    // While a node is down, `status` does not wait long for a count.
+    let left = env::wait_for("a count", || status("job")["waiting"].as_u64());
+    assert_eq!(left, 0);
     let mut done = worker
         .ended_within(RECOVERY_DEADLINE)
         .expect(0)

@@ -76,6 +76,7 @@ fn ctrl_c_also_saves_the_remaining_input() {
 fn on_a_full_disk_whole_records_are_kept_and_counted() {
     let broker = env::shared();
     let admin = Admin::with_queue(broker, "full-disk", Kind::Full(1));
+    admin.publish(&["fills the queue"]);
     let file = Scratch::file("list", format!("{}\n", "x".repeat(99)).repeat(100));
     let unsent = Scratch::path("unsent");
     let limited = "trap '' XFSZ; ulimit -f 1; exec \"$0\" \"$@\" --no-declare";
@@ -88,10 +89,10 @@ fn on_a_full_disk_whole_records_are_kept_and_counted() {
     assert!(kept.len() >= 500 && kept.len() % 100 == 0, "{}", kept.len());
     let kept = kept.len() / 100;
     ended
-        .says(&format!("; {kept} of the 99 unconfirmed are in "))
+        .says(&format!("; {kept} of the 100 unconfirmed are in "))
         .says(&format!(
             "{} unconfirmed tasks could not be written",
-            99 - kept
+            100 - kept
         ));
 }
 

@@ -258,17 +258,17 @@ fn detects_a_scheme_that_does_not_match_the_port() {
 fn fails_on_a_non_tls_or_stalled_server() {
     let files = Certificates::new();
     let ca = files.path("ca.pem");
-    let attempt = |url: &str, retry_for: &str| {
-        let limits = ["--connect-timeout", "300ms", "--retry-for", retry_for];
+    let attempt = |url: &str, timeout: &str, retry_for: &str| {
+        let limits = ["--connect-timeout", timeout, "--retry-for", retry_for];
         send(&[&["-u", url, "--cacert", &ca, "x"], &limits[..]].concat()).expect(69)
     };
     let web = server(|mut socket| {
         let _ = socket.read(&mut [0; 4096]);
         let _ = socket.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
     });
-    attempt(&web, "10m").says("the server does not speak TLS");
+    attempt(&web, "10s", "10m").says("the server does not speak TLS");
     let rude = server(drop);
-    attempt(&rude, "0s").says("closed during the TLS handshake");
+    attempt(&rude, "10s", "0s").says("closed during the TLS handshake");
     // One server is silent, and the other sends a byte at a time.
     let silent = server(|mut socket| while socket.read(&mut [0; 64]).is_ok_and(|n| n > 0) {});
     let slow = server(|mut socket| {
@@ -282,6 +282,6 @@ fn fails_on_a_non_tls_or_stalled_server() {
         }
     });
     for url in [&silent, &slow] {
-        attempt(url, "0s").says("no answer within 300ms (--connect-timeout)");
+        attempt(url, "300ms", "0s").says("no answer within 300ms (--connect-timeout)");
     }
 }

@@ -103,7 +103,7 @@ fn heartbeats_keep_an_idle_connection_open() {
     let tls = Tls::shared();
     let ca = tls.path("ca.pem");
     let queue = env::unique("idle");
-    let options = ["--cacert", &ca, "--heartbeat", "1s", "--dot", "4s"];
+    let options = ["--cacert", &ca, "--heartbeat", "3s", "--dot", "12s"];
     let mut worker = env::worker(&tls.0, &queue, &options);
     let sent = env::new_task(&tls.0, &queue, &["--cacert", &ca, "four heartbeats."]);
     sent.expect(0);

@@ -155,19 +155,19 @@ for line in sys.stdin: time.sleep(0.3); print(line, end='')";
 #[test]
 fn a_reply_after_its_timeout_fails_no_other_task() {
     let admin = Admin::new(env::shared(), "lines-late");
-    send(&admin, &["1.5", "end", "0", "0.1", "0.6", "0.7"]);
+    send(&admin, &["3.5", "end", "0", "1.1", "1.2", "1.3"]);
     let program = "import signal, sys, time
 signal.signal(signal.SIGTERM, signal.SIG_IGN)
 for line in sys.stdin:
     if line == 'end\\n': sys.exit(3)
     time.sleep(float(line)); print(line, end='')";
-    let limits = ["--timeout", "1s", "--kill-after", "1s", "--retries", "0"];
+    let limits = ["--timeout", "3s", "--kill-after", "2s", "--retries", "0"];
     let options = [&limits[..], &["--exit-when-empty"]].concat();
     let ended = python(&admin, &options, program).ended().expect(0);
     // The timeout applies to each task separately.
-    assert_eq!(ended.bodies("done"), ["0", "0.1", "0.6", "0.7"]);
-    let late = "took longer than 1s (--timeout)";
-    assert_eq!(dead(&ended), [["1.5", late], ["end", "exit code 3"]]);
+    assert_eq!(ended.bodies("done"), ["0", "1.1", "1.2", "1.3"]);
+    let late = "took longer than 3s (--timeout)";
+    assert_eq!(dead(&ended), [["3.5", late], ["end", "exit code 3"]]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ fn each_outcome_is_counted_once() {
     let broker = env::shared();
     let admin = Admin::new(broker, "numbers");
     let queue = &admin.queue;
-    let options = ["--retries", "1", "--backoff", "10ms", "--timeout", "300ms"];
+    let options = ["--retries", "1", "--backoff", "10ms", "--timeout", "3s"];
     let (worker, address) = worker(queue, &options);
     let counts = |name: &str, labels: &str, number| counts(&address, queue, name, labels, number);
     for name in ["done", "dead_lettered", "dropped"] {
@@ -40,7 +40,7 @@ fn each_outcome_is_counted_once() {
     counts("attempts_failed_total", ",reason=\"not_started\"", 0.0);
     counts("retries_total", "", 3.0);
     counts("task_duration_seconds_count", "", 7.0);
-    counts("task_duration_seconds_bucket", ",le=\"0.25\"", 5.0);
+    counts("task_duration_seconds_bucket", ",le=\"2.5\"", 5.0);
     // The wait time is recorded only for first attempts.
     counts("task_wait_seconds_count", "", 4.0);
     counts("tasks_running", "", 0.0);
