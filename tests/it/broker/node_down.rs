@@ -66,7 +66,12 @@ fn a_job_on_a_quorum_queue_finishes_and_status_names_what_is_unavailable() {
         let status = status("other");
         (status["workers"][0]["state"] == "active" && status["waiting"] == 0).then_some(())
     });
-    run("worker", "other", "stop").says("a node of the cluster is down");
+    let stopped = env::wait_until("`stop` to count the consumers in time", || {
+        let ended = start("worker", "other", "stop", &[]).ended();
+        let is_uncounted = ended.stderr.contains("cannot be counted");
+        if is_uncounted { Err(ended) } else { Ok(ended) }
+    });
+    stopped.expect(0).says("a node of the cluster is down");
     other.ended().expect(0);
 
     waiting.ended_within(RECOVERY_DEADLINE).expect(0);

@@ -248,7 +248,8 @@ fn reconnects_if_the_connection_breaks_during_a_consumer_cancel() {
                 Some([0, 20, 0, 10]) => peer.reply(channel, [20, 11], &[0; 4])?,
                 // Report that no tasks were cancelled.
                 Some([0, 40, 0, 10]) => peer.reply(channel, [40, 11], &[])?,
-                Some([0, 50, 0, 10]) => {
+                // On a slow machine, the declaration of a control queue comes first.
+                Some([0, 50, 0, 10]) if payload[6..].starts_with(b"\x0atask_queue") => {
                     peer.reply(channel, [50, 11], &[b"\x01q", &[0; 8][..]].concat())?;
                     return peer.hang_up();
                 }
