@@ -13,7 +13,7 @@ pub const HOLD_TIME: Duration = Duration::from_secs(185);
 
 /// The explanation for users.
 pub const HOLD_REASON: &str =
-    "after an outage, the broker may hold back delayed tasks and retries for three minutes";
+    "after an outage, the broker may hold back delayed tasks for three minutes";
 
 /// What one process knows about outages.
 #[derive(Clone, Copy, Debug, Default)]
