@@ -43,7 +43,7 @@ impl View<'_> {
     pub fn percent_done(&self) -> Option<usize> {
         let done = self.seen.done();
         self.snapshot.waiting().exact()?;
-        if done.minimum() == 0 && done.exact().is_none() {
+        if (done.minimum() == 0 && done.exact().is_none()) || self.snapshot.hides_held_delays() {
             return None;
         }
         let done = u128::from(done.minimum());

@@ -58,6 +58,20 @@ fn live(snapshots: &[Snapshot], width: usize, height: usize) -> String {
 }
 
 #[test]
+fn a_job_is_not_shown_as_complete_while_tasks_may_be_hidden() {
+    let finished = |may_hold_delays| {
+        let mut snapshot = fleet(1);
+        snapshot.work.ready = 0;
+        snapshot.workers[0].running = 0;
+        snapshot.delays.found = [Default::default()].into();
+        snapshot.may_hold_delays = may_hold_delays;
+        live(&[snapshot], 79, 23)
+    };
+    assert!(finished(false).contains("100%"));
+    assert!(!finished(true).contains("100%"));
+}
+
+#[test]
 fn of_300_workers_the_faulty_one_and_the_oldest_task_are_shown() {
     let mut snapshot = fleet(300);
     snapshot.workers[200].state = WorkerState::BackingOff;
