@@ -4,7 +4,7 @@ mod id_list;
 
 use super::config::Config;
 use super::recording::{record, unconfirmed, worker_name};
-use crate::base::{Fault, counted, escape, interruptible};
+use crate::base::{Fault, Kind, counted, escape, interruptible};
 use crate::control::Survey;
 use crate::control::stream::Change;
 use crate::output::Report;
@@ -13,6 +13,8 @@ use crate::task;
 use id_list::IdList;
 use serde_json::json;
 use std::io;
+use std::thread;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The tasks that the user wants to cancel.
 #[derive(Clone, Debug)]
@@ -83,7 +85,11 @@ pub(super) fn run(
         Cancelled::Bodies(bodies) => bodies.clone(),
         _ => Vec::new(),
     };
-    let survey = record(config, &Change::Cancel(tasks), report)?;
+    let survey = record(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
+        if fault.kind == Kind::Interrupted {
+            sleep_until_next_second();
+        }
+    })?;
     report.json_event("cancel", || fields);
     report.flush();
     report.note(&format!(
@@ -103,6 +109,13 @@ pub(super) fn run(
         ));
     }
     Ok(())
+}
+
+/// An interrupted cancellation may have been stored. It would match a task that is sent in the same
+/// second, because timestamps count whole seconds.
+fn sleep_until_next_second() {
+    let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+    thread::sleep(Duration::from_secs(1).saturating_sub(Duration::from_nanos(elapsed.into())));
 }
 
 /// Names running tasks that only contain one of `bodies`, as a CSV row contains a file name.

@@ -33,6 +33,25 @@ fn a_body_matches_exactly_and_terminated_tasks_are_reported() {
 }
 
 #[test]
+fn a_task_that_is_sent_right_after_an_interrupted_command_runs() {
+    let (job, _admin) = Job::new(env::shared());
+    job.run(&["cancel", "creates the stream"]).expect(0);
+    let mut worker = job.consumer(&["--", "sh", "-c", "read seconds; sleep $seconds"]);
+    job.await_workers(1);
+    // The next second may begin before the second task is sent, so one round would prove little.
+    for id in ["a", "b", "c"] {
+        job.send(&["--id", id, "600"]);
+        worker.event_of("received", "600");
+        let cancelling = job.start(&["cancel", id]);
+        worker.event_of("cancelled", "600");
+        cancelling.stopped();
+        job.send(&["--id", id, "0"]);
+        worker.event_of("done", "0");
+    }
+    worker.stopped().expect(0);
+}
+
+#[test]
 fn whatever_is_sent_right_after_the_command_runs() {
     let (job, _admin) = Job::new(env::shared());
     let sent = job.send(&["letter"]).events("sent");
