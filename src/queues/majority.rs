@@ -4,11 +4,15 @@ use super::auxiliary::Auxiliary;
 use super::name::QueueName;
 use super::request::inspect_briefly;
 use crate::amqp::{Connection, Declared, is_listening};
-use crate::base::{Fault, Kind};
+use crate::base::{Endpoint, Fault, Kind, run_with_timeout};
+use crossbeam_channel::never;
 use std::time::Duration;
 
 /// A node that takes longer to accept a connection is treated as down, which costs one request.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// The limit per node including name resolution, which has no timeout of its own.
+const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// [`inspect_briefly`] for the work queue, with [`verify_zeros`].
 pub fn inspect_work_queue(
@@ -72,8 +76,14 @@ fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
 
 /// How many of the listed nodes accept no connection.
 fn nodes_down(connection: &Connection) -> usize {
+    let is_up = |node: &Endpoint| {
+        let node = node.clone();
+        let dial = move || Ok(is_listening(&node, DIAL_TIMEOUT));
+        matches!(
+            run_with_timeout(NODE_TIMEOUT, &never(), dial),
+            Some(Ok(true))
+        )
+    };
     let nodes = connection.other_nodes.iter();
-    nodes
-        .filter(|node| !is_listening(node, DIAL_TIMEOUT))
-        .count()
+    nodes.filter(|node| !is_up(node)).count()
 }
