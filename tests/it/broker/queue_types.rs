@@ -200,7 +200,7 @@ fn only_the_first_use_of_a_delay_waits_for_its_queue() {
     });
     // The first send waits two seconds for the new delay queue to reach the disk.
     assert!(times[0] >= Duration::from_secs(2), "{times:?}");
-    assert!(times[1].min(times[2]) < Duration::from_secs(2), "{times:?}");
+    assert!(times[1].max(times[2]) < Duration::from_secs(2), "{times:?}");
     admin.wait_for_ready(3);
     // An existing but empty delay queue costs at most one extra round trip.
     let count = |arguments: &[&str]| {
