@@ -25,7 +25,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 /// reach that node has failed, after up to seven seconds (`net_setuptime`).
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same for a hurried client, unless a node is known not to respond.
+/// How long a hurried client waits for the confirm, unless a node is known not to respond.
 const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on

@@ -54,6 +54,7 @@ mod settlement;
 mod snapshot;
 mod start;
 mod stop;
+mod tally;
 mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
@@ -62,7 +63,7 @@ mod until_done;
 
 use crate::control::held_delays::HeldDelays;
 use consumer::Phase;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
 use tasks::{Held, POSTPONED, Stage, Tasks};
 
@@ -98,37 +99,8 @@ pub struct Worker {
     idle: idle::Idle,
     until_done: until_done::UntilDone,
     stop: stop::Stop,
-    tally: Tally,
+    tally: tally::Tally,
     actions: VecDeque<Action>,
-}
-
-/// What the worker has done and learned since it started.
-#[derive(Debug, Default)]
-struct Tally {
-    /// Started attempts that count towards `--max-tasks`.
-    started: usize,
-    /// Finished attempts that count towards `--max-tasks`.
-    finished: usize,
-    /// Attempts that have succeeded.
-    done: u64,
-    /// Attempts that have failed.
-    failed: u64,
-    /// The number of the last published message.
-    messages: u64,
-    /// Finished tasks that could not be acknowledged, since the last successful connection.
-    unacknowledged: u64,
-    /// See [`Exit::requeued_done`].
-    requeued_done: u64,
-    /// The broker refuses all copies of tasks, because this user may not publish.
-    cannot_copy: bool,
-    /// The warnings that are printed only once and have been printed.
-    warned: BTreeSet<&'static str>,
-    /// Some attempt showed that the programs that the command needs exist on this host.
-    program_exists: bool,
-    /// Hashes of the tasks that exited as if a program were missing.
-    program_missing_for: BTreeSet<u64>,
-    /// [`Event::Consuming`] has been reported at least once.
-    has_consumed: bool,
 }
 
 impl Worker {
@@ -155,7 +127,7 @@ impl Worker {
             idle: idle::Idle::default(),
             until_done: until_done::UntilDone::default(),
             stop: stop::Stop::default(),
-            tally: Tally::default(),
+            tally: tally::Tally::default(),
             actions: VecDeque::from([Action::Connect]),
             settings,
         }

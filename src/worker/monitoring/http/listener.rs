@@ -137,7 +137,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
         let address = ListenAddress::Unix(path.clone());
-        // It never listens, because another test's child process could inherit it for a moment.
+        // The stale socket never listens, because another test's child process could inherit it.
         let stale = Socket::new(Domain::UNIX, Type::STREAM, None).unwrap();
         stale.bind(&SockAddr::unix(&path).unwrap()).unwrap();
         drop(stale);
