@@ -1,6 +1,6 @@
 //! Decides whether a task may start. Every start goes through [`Worker::may_start`].
 
-use super::tasks::STARTABLE;
+use super::tasks::{STARTABLE, Stage};
 use super::{Ack, Action, Event, HoldCause, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -39,10 +39,6 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    pub fn has_holds(&self) -> bool {
-        !self.holds.is_empty()
-    }
-
     pub fn reason(&self, cause: HoldCause) -> &str {
         self.holds.get(&cause).map_or("", String::as_str)
     }
@@ -57,20 +53,25 @@ impl Worker {
         if let Some(cause) = self.admission.holds.keys().next() {
             return Err(Blocker::Hold(*cause));
         }
-        let remaining = self.max_tasks().saturating_sub(self.tally.started);
+        let remaining = self.budget.remaining();
         if remaining == 0 {
             return Err(Blocker::MaxTasks);
         }
-        if self.breaker.blocks_starts() {
+        if self.health.blocks_starts() {
             return Err(Blocker::CircuitBreaker);
         }
         if self.lacks_permit() {
             return Err(Blocker::RateLimit);
         }
-        if self.settings.start_interval.is_some() || self.breaker.is_open() {
+        if self.settings.start_interval.is_some() || self.health.is_probing() {
             return Ok(1);
         }
         Ok(remaining)
+    }
+
+    /// Whether the consumer that [`Action::Consume`] has requested may start now.
+    pub fn may_consume(&self) -> bool {
+        !self.is_stopping() && self.admission.holds.is_empty()
     }
 
     pub(super) fn is_held(&self, cause: HoldCause) -> bool {
@@ -84,7 +85,7 @@ impl Worker {
 
     /// Whether the worker must stop consuming and leave its prefetched tasks to others.
     pub(super) fn is_suspended(&self) -> bool {
-        self.is_paused() || (self.breaker.is_open() && self.breaker.blocks_starts())
+        self.is_paused() || (self.health.is_probing() && self.health.blocks_starts())
     }
 
     pub(super) fn on_hold(&mut self, cause: HoldCause, reason: String) {
@@ -96,7 +97,7 @@ impl Worker {
         if previous.is_none() && is_pause && !self.is_stopping() {
             self.admission.paused_at.get_or_insert(self.now);
             self.announce_if_due();
-            self.idle.restart_check();
+            self.exit.restart_check();
             self.report(Event::Paused { reason });
         }
     }
@@ -106,11 +107,10 @@ impl Worker {
         self.admission.holds.remove(&cause);
         if was_paused && !self.is_paused() && !self.is_stopping() {
             // Time spent paused is not idle time: there may have been work.
-            self.idle.reset_timer(self.now);
+            self.exit.reset_idle_timer(self.now);
             if let Some(paused_at) = self.admission.paused_at.take() {
-                self.breaker.on_resume(paused_at, self.now);
+                self.health.on_resume(paused_at, self.now);
             }
-            self.peers.restart_clocks(self.now);
             self.report(Event::Resumed);
         }
     }
@@ -126,9 +126,18 @@ impl Worker {
     pub(super) fn on_permit(&mut self, expires: Instant) {
         self.admission.permit = Permit::Granted;
         if self.now <= expires && !self.is_stopping() {
-            self.take_turn();
+            // A task whose command could not be started goes before the waiting ones.
+            if let Some(held) = self.tasks.take_first(&[Stage::Unstarted]) {
+                self.retry_start(held);
+            }
+            self.start_tasks();
         }
         self.spend_permit();
+    }
+
+    /// Whether a task has a free slot, and waits only because of `--rate`.
+    pub(super) fn awaits_turn(&self) -> bool {
+        self.settings.start_interval.is_some() && !self.is_full() && self.tasks.has(STARTABLE)
     }
 
     pub(super) fn lacks_permit(&self) -> bool {

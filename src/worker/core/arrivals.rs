@@ -21,8 +21,7 @@ impl Worker {
     pub(super) fn on_delivery(&mut self, job: Job, token: AckToken) {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
-        self.lost_deliveries.on_delivery(&job);
-        self.idle.on_broker_activity(self.now);
+        self.exit.on_delivery(&job.task, job.redelivered, self.now);
         // The redelivered flag is not enough: a killed broker may forget a delivery, and 4.3 counts
         // no redelivery after cancelling the consumer itself.
         let may_be_repeat = job.redelivered

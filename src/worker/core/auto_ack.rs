@@ -37,7 +37,7 @@ impl Worker {
             }
             PublishOutcome::Withdrawn => {}
         }
-        self.tally.cannot_copy = true;
+        self.stop_copying();
         self.put(Stage::Ready, held);
     }
 

@@ -8,14 +8,15 @@
 //! - `--prefetch auto` wants another count. For a lower count, the new consumer starts once the
 //!   prefetched tasks have started or were released.
 
-use super::deferral::Deferral;
 use super::long_tasks::LongTasks;
 use super::prefetch::Estimator;
+use super::readiness::Readiness;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
 use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::Fault;
 use std::num::NonZeroU16;
+use strum::VariantArray as _;
 
 /// How many postponed or slowly settling tasks may be held in addition to the prefetch.
 const MAX_STALLED: usize = 256;
@@ -55,6 +56,8 @@ pub(super) struct Consumer {
     /// One entry per consumer, the current one last.
     deliveries: Vec<Deliveries>,
     requeue_is_free: bool,
+    /// An [`Action::Count`] on this channel has no reply yet.
+    is_counting: bool,
 }
 
 impl Consumer {
@@ -69,6 +72,15 @@ impl Consumer {
 
     pub fn request_resize(&mut self) {
         self.needs_resize = true;
+    }
+
+    pub fn set_counting(&mut self, is_counting: bool) {
+        self.is_counting = is_counting;
+    }
+
+    /// Whether no count is pending, and it is clear whether one would include this consumer.
+    pub fn may_count(&self) -> bool {
+        matches!(self.phase, Phase::Consuming | Phase::Stopped) && !self.is_counting
     }
 
     /// How many more tasks the broker may deliver.
@@ -104,15 +116,6 @@ impl Consumer {
         self.deliveries.push(Deliveries::default());
     }
 
-    /// Records that the requested consumer was not started, and returns its channel.
-    pub fn deferred(&mut self) -> Option<ConsumeOn> {
-        let Phase::Starting(on) = self.phase else {
-            return None;
-        };
-        self.phase = Phase::Stopped;
-        Some(on)
-    }
-
     /// Records the reply to a cancel, unless another consumer has already taken over.
     pub fn stopped(&mut self) {
         if self.phase == Phase::Cancelling {
@@ -145,7 +148,7 @@ impl Worker {
     /// How many unsettled tasks the worker may hold across all its consumers.
     fn capacity(&self) -> usize {
         match self.settings.prefetch {
-            _ if self.breaker.is_open() => 1,
+            _ if self.health.is_probing() => 1,
             _ if self.estimator.is_enabled() => self.settings.slots + self.consumer.sized_for,
             Prefetch::AtMost(count) => count.get().into(),
             Prefetch::Unlimited => usize::MAX,
@@ -160,7 +163,8 @@ impl Worker {
 
     pub(super) fn on_opened(&mut self, has_unknown_arguments: bool, requeue_is_free: bool) {
         self.consumer.requeue_is_free = requeue_is_free;
-        self.await_lost_deliveries();
+        self.exit
+            .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
         // With `x-single-active-consumer`, replacing the consumer would activate another worker
         // while a task still runs here.
         if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
@@ -190,10 +194,10 @@ impl Worker {
     pub(super) fn consume(&mut self, on: ConsumeOn) {
         // A new channel is opened in any case, for counting and settling.
         if on == ConsumeOn::Same && !self.may_consume() {
-            self.deferral.is_active = true;
+            self.readiness.on_withheld(on, self.now);
             return;
         }
-        self.idle.restart_check();
+        self.exit.restart_check();
         if on == ConsumeOn::New || self.remaining_deliveries() > 0 {
             self.size_consumer();
             self.consumer.start(on);
@@ -223,7 +227,35 @@ impl Worker {
         };
         self.consumer.phase = Phase::Consuming;
         self.estimator.on_consumer_started(self.now);
-        self.end_deferral(on);
+        if self.readiness.is_withheld() || on == ConsumeOn::New {
+            // Finished tasks can be redelivered only from now on, however long a hold has lasted.
+            self.recently_finished.connected(self.now);
+            // Time without a consumer is not idle time: there may have been work.
+            self.exit.reset_idle_timer(self.now);
+        }
+        if self.readiness.on_consuming(on) {
+            self.announce();
+        }
+    }
+
+    pub(super) fn on_consumer_withheld(&mut self) {
+        if let Phase::Starting(on) = self.consumer.phase {
+            self.consumer.phase = Phase::Stopped;
+            self.readiness.on_withheld(on, self.now);
+        }
+    }
+
+    pub(super) fn announce_if_due(&mut self) {
+        if self.readiness.take_due(self.is_paused(), self.now) {
+            self.announce();
+        }
+    }
+
+    fn announce(&mut self) {
+        self.exit.reset_idle_timer(self.now);
+        self.tally.unacknowledged = 0;
+        let is_first = !std::mem::replace(&mut self.tally.has_consumed, true);
+        self.report(Event::Consuming { is_first });
     }
 
     pub(super) fn cancel_consumer(&mut self) {
@@ -248,7 +280,7 @@ impl Worker {
             .tasks
             .count(&[Stage::PublishingSlowly, Stage::Withdrawing])
             + self.tasks.count(POSTPONED);
-        let fills_all_slots = self.estimator.is_enabled() && !self.breaker.is_open();
+        let fills_all_slots = self.estimator.is_enabled() && !self.health.is_probing();
         let wanted = if fills_all_slots {
             self.settings.slots
         } else {
@@ -266,9 +298,9 @@ impl Worker {
     }
 
     fn needs_consumer(&self) -> bool {
-        let always_consumes = !self.estimator.is_enabled() && !self.idle.is_confirming_empty();
+        let always_consumes = !self.estimator.is_enabled() && !self.exit.is_confirming_empty();
         always_consumes
-            || self.deferral.is_active
+            || self.readiness.is_withheld()
             || self.needs_task()
             || self.estimator.target() > self.consumer.sized_for
     }
@@ -281,11 +313,10 @@ impl Worker {
     /// How many more deliveries `--max-tasks` allows: tasks that could still start, plus
     /// redeliveries of tasks that are in progress here.
     fn remaining_deliveries(&mut self) -> usize {
-        if self.settings.exit.max_tasks.is_none() {
+        if !self.budget.is_limited() {
             return usize::MAX;
         }
-        let taken = self.tally.started + self.tasks.count(WAITING);
-        let remaining = self.max_tasks().saturating_sub(taken);
+        let remaining = self.budget.remaining().saturating_sub(self.prefetched());
         let redeliveries = self.tasks.in_progress().filter(|held| held.token.is_none());
         remaining.saturating_add(redeliveries.count())
     }
@@ -304,7 +335,8 @@ impl Worker {
     /// be acknowledged; the broker ignores the acknowledgement of a delivery that it has revoked.
     pub(super) fn on_consumer_cancelled(&mut self, reason: String) {
         self.consumer.phase = Phase::Stopped;
-        self.idle.disconnected();
+        self.consumer.is_counting = false;
+        self.exit.restart_check();
         self.long_tasks.forget_other_consumers();
         if self.settings.ack != Ack::Auto {
             for held in self.tasks.take_all(WAITING) {
@@ -337,10 +369,16 @@ impl Worker {
     }
 
     pub(super) fn on_connection_lost(&mut self, fault: Fault) {
-        self.record_lost_deliveries(&fault);
+        // A broker that has closed the connection itself has also requeued its deliveries.
+        if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
+            let held = self.tasks.iter(Stage::VARIANTS);
+            let delivered = held.filter(|held| held.token.is_some());
+            self.exit
+                .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
+        }
         self.consumer = Consumer::default();
-        self.deferral = Deferral::default();
-        self.idle.disconnected();
+        self.readiness = Readiness::default();
+        self.exit.restart_check();
         self.long_tasks.forget_other_consumers();
         self.recently_finished.disconnected(self.now);
         // With `--ack auto` the broker redelivers nothing, so the worker keeps its tasks.

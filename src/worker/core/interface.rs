@@ -30,7 +30,7 @@ pub enum Input {
     /// The reply to [`Action::Consume`].
     Consuming,
     /// The reply to [`Action::Consume`] if [`super::Worker::may_consume`] is false. The channel is open.
-    ConsumerDeferred,
+    ConsumerWithheld,
     Delivery(Job, AckToken),
     /// The reply to [`Action::CancelConsumer`]. Follows the consumer's last delivery.
     ConsumerStopped,

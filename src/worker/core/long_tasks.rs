@@ -1,7 +1,5 @@
 //! Detects a long task that delays prefetched tasks which other workers could run.
 
-use super::Worker;
-use super::tasks::{IN_SLOT, STARTABLE, Stage};
 use std::time::{Duration, Instant};
 
 /// How often a worker with a long task counts the queue's other consumers.
@@ -18,6 +16,18 @@ const MAX_PREFETCH_AGE: Duration = Duration::from_secs(60);
 struct OtherConsumers {
     count: usize,
     counted_at: Instant,
+}
+
+/// What the worker is doing.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Load {
+    /// When the oldest running task counts as long.
+    pub becomes_long: Option<Instant>,
+    /// Tasks wait in the worker, or the consumer may receive such tasks.
+    pub is_prefetching: bool,
+    /// When the first of the prefetched tasks was delivered.
+    pub oldest_prefetched: Option<Instant>,
+    pub may_count: bool,
 }
 
 #[derive(Debug, Default)]
@@ -53,62 +63,30 @@ impl LongTasks {
         self.others = None;
     }
 
-    fn next_poll(&self) -> Option<Instant> {
-        self.others.map(|others| others.counted_at + POLL_INTERVAL)
-    }
-}
-
-impl Worker {
-    /// Updates [`LongTasks::blocks_prefetch`], and stops prefetching where it would do harm.
-    pub(super) fn check_long_tasks(&mut self) {
-        if !self.estimator.is_enabled() {
-            return;
-        }
-        let starts = self
-            .tasks
-            .iter(IN_SLOT)
-            .map(|held| held.unstarted_since.unwrap_or(held.since));
-        let becomes_long = starts
-            .min()
-            // A task that only waits for its turn would have to wait in any other worker too.
-            .filter(|_| !self.awaits_turn())
-            .map(|start| start + self.estimator.long_task_threshold());
-        let is_long = becomes_long.is_some_and(|at| at <= self.now);
-        let may_prefetch = !self.estimator.has_priorities()
-            && !self.tally.cannot_copy
-            && !self.breaker.is_open()
-            && self.settings.exit.max_tasks.is_none();
-        let is_prefetching =
-            (may_prefetch && self.estimator.target() > 0) || self.tasks.has(STARTABLE);
-        if is_long && is_prefetching {
-            self.poll_other_consumers();
-        }
-        let keeps_tasks = is_prefetching && !self.should_release();
-        self.long_tasks.blocks_prefetch = is_long && !keeps_tasks;
-        self.long_tasks.next_check = if is_long {
-            self.long_tasks
-                .next_poll()
-                .filter(|_| keeps_tasks && self.may_count_queues())
+    /// Updates [`Self::blocks_prefetch`]. Returns whether the other consumers must be counted now.
+    pub fn update(&mut self, load: Load, now: Instant) -> bool {
+        let is_long = load.becomes_long.is_some_and(|at| at <= now);
+        let next_poll = self.others.map(|others| others.counted_at + POLL_INTERVAL);
+        let must_count = is_long
+            && load.is_prefetching
+            && load.may_count
+            && next_poll.is_none_or(|at| at <= now);
+        let keeps_tasks = load.is_prefetching && !self.should_release(load, now);
+        self.blocks_prefetch = is_long && !keeps_tasks;
+        self.next_check = if is_long {
+            next_poll.filter(|_| keeps_tasks && load.may_count && !must_count)
         } else {
-            becomes_long
+            load.becomes_long
         };
-        if self.long_tasks.blocks_prefetch || !may_prefetch {
-            self.estimator.reset_target();
-        }
-    }
-
-    fn poll_other_consumers(&mut self) {
-        if self.may_count_queues() && self.long_tasks.next_poll().is_none_or(|at| at <= self.now) {
-            self.count_queues(Vec::new());
-        }
+        must_count
     }
 
     /// Whether other workers are known to exist, or a prefetched task has waited too long.
-    fn should_release(&self) -> bool {
-        let has_others = self.long_tasks.others.is_some_and(|others| {
-            others.count > 0 && self.now < others.counted_at + COUNT_LIFETIME
-        });
-        let oldest = self.tasks.first(&[Stage::Ready]);
-        has_others || oldest.is_some_and(|held| self.now >= held.delivered_at + MAX_PREFETCH_AGE)
+    fn should_release(&self, load: Load, now: Instant) -> bool {
+        let has_others = self
+            .others
+            .is_some_and(|others| others.count > 0 && now < others.counted_at + COUNT_LIFETIME);
+        let oldest = load.oldest_prefetched;
+        has_others || oldest.is_some_and(|at| now >= at + MAX_PREFETCH_AGE)
     }
 }

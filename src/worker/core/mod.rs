@@ -14,39 +14,47 @@
 //! Every decision that could lose, repeat or strand a task is made here. `tasks` is the table of
 //! held tasks. These modules move a task through it:
 //!
-//! 1. `consumer` sets the prefetch count, using the estimate of `prefetch` and `long_tasks`.
-//!    `deferral` keeps it from starting during a hold.
+//! 1. `consumer` sets the prefetch count.
 //! 2. `arrivals` classifies a delivery as new, redelivered or `recently_finished`.
-//! 3. `admission` decides whether a task may start, and `start` assigns it to a slot. A
-//!    `last_attempt` may be left to one of the `peers` instead.
-//!    Under `--rate`, `turns` first gets the slot ready.
-//! 4. `outcome` applies the failure `policy` and updates the circuit `breaker`.
+//! 3. `admission` decides whether a task may start, and `start` assigns it to a slot.
+//! 4. `outcome` applies the failure `policy`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `idle`, `lost_deliveries`, `until_done`, `stop` and `auto_ack` decide when and how the worker
-//! exits. `snapshot` describes its state.
+//! `stop` and `auto_ack` shut the worker down, and `snapshot` describes its state.
+//!
+//! Other questions have a part that owns its state. A part receives facts, returns decisions, and never
+//! sees the worker; `parts` connects them.
+//!
+//! | part | question |
+//! | --- | --- |
+//! | `exit` | When does the worker exit by itself? |
+//! | `health` | May a task start on this host, and does its failure count? |
+//! | `budget` | How many more tasks may start? |
+//! | `prefetch`, `long_tasks` | How many tasks should wait in this worker? |
+//! | `readiness` | When is a worker without a consumer reported as ready? |
+//! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`? |
+//! | `cancellations` | Is this task cancelled? |
 
 mod admission;
 mod arrivals;
 mod auto_ack;
-mod breaker;
+mod budget;
 mod cancellations;
 mod consumer;
-mod deferral;
+mod exit;
 mod exit_status;
 #[cfg(test)]
 mod fuzz;
-mod idle;
+mod health;
 mod interface;
 mod job;
-mod last_attempt;
 mod long_tasks;
-mod lost_deliveries;
 pub mod messages;
 mod outcome;
-mod peers;
+mod parts;
 mod policy;
 mod prefetch;
+mod readiness;
 mod recently_finished;
 mod settings;
 mod settle;
@@ -59,9 +67,7 @@ mod tasks;
 #[cfg(test)]
 pub(super) mod testing;
 mod turns;
-mod until_done;
 
-use crate::control::held_delays::HeldDelays;
 use consumer::Phase;
 use std::collections::VecDeque;
 use std::time::{Instant, SystemTime};
@@ -85,19 +91,16 @@ pub struct Worker {
     wall: SystemTime,
     tasks: Tasks,
     consumer: consumer::Consumer,
-    deferral: deferral::Deferral,
+    readiness: readiness::Readiness,
     estimator: prefetch::Estimator,
     long_tasks: long_tasks::LongTasks,
     admission: admission::Admission,
     prepared: turns::PreparedSlots,
-    breaker: breaker::Breaker,
-    peers: peers::Peers,
+    health: health::HostHealth,
+    budget: budget::TaskBudget,
     cancelled: cancellations::CancelledTasks,
     recently_finished: recently_finished::RecentlyFinished,
-    lost_deliveries: lost_deliveries::LostDeliveries,
-    held_delays: HeldDelays,
-    idle: idle::Idle,
-    until_done: until_done::UntilDone,
+    exit: exit::ExitWatch,
     stop: stop::Stop,
     tally: tally::Tally,
     actions: VecDeque<Action>,
@@ -111,21 +114,18 @@ impl Worker {
             wall: now.wall,
             tasks: Tasks::default(),
             consumer: consumer::Consumer::default(),
-            deferral: deferral::Deferral::default(),
+            readiness: readiness::Readiness::default(),
             estimator: prefetch::Estimator::new(settings.prefetch_mode),
             long_tasks: long_tasks::LongTasks::default(),
             admission: admission::Admission::default(),
             prepared: turns::PreparedSlots::default(),
-            breaker: breaker::Breaker::new(settings.breaker),
-            peers: peers::Peers::default(),
+            health: health::HostHealth::new(&settings),
+            budget: budget::TaskBudget::new(settings.exit.max_tasks),
             cancelled: cancellations::CancelledTasks::default(),
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
             ),
-            lost_deliveries: lost_deliveries::LostDeliveries::default(),
-            held_delays: HeldDelays::default(),
-            idle: idle::Idle::default(),
-            until_done: until_done::UntilDone::default(),
+            exit: exit::ExitWatch::new(&settings.exit),
             stop: stop::Stop::default(),
             tally: tally::Tally::default(),
             actions: VecDeque::from([Action::Connect]),
@@ -162,10 +162,11 @@ impl Worker {
         }
         match input {
             Input::Connected if !self.is_stopping() => {
-                self.review_retries_after_connect();
+                self.exit.on_connected(self.now);
+                self.apply_exit_decisions();
                 self.consume(ConsumeOn::New);
             }
-            Input::Unreachable => self.held_delays.on_unreachable(),
+            Input::Unreachable => self.exit.on_unreachable(),
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {
@@ -173,7 +174,7 @@ impl Worker {
                 requeue_is_free,
             } => self.on_opened(has_unknown_arguments, requeue_is_free),
             Input::Consuming => self.on_consuming(),
-            Input::ConsumerDeferred => self.on_consumer_deferred(),
+            Input::ConsumerWithheld => self.on_consumer_withheld(),
             Input::Delivery(job, token) => self.on_delivery(job, token),
             Input::ConsumerStopped => self.consumer.stopped(),
             Input::ConsumerCancelled(reason) => self.on_consumer_cancelled(reason),
@@ -193,8 +194,10 @@ impl Worker {
             Input::CountsUnknown => self.on_counts_unknown(),
             Input::Peers(survey) => self.on_peers(survey),
             Input::Permit { expires } => self.on_permit(expires),
-            Input::Watched { by, workers } => self.on_watched(by, workers),
-            Input::JobFinished { watcher, dead } => self.on_job_finished(watcher, dead),
+            Input::Watched { by, workers } => self.exit.on_watched(by, workers, self.now),
+            Input::JobFinished { watcher, dead } => {
+                self.exit.on_verdict(watcher, dead, self.situation());
+            }
             Input::Prepared(slot) => self.prepared.on_prepared(slot),
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),
@@ -203,9 +206,11 @@ impl Worker {
             Input::EndHold(cause) => self.on_end_hold(cause),
             Input::Connected | Input::Time => {}
         }
+        self.apply_exit_decisions();
         self.step();
         if !self.stop.has_exited() {
-            self.step_until_done();
+            self.exit.check_election(self.situation());
+            self.apply_exit_decisions();
         }
     }
 
@@ -214,23 +219,26 @@ impl Worker {
         let timers = if self.is_stopping() {
             self.stop.next_deadline()
         } else if self.is_paused() {
-            self.idle_deadline()
+            self.exit.idle_deadline(self.situation())
         } else {
             let long_task_check = self
                 .long_tasks
                 .next_check()
                 .filter(|_| !self.is_suspended());
             let timers = [
-                self.deferral.announce_at,
-                self.idle_deadline(),
+                self.readiness.wakes_at(),
+                self.exit.idle_deadline(self.situation()),
                 long_task_check,
-                self.breaker_deadline(),
+                self.health.wakes_at(self.probe()),
                 self.permit_wait_deadline(),
             ];
             timers.into_iter().flatten().min()
         };
         let stages = self.stage_deadlines().map(|(_, at)| at);
-        stages.chain(timers).chain(self.starts_watching_at()).min()
+        stages
+            .chain(timers)
+            .chain(self.exit.election_deadline())
+            .min()
     }
 
     /// Makes the decisions that follow from the current state and time.
@@ -241,7 +249,8 @@ impl Worker {
             return;
         }
         self.announce_if_due();
-        self.step_breaker();
+        self.health.on_time(self.probe(), self.now);
+        self.apply_health_decisions();
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_unstarted();
@@ -253,22 +262,23 @@ impl Worker {
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
-            if self.is_idle() {
-                self.check_for_exit();
-            }
-            return;
+            return self.check_for_exit();
         }
         self.release_overdue_for_permit();
         self.check_long_tasks();
         if self.long_tasks.blocks_prefetch() {
             self.release_prefetched();
         }
-        let is_idle = self.is_idle();
-        if !(is_idle && self.idle.is_confirming_empty()) {
+        if !(self.is_idle() && self.exit.is_confirming_empty()) {
             self.adjust_consumer();
         }
-        if is_idle {
-            self.check_for_exit();
+        self.check_for_exit();
+    }
+
+    fn check_for_exit(&mut self) {
+        if self.is_idle() {
+            self.exit.check_idle(self.situation());
+            self.apply_exit_decisions();
         }
     }
 
@@ -361,9 +371,11 @@ impl Worker {
         self.warn(format!("{text}: {}", held.job.task.line()));
     }
 
-    fn max_tasks(&self) -> usize {
-        let max = self.settings.exit.max_tasks.map_or(u64::MAX, u64::from);
-        usize::try_from(max).unwrap_or(usize::MAX)
+    fn moment(&self) -> Moment {
+        Moment {
+            instant: self.now,
+            wall: self.wall,
+        }
     }
 
     fn phase(&self) -> Phase {

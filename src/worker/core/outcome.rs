@@ -1,13 +1,9 @@
 //! Decides the disposition of a task whose attempt has finished.
 
+use super::health::Attempt;
 use super::settlement::AttemptReport;
 use super::tasks::Held;
-use super::{Ack, Disposition, ExitStatus, Outcome, StopReason, TaskEvent, Worker, messages};
-use crate::base::{Fault, Kind, escape};
-use crate::task::{Task, headers};
-
-/// If the first this many tasks all exit as if a program were missing, the host is at fault.
-const MISSING_PROGRAM_THRESHOLD: usize = 3;
+use super::{Ack, Disposition, ExitStatus, Outcome, StopReason, TaskEvent, Worker};
 
 const OUTPUT_CUT: &str = "the output is too large for a result and is truncated, so its sender \
     counts this task as failed";
@@ -25,13 +21,14 @@ impl Worker {
         } else if self.settings.ack != Ack::After {
             self.complete_attempt(held, outcome);
         } else if self.cancelled.has(&held.job.task) {
-            self.tally.started -= 1;
+            self.budget.refund();
             self.cancel(held);
         } else if self.was_stopped_with_worker(&outcome)
             || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
-            || self.detect_missing_program(&held.job.task, &outcome)
+            || self.health.may_lack_program(&held.job.task, &outcome)
         {
-            self.tally.started -= 1;
+            self.apply_health_decisions();
+            self.budget.refund();
             self.release(held);
         } else {
             self.complete_attempt(held, outcome);
@@ -51,9 +48,17 @@ impl Worker {
         let pace = elapsed.max(self.settings.start_interval.unwrap_or_default());
         self.estimator
             .record_run(held.since, pace, self.settings.slots);
-        self.idle.reset_timer(self.now);
+        self.exit.reset_idle_timer(self.now);
 
-        let disposition = self.disposition(&held, &outcome.status);
+        let attempt = Attempt {
+            task: &held.job.task,
+            outcome: &outcome,
+            slot: held.job.slot,
+            elapsed,
+            is_probe: held.is_probe,
+            still_running: self.running(),
+        };
+        let disposition = self.health.on_attempt(&attempt, self.now);
         let event = match disposition {
             Disposition::Done => TaskEvent::Done { elapsed },
             _ => TaskEvent::Failed {
@@ -63,19 +68,14 @@ impl Worker {
             },
         };
         self.report_task(&held, event);
-        if disposition == Disposition::Done {
-            self.tally.done += 1;
-        } else {
-            self.tally.failed += 1;
-        }
         if outcome.is_truncated {
             self.warn_about(&held, OUTPUT_CUT);
         }
-        self.update_breaker(&held, &outcome);
+        self.apply_health_decisions();
         if disposition.ends_attempt() {
-            self.tally.finished += 1;
+            self.budget.on_finish();
         } else {
-            self.tally.started -= 1;
+            self.budget.refund();
         }
         if self.settings.ack == Ack::After {
             self.settle(
@@ -84,48 +84,8 @@ impl Worker {
                 AttemptReport::of(outcome, elapsed, self.wall),
             );
         }
-        if self.tally.finished >= self.max_tasks() {
+        if self.budget.is_spent() {
             self.stop(StopReason::MaxTasks);
         }
-    }
-
-    fn disposition(&self, held: &Held, status: &ExitStatus) -> Disposition {
-        let policy = &self.settings.policy;
-        let may_be_host = *status != ExitStatus::Exit(0) && !policy.blames_task(status);
-        if may_be_host && self.is_failure_free(held) {
-            return Disposition::FreeRetry {
-                delay: self.breaker.free_retry_delay(&held.job.task),
-            };
-        }
-        policy.decide(status, headers::attempt(&held.job.task))
-    }
-
-    /// Returns whether the attempt may have failed because this host lacks a program, which a shell
-    /// reports as 126 or 127. If several tasks end like this and none otherwise, the worker stops:
-    /// it would fail every task, faster than other workers can do them.
-    fn detect_missing_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
-        match outcome.status {
-            ExitStatus::Exit(126 | 127) if !self.settings.policy.blames_task(&outcome.status) => {}
-            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
-                return false;
-            }
-            _ => self.tally.program_exists = true,
-        }
-        if self.tally.program_exists {
-            return false;
-        }
-        let tasks = &mut self.tally.program_missing_for;
-        let is_new = tasks.insert(messages::hash((task.id(), &task.body)));
-        if is_new && tasks.len() == MISSING_PROGRAM_THRESHOLD {
-            let text = format!(
-                "a program that COMMAND runs is missing on this host: the first \
-                 {MISSING_PROGRAM_THRESHOLD} tasks all failed with {} and are requeued: {}",
-                outcome.status.describe(),
-                escape(outcome.last_stderr_line().unwrap_or_default())
-            );
-            self.fail(Fault::new(Kind::Config, text));
-        }
-        // A task that arrives a second time has had its chance on other workers.
-        is_new
     }
 }

@@ -89,7 +89,7 @@ impl Worker {
         match outcome {
             PublishOutcome::Confirmed(queue) => {
                 if let Some(delay) = disposition.delay() {
-                    self.idle.expect_retry(queue, self.now + delay);
+                    self.exit.on_retry(queue, self.now + delay);
                 }
                 self.queue_result(held);
             }
@@ -181,7 +181,9 @@ impl Worker {
     fn on_copy_refused(&mut self, mut held: Held, fault: &Fault) {
         let text = "cannot count redeliveries or release prefetched tasks to other workers: ";
         self.warn_once(text, &fault.to_string());
-        self.tally.cannot_copy |= affects_all_messages(fault);
+        if affects_all_messages(fault) {
+            self.stop_copying();
+        }
         let settlement = std::mem::take(&mut held.settlement);
         if settlement.disposition == Disposition::CountRedelivery {
             self.run_uncounted(held);
@@ -191,6 +193,11 @@ impl Worker {
             // The task must not wait behind a long one. Prefetching stops, so this happens once.
             self.requeue(held);
         }
+    }
+
+    pub(super) fn stop_copying(&mut self) {
+        self.tally.cannot_copy = true;
+        self.health.on_copies_refused();
     }
 
     /// Runs a redelivered task although its counting copy was not confirmed.
@@ -204,7 +211,7 @@ impl Worker {
 
     /// Reports and acknowledges a task whose messages are all confirmed.
     fn finish_settlement(&mut self, mut held: Held) {
-        self.idle.reset_timer(self.now);
+        self.exit.reset_idle_timer(self.now);
         let Settlement {
             disposition,
             report,

@@ -32,6 +32,16 @@ impl Worker {
         self.running() >= self.settings.slots
     }
 
+    /// Whether no task is running, startable or being settled. Postponed tasks do not count.
+    pub(super) fn is_idle(&self) -> bool {
+        !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
+    }
+
+    /// The number of dead letters when the job was found finished, if they could be counted.
+    pub fn dead_letters_at_end(&self) -> Option<u64> {
+        self.exit.dead_letters()
+    }
+
     /// The number of tasks that occupy a slot.
     pub fn running(&self) -> usize {
         self.tasks.count(IN_SLOT)
@@ -52,7 +62,7 @@ impl Worker {
             _ if !has_channel => WorkerState::Disconnected,
             Err(Blocker::Hold(HoldCause::Paused)) => WorkerState::Paused,
             Err(Blocker::Hold(HoldCause::HostBusy)) => WorkerState::HostBusy,
-            _ if self.breaker.is_open() => WorkerState::BackingOff,
+            _ if self.health.is_probing() => WorkerState::BackingOff,
             Err(Blocker::RateLimit) if wants_to_start => WorkerState::RateLimited,
             _ => WorkerState::Active,
         }
@@ -62,7 +72,7 @@ impl Worker {
     pub fn state_reason(&self) -> &str {
         match self.may_start() {
             Err(Blocker::Hold(cause)) => self.admission.reason(cause),
-            _ if self.breaker.is_open() => self.breaker.last_error(),
+            _ if self.health.is_probing() => self.health.last_error(),
             _ => "",
         }
     }
@@ -87,6 +97,7 @@ impl Worker {
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
         tasks.sort_by_key(|task| Reverse(task.age_ms));
         let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
+        let (done, failed) = self.health.attempts();
         WorkerStatus {
             id: self.settings.worker_id.clone(),
             host: self.settings.host.clone(),
@@ -94,11 +105,11 @@ impl Worker {
             reason: self.state_reason().to_owned(),
             simulated: self.settings.is_simulated,
             slots: self.slots() as u64,
-            done: self.tally.done,
-            failed: self.tally.failed,
+            done,
+            failed,
             start_interval: self.settings.start_interval,
-            delays_held_ms: milliseconds(self.held_delays.remaining(now)),
-            failures_in_a_row: self.breaker.failed_tasks() as u64,
+            delays_held_ms: milliseconds(self.exit.delays_held_for(now)),
+            failures_in_a_row: self.health.failures_in_a_row() as u64,
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,
             settling: settling as u64,

@@ -2,18 +2,24 @@
 
 use super::admission::Blocker;
 use super::consumer::Phase;
-use super::last_attempt::Placement;
-use super::settlement::AttemptReport;
+use super::health::Placement;
+use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
+use crate::base::Fault;
 use crate::control::TerminatedTask;
 use crate::queues::Cancellation;
+use crate::task::headers;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 /// How long the executable may be busy or missing, as during a deployment.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The broker delivers round-robin, so a few immediate copies of a deferred task reach a peer that has
+/// a free slot. After these the peers are evidently busy, and further copies wait like a first retry.
+const IMMEDIATE_DEFERRALS: u64 = 10;
 
 impl Worker {
     /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
@@ -33,7 +39,7 @@ impl Worker {
             match self.may_start() {
                 // Deferring a task needs no permit.
                 Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
-                    let placement = self.placement(&next.job.task);
+                    let placement = self.health.placement(&next.job.task, self.moment());
                     if self.place_first(stages, placement).is_break() {
                         return;
                     }
@@ -59,6 +65,26 @@ impl Worker {
         }
     }
 
+    /// Under `--rate`, prepares a free slot for each waiting task. Returns whether a task could begin
+    /// at once.
+    fn prepare_slots(&mut self) -> bool {
+        if !self.settings.is_persistent || self.settings.start_interval.is_none() {
+            return true;
+        }
+        if !self.is_stopping() {
+            let room = self.settings.slots.saturating_sub(self.running());
+            let wanted = room.min(self.tasks.count(STARTABLE));
+            let free = (0..self.settings.slots).filter(|slot| !self.tasks.occupies(*slot));
+            let slots = self.prepared.prepare(free, wanted);
+            self.actions.extend(slots.into_iter().map(Action::Prepare));
+        }
+        self.prepared.first_ready().is_some()
+    }
+
+    fn needs_placement(&self, held: &Held) -> bool {
+        !held.is_placed && self.health.needs_placement(&held.job.task)
+    }
+
     /// Applies a placement to the first task in `stages`. Breaks if no task may start for now.
     fn place_first(&mut self, stages: &[Stage], placement: Placement) -> ControlFlow<()> {
         match placement {
@@ -78,15 +104,39 @@ impl Worker {
                 }
             }
             Placement::Unknown => {
-                self.survey_peers();
+                self.health.survey(self.now);
+                self.apply_health_decisions();
                 return ControlFlow::Break(());
             }
             Placement::Nowhere => {
-                self.open_breaker();
+                self.health.open_breaker(self.now);
+                self.apply_health_decisions();
                 return ControlFlow::Break(());
             }
         }
         ControlFlow::Continue(())
+    }
+
+    /// Replaces the task by a copy, so that a peer makes its last attempt.
+    fn defer(&mut self, held: Held) {
+        let deferrals = headers::count(&held.job.task, headers::DEFERRALS);
+        if deferrals == IMMEDIATE_DEFERRALS {
+            let text = "keeping the last attempt for another worker, which is busy";
+            self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
+        }
+        let delay = (deferrals >= IMMEDIATE_DEFERRALS).then(|| self.settings.policy.delay_after(1));
+        self.settle(held, Disposition::Defer { delay }, AttemptReport::default());
+    }
+
+    /// Runs a deferred task here after all, because the broker refuses its copy.
+    pub(super) fn on_deferral_refused(&mut self, mut held: Held, fault: &Fault) {
+        let text = "cannot leave the last attempt of a task to another worker: ";
+        self.warn_once(text, &fault.to_string());
+        held.settlement = Settlement::default();
+        held.is_placed = true;
+        if held.token.is_some() {
+            self.put(Stage::Ready, held);
+        }
     }
 
     /// The tasks that slots may start by themselves, in order. Valid until the next input.
@@ -116,12 +166,12 @@ impl Worker {
     }
 
     fn mark_running(&mut self, mut held: Held, slot: usize) -> Job {
-        self.tally.started += 1;
+        self.budget.on_start();
         self.spend_permit();
         self.stop.on_task_start(self.now);
         held.job.slot = Some(slot);
         held.unstarted_since = None;
-        held.is_probe = self.breaker.on_start(slot);
+        held.is_probe = self.health.on_start(slot);
         let job = held.job.clone();
         self.report_task(&held, TaskEvent::Received);
         self.put(Stage::Running, held);
@@ -158,7 +208,7 @@ impl Worker {
     /// Tries again to start the command for a task that has a slot.
     pub(super) fn retry_start(&mut self, held: Held) {
         if self.cancelled.has(&held.job.task) {
-            self.tally.started -= 1;
+            self.budget.refund();
             self.cancel(held);
             return;
         }
@@ -175,7 +225,7 @@ impl Worker {
     /// Takes tasks whose command could not be started out of their slots, to wait like the others.
     pub(super) fn release_unstarted(&mut self) {
         for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
-            self.tally.started -= 1;
+            self.budget.refund();
             held.job.slot = None;
             if held.token.is_some() {
                 self.put(Stage::Ready, held);

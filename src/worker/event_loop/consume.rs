@@ -144,7 +144,7 @@ impl EventLoop<'_> {
             self.input(Input::Consuming);
             subscription
         } else {
-            self.input(Input::ConsumerDeferred);
+            self.input(Input::ConsumerWithheld);
             connection.without_consumer(channel)
         };
         loop {

@@ -296,13 +296,14 @@ fn a_probe_repeats_a_task_without_retries_only_if_the_user_gave_a_duration() {
 #[test]
 fn a_worker_that_never_succeeded_is_not_trusted_because_its_peer_has_left() {
     for (exit_when_empty, until_done) in [(false, None), (true, None), (false, Some(1))] {
-        let mut script = tripped(with_breaker(BreakerMode::Peers));
+        let mut settings = with_breaker(BreakerMode::Peers);
+        settings.exit.exit_when_empty = exit_when_empty;
+        settings.exit.until_done = until_done;
+        let mut script = tripped(settings);
         script.on(survey([WorkerStatus { done: 1, ..peer() }]));
         script.on(Input::ConsumerStopped);
         script.probes(&task("probe"));
         script.probe_fails();
-        script.worker.settings.exit.exit_when_empty = exit_when_empty;
-        script.worker.settings.exit.until_done = until_done;
         let actions = script.on(peers(false));
         if exit_when_empty || until_done.is_some() {
             assert!(actions[0].starts_with("end failed: no task has succeeded"));

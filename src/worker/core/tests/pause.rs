@@ -119,7 +119,7 @@ fn a_worker_that_reconnects_on_a_busy_host_takes_no_task() {
     assert_eq!(script.disconnect()[0], "disconnected");
     assert_eq!(script.on(Input::Connected), ["consume on new"]);
     assert!(!script.worker.may_consume());
-    assert_eq!(script.on(Input::ConsumerDeferred), ["consuming"]);
+    assert_eq!(script.on(Input::ConsumerWithheld), ["consuming"]);
 }
 
 #[test]

@@ -47,7 +47,7 @@ enum Step {
     /// Holds the queue's actual type after a type mismatch. An empty type means a passive declare.
     Declaring(Option<String>),
     Starting,
-    /// No request is pending. The consumer may be running, cancelled or deferred.
+    /// No request is pending. The consumer may be running, cancelled or withheld.
     Running,
     Cancelling,
 }

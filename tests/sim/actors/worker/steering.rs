@@ -116,7 +116,7 @@ impl WorkerActor {
     pub(super) fn consume(&mut self, world: &mut World, ledger: &mut Ledger) {
         let is_hasty = world.sabotage == Some(Sabotage::ConsumesBeforeReadingPause);
         if !self.core.may_consume() && !is_hasty {
-            return self.feed(world, Input::ConsumerDeferred);
+            return self.feed(world, Input::ConsumerWithheld);
         }
         let Some((connected_at, records)) = self.obligations.connected else {
             return;

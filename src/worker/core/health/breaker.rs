@@ -7,19 +7,13 @@
 //! Workers never wait for each other in a circle. A worker with an open breaker is not a healthy
 //! peer, and each failed probe repeats the check.
 
-mod effects;
-mod thresholds;
-
-use super::exit_status::Outcome;
-use super::interface::Event;
-use super::settings::BreakerMode;
+use super::Attempt;
+use super::thresholds::Streak;
 use crate::base::{Backoff, counted};
 use crate::task::Task;
+use crate::worker::core::{BreakerMode, Event};
 use humantime::format_duration;
 use std::time::{Duration, Instant};
-use thresholds::Streak;
-
-pub(super) use thresholds::FIRST_ATTEMPTS_TO_TRIP;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(250);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -32,7 +26,7 @@ const MIN_CONVINCING_RUN_TIME: Duration = Duration::from_secs(5);
 
 /// What a survey says about the other workers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fleet {
+pub(super) enum Fleet {
     HasHealthyPeer,
     /// None is healthy, and tasks have succeeded only on workers that have left.
     SuccessfulPeersLeft,
@@ -66,16 +60,6 @@ struct Checks {
     is_stranded: bool,
     /// When the worker first found no healthy peer.
     outage_since: Option<Instant>,
-}
-
-/// A failed attempt that may be the host's fault.
-struct Failure<'a> {
-    pub task: &'a Task,
-    pub outcome: &'a Outcome,
-    pub slot: Option<usize>,
-    pub elapsed: Duration,
-    /// How many other tasks are running, and may still succeed.
-    pub still_running: usize,
 }
 
 #[derive(Debug)]
@@ -120,15 +104,15 @@ impl Breaker {
     }
 
     /// Whether the breaker stays open only because the peers that succeeded have left.
-    fn is_stranded(&self) -> bool {
+    pub fn is_stranded(&self) -> bool {
         self.checks.is_stranded
     }
 
-    fn awaits_survey(&self) -> bool {
+    pub fn awaits_survey(&self) -> bool {
         self.awaits_survey
     }
 
-    fn probe_slot(&self) -> Option<usize> {
+    pub fn probe_slot(&self) -> Option<usize> {
         match self.state {
             State::Probing { slot } => Some(slot),
             _ => None,
@@ -136,11 +120,11 @@ impl Breaker {
     }
 
     /// How long a probe must run to show that it has not failed like the tasks before it.
-    fn convincing_run_time(&self) -> Duration {
+    pub fn convincing_run_time(&self) -> Duration {
         MIN_CONVINCING_RUN_TIME.max(self.streak.longest_failure() * CONVINCING_FACTOR)
     }
 
-    fn next_probe(&self) -> Option<Instant> {
+    pub fn next_probe(&self) -> Option<Instant> {
         match self.state {
             State::BackingOff { until } => Some(until),
             _ => None,
@@ -157,7 +141,7 @@ impl Breaker {
     }
 
     /// Returns whether a probe has become due. Must not be called while a probe runs.
-    fn allow_probe_if_due(&mut self, now: Instant) -> bool {
+    pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
         let is_due = match self.state {
             State::BackingOff { until } => until <= now,
             // The last probe proved nothing: it was cancelled, or was itself at fault.
@@ -186,11 +170,11 @@ impl Breaker {
         }
     }
 
-    fn on_success(&mut self) -> Option<Event> {
+    pub fn on_success(&mut self) -> Option<Event> {
         self.reset("a task succeeded")
     }
 
-    fn on_long_probe(&mut self) -> Option<Event> {
+    pub fn on_long_probe(&mut self) -> Option<Event> {
         self.reset("a task has run much longer than those that failed")
     }
 
@@ -202,7 +186,7 @@ impl Breaker {
     }
 
     /// Records a failure, after which the breaker may await a survey.
-    fn on_failure(&mut self, failure: &Failure, has_fresh_survey: bool) {
+    pub fn on_failure(&mut self, failure: &Attempt, has_fresh_survey: bool) {
         self.streak
             .record_failure(failure.task, failure.outcome, failure.elapsed);
         let is_over_threshold = self.streak.is_suspicious(failure.still_running);
@@ -223,7 +207,7 @@ impl Breaker {
     }
 
     /// A hint at `--circuit-breaker`, once, after a long run of failures that was not stopped.
-    fn take_hint(&mut self) -> Option<Event> {
+    pub fn take_hint(&mut self) -> Option<Event> {
         let applies =
             self.mode == BreakerMode::Peers && self.state == State::Closed && self.streak.is_long();
         if !applies || self.has_hinted {
@@ -238,7 +222,7 @@ impl Breaker {
     }
 
     /// Opens or closes the breaker, if it has been waiting for this survey.
-    fn on_survey(&mut self, fleet: Fleet, now: Instant) -> Option<Event> {
+    pub fn on_survey(&mut self, fleet: Fleet, now: Instant) -> Option<Event> {
         if !std::mem::take(&mut self.awaits_survey) {
             return None;
         }
@@ -267,7 +251,7 @@ impl Breaker {
         self.close(&reason)
     }
 
-    fn open_left_behind(&mut self, now: Instant) -> Option<Event> {
+    pub fn open_left_behind(&mut self, now: Instant) -> Option<Event> {
         let text = " here, and the workers on which tasks succeeded have left";
         self.open(now, MAX_BACKOFF, text)
     }

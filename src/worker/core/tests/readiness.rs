@@ -15,7 +15,7 @@ fn connect(script: &mut Script) {
     assert_eq!(script.on(Input::Connected), ["consume on new"]);
     script.on(Input::Hold(HoldCause::Stream, String::new()));
     assert!(!script.worker.may_consume());
-    assert_eq!(script.on(Input::ConsumerDeferred), [""; 0]);
+    assert_eq!(script.on(Input::ConsumerWithheld), [""; 0]);
 }
 
 fn reading(settings: Settings) -> Script {

@@ -3,9 +3,9 @@
 //! The circuit `breaker` and the placement of a `last_attempt` share one survey, whose result is
 //! reused for a while. A worker whose tasks all succeed never makes one.
 
-use super::breaker::FIRST_ATTEMPTS_TO_TRIP;
-use super::{Action, PeerSurvey, Worker};
+use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
 use crate::control::{WorkerState, WorkerStatus};
+use crate::worker::core::PeerSurvey;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -108,7 +108,19 @@ impl Peers {
         }
     }
 
-    fn record(&mut self, survey: PeerSurvey, now: Instant) {
+    /// Whether some peer was seen to succeed, and none that has is left.
+    pub fn have_successful_ones_left(&self) -> bool {
+        self.has_seen_success && !self.candidates().any(Peer::has_succeeded)
+    }
+
+    /// Returns false if a survey is pending already.
+    pub fn start_survey(&mut self, now: Instant) -> bool {
+        let is_new = self.asked_at.is_none();
+        self.asked_at.get_or_insert(now);
+        is_new
+    }
+
+    pub fn record(&mut self, survey: PeerSurvey, now: Instant) {
         let took = now.saturating_duration_since(self.asked_at.take().unwrap_or(now));
         let replies = u32::try_from(survey.peers.len()).unwrap_or(u32::MAX);
         let lifetime = MIN_LIFETIME
@@ -132,30 +144,5 @@ impl Peers {
         if successful.clone().next().is_some() {
             self.has_seen_success = successful.any(|peer| !peer.keeps_failing());
         }
-    }
-}
-
-impl Worker {
-    /// Starts a survey, unless one is pending.
-    pub(super) fn survey_peers(&mut self) {
-        if self.peers.asked_at.is_none() {
-            self.peers.asked_at = Some(self.now);
-            self.act(Action::CheckPeers);
-        }
-    }
-
-    pub(super) fn on_peers(&mut self, survey: PeerSurvey) {
-        self.peers.record(survey, self.now);
-        if !self.is_stopping() {
-            self.decide_breaker();
-        }
-    }
-
-    /// Whether only other workers have ever succeeded, and those have left. Their leaving is no
-    /// reason to trust this host.
-    pub(super) fn is_left_behind(&self) -> bool {
-        self.tally.done == 0
-            && self.peers.has_seen_success
-            && !self.peers.candidates().any(Peer::has_succeeded)
     }
 }

@@ -6,8 +6,10 @@
 //!
 //! The election only saves work: the verdict of any watcher is valid.
 
-use super::{Action, StopReason, Worker};
+use super::{Decision, Situation};
 use crate::control::completion::WATCH_INTERVAL;
+use crate::worker::core::StopReason;
+use crate::worker::core::consumer::Phase;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -28,7 +30,9 @@ const TIME_PER_WORKER: Duration = Duration::from_millis(100);
 const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis(500));
 
 #[derive(Debug, Default)]
-pub(super) struct UntilDone {
+pub(super) struct Election {
+    /// This worker's random ID as a watcher.
+    id: u64,
     is_watching: bool,
     idle_since: Option<Instant>,
     /// When the worker first connected.
@@ -43,80 +47,86 @@ pub(super) struct UntilDone {
     dead: Option<u64>,
 }
 
-impl Worker {
-    /// The number of dead letters when the job was found finished, if they could be counted.
-    pub fn dead_letters_at_end(&self) -> Option<u64> {
-        self.until_done.dead
+impl Election {
+    pub fn new(id: u64) -> Self {
+        Self {
+            id,
+            ..Self::default()
+        }
+    }
+
+    pub fn dead_letters(&self) -> Option<u64> {
+        self.dead
     }
 
     /// Starts or stops watching.
-    pub(super) fn step_until_done(&mut self) {
-        if self.settings.exit.until_done.is_none() {
-            return;
+    pub fn step(&mut self, situation: Situation) -> Option<Decision> {
+        let now = situation.now;
+        if situation.has_consumed {
+            self.joined_at.get_or_insert(now);
         }
-        if self.has_consumed() {
-            self.until_done.joined_at.get_or_insert(self.now);
+        let is_working = situation.phase != Phase::Disconnected && !situation.is_stopping;
+        if !(situation.is_idle && situation.has_consumed && is_working) {
+            self.idle_since = None;
+            return self.stop_watching();
         }
-        if self.is_idle() && self.is_connected() && self.has_consumed() && !self.is_stopping() {
-            self.until_done.idle_since.get_or_insert(self.now);
-        } else {
-            self.until_done.idle_since = None;
-            self.stop_watching();
-        }
-        if self.starts_watching_at().is_some_and(|at| at <= self.now) {
-            self.until_done.is_watching = true;
-            self.act(Action::StartWatching);
-        }
+        self.idle_since.get_or_insert(now);
+        self.takes_over_at().filter(|at| *at <= now)?;
+        self.is_watching = true;
+        Some(Decision::StartWatching)
     }
 
     /// When this worker takes over, unless it gets a task or hears from a watcher first.
-    pub(super) fn starts_watching_at(&self) -> Option<Instant> {
-        let state = &self.until_done;
-        let id = self
-            .settings
-            .exit
-            .until_done
-            .filter(|_| !state.is_watching)?;
-        let rank = id as f64 / u64::MAX as f64;
-        let idle = (state.idle_since? + MIN_IDLE_TIME).max(state.joined_at? + FIRST_WAIT);
-        let extra = TIME_PER_WORKER * state.workers.into();
-        let missed = state
+    pub fn takes_over_at(&self) -> Option<Instant> {
+        if self.is_watching {
+            return None;
+        }
+        let rank = self.id as f64 / u64::MAX as f64;
+        let idle = (self.idle_since? + MIN_IDLE_TIME).max(self.joined_at? + FIRST_WAIT);
+        let extra = TIME_PER_WORKER * self.workers.into();
+        let missed = self
             .announced_at
             .map(|at| at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank));
         Some(idle.max(missed.unwrap_or(idle)) + SPREAD.mul_f64(rank))
     }
 
-    pub(super) fn on_watched(&mut self, watcher: u64, workers: u16) {
-        let Some(id) = self.settings.exit.until_done.filter(|id| *id != watcher) else {
-            return;
-        };
-        self.until_done.announced_at = Some(self.now);
-        self.until_done.others.insert(watcher);
-        self.until_done.workers = workers;
-        if watcher < id {
-            self.stop_watching();
+    pub fn on_announcement(
+        &mut self,
+        watcher: u64,
+        workers: u16,
+        now: Instant,
+    ) -> Option<Decision> {
+        if watcher == self.id {
+            return None;
         }
+        self.announced_at = Some(now);
+        self.others.insert(watcher);
+        self.workers = workers;
+        (watcher < self.id).then(|| self.stop_watching())?
     }
 
     /// A watcher announces itself before it observes. Without that announcement, the verdict may be
     /// on an earlier job that ended before this worker started.
-    pub(super) fn on_job_finished(&mut self, watcher: u64, dead: Option<u64>) {
-        let is_known = self.settings.exit.until_done == Some(watcher)
-            || self.until_done.others.contains(&watcher);
-        if !is_known || self.is_stopping() {
-            return;
+    pub fn on_verdict(
+        &mut self,
+        watcher: u64,
+        dead: Option<u64>,
+        situation: Situation,
+    ) -> Vec<Decision> {
+        let is_known = watcher == self.id || self.others.contains(&watcher);
+        if !is_known || situation.is_stopping {
+            return Vec::new();
         }
         // A watcher ends with its verdict. A worker that has a task of the next job stays for that job.
-        self.stop_watching();
-        if self.is_idle() {
-            self.until_done.dead = dead;
-            self.stop(StopReason::Done);
+        let mut decisions = Vec::from_iter(self.stop_watching());
+        if situation.is_idle {
+            self.dead = dead;
+            decisions.push(Decision::Stop(StopReason::Done));
         }
+        decisions
     }
 
-    fn stop_watching(&mut self) {
-        if std::mem::take(&mut self.until_done.is_watching) {
-            self.act(Action::StopWatching);
-        }
+    fn stop_watching(&mut self) -> Option<Decision> {
+        std::mem::take(&mut self.is_watching).then_some(Decision::StopWatching)
     }
 }

@@ -1,0 +1,69 @@
+//! Remembers which of this worker's retries may still be on their way back to the work queue.
+
+use crate::control::held_delays::{HOLD_TIME, HeldDelays};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A generous bound on the time that a task needs from its delay queue to the work queue.
+const TRANSIT_TIME: Duration = Duration::from_millis(200);
+
+/// This long after this worker's last retry was due, tasks in its delay queue belong to others.
+const OVERDUE: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Retries {
+    /// For each delay queue that this worker used, when its last retry is due.
+    due: BTreeMap<String, Instant>,
+    held: HeldDelays,
+}
+
+impl Retries {
+    pub fn expect(&mut self, delay_queue: String, due: Instant) {
+        let last = self.due.entry(delay_queue).or_insert(due);
+        *last = due.max(*last);
+    }
+
+    /// The delay queues that may hold retries of this worker.
+    pub fn queues(&self) -> Vec<String> {
+        self.due.keys().cloned().collect()
+    }
+
+    /// Whether a retry has certainly not reached the work queue yet.
+    pub fn is_any_pending(&self, now: Instant) -> bool {
+        self.due.values().any(|due| now < *due + TRANSIT_TIME)
+    }
+
+    pub fn held_for(&self, now: Instant) -> Duration {
+        self.held.remaining(now)
+    }
+
+    /// Forgets overdue retries. Time alone does not suffice, because an outage may be noticed late.
+    pub fn on_broker_activity(&mut self, now: Instant) {
+        self.forget_older_than(OVERDUE, now);
+    }
+
+    pub fn on_delay_queues_empty(&mut self, now: Instant) {
+        self.forget_older_than(TRANSIT_TIME, now);
+    }
+
+    pub fn on_unreachable(&mut self) {
+        self.held.on_unreachable();
+    }
+
+    /// After an outage, expects the retries as late as a restarted broker may move them. Returns
+    /// whether there are such retries.
+    pub fn on_connected(&mut self, now: Instant) -> bool {
+        if !self.held.on_connected(now) {
+            self.on_broker_activity(now);
+            return false;
+        }
+        for due in self.due.values_mut() {
+            *due = (now + HOLD_TIME).max(*due);
+        }
+        !self.due.is_empty()
+    }
+
+    fn forget_older_than(&mut self, age: Duration, now: Instant) {
+        self.due.retain(|_, due| now < *due + age);
+    }
+}

@@ -1,0 +1,54 @@
+//! Recognizes a host that lacks a program which the command runs. Shells report that as 126 or 127.
+//!
+//! If several tasks end like this and none otherwise, the worker stops: it would fail every task,
+//! faster than other workers can do them.
+
+use crate::base::{Fault, Kind, escape};
+use crate::task::Task;
+use crate::worker::core::{ExitStatus, Outcome, messages};
+use std::collections::BTreeSet;
+
+/// If the first this many tasks all exit as if a program were missing, the host is at fault.
+const THRESHOLD: usize = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct MissingProgram {
+    /// Some attempt showed that the programs exist.
+    is_refuted: bool,
+    /// Hashes of the tasks that exited as if a program were missing.
+    tasks: BTreeSet<u64>,
+    fault: Option<Fault>,
+}
+
+impl MissingProgram {
+    /// Returns whether the attempt may have failed because a program is missing.
+    pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
+        match outcome.status {
+            ExitStatus::Exit(126 | 127) if !blames_task => {}
+            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
+                return false;
+            }
+            _ => self.is_refuted = true,
+        }
+        if self.is_refuted {
+            return false;
+        }
+        let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
+        if is_new && self.tasks.len() == THRESHOLD {
+            let text = format!(
+                "a program that COMMAND runs is missing on this host: the first {THRESHOLD} tasks \
+                 all failed with {} and are requeued: {}",
+                outcome.status.describe(),
+                escape(outcome.last_stderr_line().unwrap_or_default())
+            );
+            self.fault = Some(Fault::new(Kind::Config, text));
+        }
+        // A task that arrives a second time has had its chance on other workers.
+        is_new
+    }
+
+    /// The error with which the worker must stop, once.
+    pub fn take_fault(&mut self) -> Option<Fault> {
+        self.fault.take()
+    }
+}

@@ -1,0 +1,139 @@
+//! Connects the worker to the parts that own their state: it collects the facts that they need, and
+//! carries out what they decide.
+
+use super::consumer::Phase;
+use super::exit::{self, Situation};
+use super::health::{self, Probe};
+use super::long_tasks::Load;
+use super::tasks::{IN_SLOT, STARTABLE, Stage};
+use super::{Action, ConsumeOn, Counts, Event, HoldCause, PeerSurvey, Worker};
+
+impl Worker {
+    pub(super) fn situation(&self) -> Situation {
+        let is_paused = self.is_paused();
+        Situation {
+            now: self.now,
+            phase: self.phase(),
+            is_idle: self.is_idle(),
+            has_consumed: self.has_consumed(),
+            is_stopping: self.is_stopping(),
+            is_paused,
+            follows_queue: if is_paused {
+                self.is_held(HoldCause::Paused)
+            } else {
+                self.phase() == Phase::Consuming
+                    || self.health.is_probing()
+                    || self.readiness.is_ready_without_consumer()
+            },
+            may_count: self.consumer.may_count(),
+        }
+    }
+
+    pub(super) fn apply_exit_decisions(&mut self) {
+        while let Some(decision) = self.exit.poll() {
+            match decision {
+                exit::Decision::Count(delay_queues) => self.count_queues(delay_queues),
+                exit::Decision::CancelConsumer => self.cancel_consumer(),
+                exit::Decision::Consume => self.consume(ConsumeOn::Same),
+                exit::Decision::StartWatching => self.act(Action::StartWatching),
+                exit::Decision::StopWatching => self.act(Action::StopWatching),
+                exit::Decision::Note(text) => self.report(Event::Note(text)),
+                exit::Decision::Stop(reason) => self.stop(reason),
+            }
+        }
+    }
+
+    pub(super) fn probe(&self) -> Probe {
+        let Some(slot) = self.health.probe_slot() else {
+            return Probe::None;
+        };
+        let mut running = self.tasks.iter(&[Stage::Running]);
+        match running.find(|held| held.job.slot == Some(slot)) {
+            Some(held) => Probe::RunningSince(held.since),
+            None if self.tasks.occupies(slot) => Probe::Unstarted,
+            None => Probe::None,
+        }
+    }
+
+    pub(super) fn apply_health_decisions(&mut self) {
+        while let Some(decision) = self.health.poll() {
+            match decision {
+                health::Decision::Survey => self.act(Action::CheckPeers),
+                health::Decision::Report(event) => self.report(event),
+                health::Decision::Switched => {
+                    // Run times of failing commands say nothing about real work.
+                    self.estimator.forget_run_times();
+                    self.consumer.request_resize();
+                    self.exit.restart_check();
+                }
+                health::Decision::ProbeDue => {
+                    self.exit.reset_idle_timer(self.now);
+                    self.exit.restart_check();
+                }
+                health::Decision::Fail(fault) => self.fail(fault),
+            }
+        }
+    }
+
+    pub(super) fn on_peers(&mut self, survey: PeerSurvey) {
+        self.health.on_survey(survey, self.now);
+        if !self.is_stopping() {
+            self.health.decide_breaker(self.now);
+            self.apply_health_decisions();
+        }
+    }
+
+    /// Looks for a long task, and stops prefetching where that would do harm.
+    pub(super) fn check_long_tasks(&mut self) {
+        if !self.estimator.is_enabled() {
+            return;
+        }
+        let in_slots = self.tasks.iter(IN_SLOT);
+        let starts = in_slots.map(|held| held.unstarted_since.unwrap_or(held.since));
+        let may_prefetch = !self.estimator.has_priorities()
+            && !self.tally.cannot_copy
+            && !self.health.is_probing()
+            && !self.budget.is_limited();
+        let oldest_ready = self.tasks.first(&[Stage::Ready]);
+        let load = Load {
+            becomes_long: starts
+                .min()
+                // A task that only waits for its turn would have to wait in any other worker too.
+                .filter(|_| !self.awaits_turn())
+                .map(|start| start + self.estimator.long_task_threshold()),
+            is_prefetching: (may_prefetch && self.estimator.target() > 0)
+                || self.tasks.has(STARTABLE),
+            oldest_prefetched: oldest_ready.map(|held| held.delivered_at),
+            may_count: self.consumer.may_count(),
+        };
+        if self.long_tasks.update(load, self.now) {
+            self.count_queues(Vec::new());
+        }
+        if self.long_tasks.blocks_prefetch() || !may_prefetch {
+            self.estimator.reset_target();
+        }
+    }
+
+    fn count_queues(&mut self, delay_queues: Vec<String>) {
+        self.consumer.set_counting(true);
+        self.act(Action::Count(delay_queues));
+    }
+
+    pub(super) fn on_counts(&mut self, counts: Counts) {
+        let own = self.own_consumers(counts.includes_cancelled);
+        // A quorum queue without a leader reports only zeros, even to one of its consumers.
+        if own > 0 && counts.consumers == 0 && counts.ready == 0 {
+            return self.on_counts_unknown();
+        }
+        let others = (counts.consumers as usize).saturating_sub(own);
+        self.consumer.set_counting(false);
+        self.long_tasks.record_other_consumers(others, self.now);
+        self.exit.on_counts(counts, others, self.situation());
+    }
+
+    pub(super) fn on_counts_unknown(&mut self) {
+        self.consumer.set_counting(false);
+        self.long_tasks.repeat_count_later(self.now);
+        self.exit.on_counts_unknown();
+    }
+}

@@ -1,0 +1,56 @@
+//! Decides when a worker reports that it is ready, also if a hold withholds its consumer.
+//!
+//! A worker learns of a pause only some time after it has connected. Until then it has a channel
+//! but no consumer, so that nothing is taken from a paused queue. Scripts and service managers wait
+//! for [`super::Event::Consuming`], so a worker reports that also when it turns out to be paused, or
+//! has waited too long.
+
+use super::ConsumeOn;
+use std::time::{Duration, Instant};
+
+/// How long a worker without a consumer keeps back its report. Reading the stream usually takes
+/// milliseconds, but up to a minute after a broker restart.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Readiness {
+    /// A consumer is wanted, and starts as soon as no hold is active.
+    is_withheld: bool,
+    /// When to report at the latest; `None` if no report is pending.
+    announce_at: Option<Instant>,
+}
+
+impl Readiness {
+    pub fn is_withheld(&self) -> bool {
+        self.is_withheld
+    }
+
+    /// Whether the worker has reported that it is ready, and still waits for its consumer.
+    pub fn is_ready_without_consumer(&self) -> bool {
+        self.is_withheld && self.announce_at.is_none()
+    }
+
+    pub fn wakes_at(&self) -> Option<Instant> {
+        self.announce_at
+    }
+
+    /// Records that a hold has kept a consumer from starting.
+    pub fn on_withheld(&mut self, on: ConsumeOn, now: Instant) {
+        self.is_withheld = true;
+        if on == ConsumeOn::New {
+            self.announce_at = Some(now + ANNOUNCE_TIMEOUT);
+        }
+    }
+
+    /// Records that a consumer has started, and returns whether to report now.
+    pub fn on_consuming(&mut self, on: ConsumeOn) -> bool {
+        let was_pending = std::mem::take(self).announce_at.is_some();
+        was_pending || on == ConsumeOn::New
+    }
+
+    /// Returns whether a worker without a consumer reports now.
+    pub fn take_due(&mut self, is_paused: bool, now: Instant) -> bool {
+        let due = self.announce_at.take_if(|at| is_paused || *at <= now);
+        due.is_some()
+    }
+}
