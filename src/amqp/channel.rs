@@ -1,8 +1,8 @@
 //! A channel: publishing and acknowledging.
 
 use super::delivery::{Ack, AckMode, AckToken, Delivery, coalesce_acks};
+use super::kill_switch::{Guard, KillSwitch};
 use super::name::check_name;
-use super::watchdog::{Guard, Watchdog};
 use super::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT};
 use crate::base::Fault;
 use amiquip::Publish;
@@ -23,7 +23,7 @@ const MESSAGES_PER_WRITE: usize = 32;
 pub struct Channel {
     /// amiquip's channel, or `None` once closed.
     client: Option<amiquip::Channel>,
-    pub(super) watchdog: Arc<Watchdog>,
+    pub(super) kill_switch: Arc<KillSwitch>,
     epoch: u64,
     /// The unacknowledged deliveries by tag, without their bodies and properties.
     pub(super) unsettled: RefCell<BTreeMap<u64, amiquip::Delivery>>,
@@ -34,10 +34,10 @@ pub struct Channel {
 }
 
 impl Channel {
-    pub(super) fn new(client: amiquip::Channel, watchdog: Arc<Watchdog>) -> Self {
+    pub(super) fn new(client: amiquip::Channel, kill_switch: Arc<KillSwitch>) -> Self {
         Self {
             client: Some(client),
-            watchdog,
+            kill_switch,
             epoch: NEXT_EPOCH.fetch_add(1, Ordering::Relaxed),
             unsettled: RefCell::default(),
             ack_mode: Cell::new(AckMode::Manual),
@@ -54,10 +54,10 @@ impl Channel {
 
     fn guard(&self, timeout: Duration) -> Guard<'_> {
         if self.is_background {
-            self.watchdog
+            self.kill_switch
                 .guard_with_grace(BACKGROUND_RPC_TIMEOUT, BACKGROUND_RPC_TIMEOUT)
         } else {
-            self.watchdog.guard(timeout)
+            self.kill_switch.guard(timeout)
         }
     }
 
@@ -96,13 +96,13 @@ impl Channel {
         client.ok_or(amiquip::Error::ClientClosedChannel)
     }
 
-    /// Runs a synchronous request under the watchdog.
+    /// Runs a synchronous request under the kill switch.
     pub(super) fn request<'a, T>(
         &'a self,
         call: impl FnOnce(&'a amiquip::Channel) -> amiquip::Result<T>,
     ) -> Result<T, Fault> {
         let _guard = self.guard(RPC_TIMEOUT);
-        self.watchdog.wire.gate.open();
+        self.kill_switch.wire.gate.open();
         Ok(self.client().and_then(call)?)
     }
 
@@ -113,7 +113,7 @@ impl Channel {
             .into_iter()
             .filter(|token| token.channel == self.epoch);
         let frames = coalesce_acks(&mut self.unsettled.borrow_mut(), own.map(|token| token.tag));
-        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
+        let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         for Ack { delivery, multiple } in frames {
             if multiple {
                 delivery.ack_multiple(self.client()?)?;
@@ -132,7 +132,7 @@ impl Channel {
         let Some(delivery) = self.unsettled.borrow_mut().remove(&token.tag) else {
             return Ok(());
         };
-        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
+        let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         Ok(delivery.nack(self.client()?, true)?)
     }
 
@@ -153,7 +153,7 @@ impl Channel {
         let mut unsettled = self.unsettled.borrow_mut();
         let later = unsettled.split_off(&(last.tag + 1));
         let mut settled = std::mem::replace(&mut *unsettled, later);
-        let _guard = self.watchdog.guard_sending(RPC_TIMEOUT);
+        let _guard = self.kill_switch.guard_sending(RPC_TIMEOUT);
         if let Some((_, last)) = settled.pop_last() {
             last.nack_multiple(self.client()?, true)?;
         }
@@ -166,14 +166,14 @@ impl Channel {
         Burst {
             channel: self,
             count: 0,
-            _guard: self.watchdog.guard(timeout),
+            _guard: self.kill_switch.guard(timeout),
         }
     }
 
     /// Closes the channel and returns the broker's reason if the broker had already closed it.
     pub fn close_reason(mut self) -> Option<Fault> {
         let client = self.client.take()?;
-        let _guard = self.watchdog.guard(CLOSE_TIMEOUT);
+        let _guard = self.kill_switch.guard(CLOSE_TIMEOUT);
         client.close().err().map(Fault::from)
     }
 }
@@ -187,7 +187,7 @@ impl Drop for Channel {
     }
 }
 
-/// A series of publishes under one watchdog guard.
+/// A series of publishes under one kill switch guard.
 pub struct Burst<'a> {
     channel: &'a Channel,
     count: usize,
@@ -220,7 +220,7 @@ impl Burst<'_> {
             mandatory: true,
             ..Publish::with_properties(body, routing_key, properties.into_inner())
         };
-        let gate = &self.channel.watchdog.wire.gate;
+        let gate = &self.channel.kill_switch.wire.gate;
         if self.count % MESSAGES_PER_WRITE == 0 {
             if self.count > 0 {
                 // Release the previous batch.
@@ -236,7 +236,7 @@ impl Burst<'_> {
 impl Drop for Burst<'_> {
     fn drop(&mut self) {
         if self.count > 0 {
-            self.channel.watchdog.wire.gate.open();
+            self.channel.kill_switch.wire.gate.open();
         }
     }
 }

@@ -89,7 +89,7 @@ impl Channel {
         let returns = client.listen_for_returns()?;
         // Coalesce `confirm.select` with any publish that follows immediately: a packet costs the
         // broker as much as a message.
-        self.watchdog.wire.gate.close();
+        self.kill_switch.wire.gate.close();
         client.enable_publisher_confirms_nowait()?;
         Ok(Confirms {
             channel: self,

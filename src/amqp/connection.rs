@@ -1,8 +1,8 @@
 //! An open AMQP connection.
 
 use super::channel::Channel;
+use super::kill_switch::KillSwitch;
 use super::stalls::Stalls;
-use super::watchdog::Watchdog;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
 use crate::base::{Endpoint, Fault, Kind, escape, spawn};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// RabbitMQ's major and minor version, such as `(4, 3)`. An unknown version is `(0, 0)`.
 pub type BrokerVersion = (u16, u16);
 
-/// The message for a connection that the watchdog aborted.
+/// The message for a connection that the kill switch aborted.
 const TIMED_OUT: &str = "the broker did not reply in time; the connection was closed";
 
 /// An open connection.
@@ -23,7 +23,7 @@ pub struct Connection {
     /// False for a handle from [`Connection::share`].
     pub(super) is_owner: bool,
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
-    pub(super) watchdog: Arc<Watchdog>,
+    pub(super) kill_switch: Arc<KillSwitch>,
     pub(super) address: String,
     /// Whether the broker's name shows that it is Amazon MQ.
     pub is_amazon_mq: bool,
@@ -44,7 +44,7 @@ impl Connection {
             client: Arc::clone(&self.client),
             is_owner: false,
             blocked: self.blocked.clone(),
-            watchdog: Arc::clone(&self.watchdog),
+            kill_switch: Arc::clone(&self.kill_switch),
             address: self.address.clone(),
             is_amazon_mq: self.is_amazon_mq,
             other_nodes: Arc::clone(&self.other_nodes),
@@ -77,7 +77,7 @@ impl Connection {
 
     /// The negotiated maximum frame size in bytes. A message's headers must fit into one frame.
     pub fn frame_max(&self) -> usize {
-        self.watchdog.wire.frame_max.load(Ordering::Relaxed) as usize
+        self.kill_switch.wire.frame_max.load(Ordering::Relaxed) as usize
     }
 
     /// Returns the spare channel, or opens a new one.
@@ -87,13 +87,13 @@ impl Connection {
             return Ok(channel);
         }
         self.checks_queue = false;
-        let guard = self.watchdog.guard(RPC_TIMEOUT);
+        let guard = self.kill_switch.guard(RPC_TIMEOUT);
         let opened = match self.client().as_mut() {
             Some(client) => client.open_channel(None),
             None => Err(amiquip::Error::ClientClosedConnection),
         };
         drop(guard);
-        match opened.map(|channel| Channel::new(channel, Arc::clone(&self.watchdog))) {
+        match opened.map(|channel| Channel::new(channel, Arc::clone(&self.kill_switch))) {
             Ok(channel) if self.is_owner => Ok(channel),
             Ok(channel) => Ok(channel.into_background()),
             Err(error) => Err(self.diagnose(error.into())),
@@ -106,12 +106,12 @@ impl Connection {
         let (finished, when_finished) = bounded::<()>(0);
         let (report_alarm, alarm) = bounded(1);
         let blocked = self.blocked.clone();
-        let watchdog = Arc::clone(&self.watchdog);
+        let kill_switch = Arc::clone(&self.kill_switch);
         spawn("alarm", move || {
             select! {
                 recv(blocked) -> event => {
                     if let Ok(ConnectionBlockedNotification::Blocked(reason)) = event {
-                        watchdog.abort();
+                        kill_switch.abort();
                         let _ = report_alarm.send(escape(reason.as_bytes()));
                     }
                 }
@@ -134,14 +134,14 @@ impl Connection {
         if fault.kind != Kind::Lost || fault.reply().is_some() {
             return fault;
         }
-        if let Some(reply) = self.watchdog.wire.close.get() {
+        if let Some(reply) = self.kill_switch.wire.close.get() {
             return errors::closed(reply);
         }
         if self.is_alive() {
             return fault;
         }
         match self.close_client() {
-            Some(_) if self.watchdog.is_aborted() => Fault::new(Kind::Lost, TIMED_OUT),
+            Some(_) if self.kill_switch.is_aborted() => Fault::new(Kind::Lost, TIMED_OUT),
             Some(cause) if fault.to_string() == errors::CONNECTION_GONE => cause.into(),
             _ => fault,
         }
@@ -149,18 +149,18 @@ impl Connection {
 
     /// Whether the connection is open and the broker has not started to close it.
     pub fn is_alive(&self) -> bool {
-        let wire = &self.watchdog.wire;
+        let wire = &self.kill_switch.wire;
         !wire.is_dropped.load(Ordering::Acquire) && wire.close.get().is_none()
     }
 
     /// The total bytes written. While this number grows, a reply may be waiting on unsent data.
     pub fn written(&self) -> u64 {
-        self.watchdog.wire.written.load(Ordering::Relaxed)
+        self.kill_switch.wire.written.load(Ordering::Relaxed)
     }
 
     /// Shuts down the socket immediately, without waiting for pending operations.
     pub fn abort(&self) {
-        self.watchdog.abort();
+        self.kill_switch.abort();
     }
 
     /// Closes the connection gracefully. An error means only that the broker did not reply; earlier
@@ -171,7 +171,7 @@ impl Connection {
             None => Ok(()),
             // The broker may answer a background channel's request just after its `close-ok`.
             Some(amiquip::Error::FrameUnexpected)
-                if was_alive && self.watchdog.wire.close.get().is_none() =>
+                if was_alive && self.kill_switch.wire.close.get().is_none() =>
             {
                 Ok(())
             }
@@ -185,7 +185,7 @@ impl Connection {
             return None;
         }
         // The guard also covers the wait for a shared handle that is opening a channel.
-        let _guard = self.watchdog.guard(CLOSE_TIMEOUT);
+        let _guard = self.kill_switch.guard(CLOSE_TIMEOUT);
         let client = self.client().take()?;
         client.close().err()
     }
@@ -202,7 +202,7 @@ impl Drop for Connection {
         // amiquip's drop would wait indefinitely for the broker's `close-ok`.
         let is_closed = self.client.try_lock().is_ok_and(|client| client.is_none());
         if self.is_owner && !is_closed {
-            self.watchdog.abort();
+            self.kill_switch.abort();
         }
     }
 }

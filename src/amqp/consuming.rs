@@ -167,7 +167,7 @@ impl Channel {
         // Quorum queues do not support a `global` prefetch.
         let started = Instant::now();
         self.request(|channel| channel.qos(0, count, false))?;
-        self.watchdog.wire.round_trip.record(started.elapsed());
+        self.kill_switch.wire.round_trip.record(started.elapsed());
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
         let max_unsettled = match (count, ack_mode) {
@@ -255,7 +255,7 @@ impl<'a> Consuming<'a> {
         while let Ok(message) = consumer.receiver().recv_deadline(deadline) {
             buffered.extend(self.channel.convert_message(Some(message)));
             if self.exceeds_prefetch() {
-                self.channel.watchdog.abort();
+                self.channel.kill_switch.abort();
                 break;
             }
         }
@@ -266,7 +266,7 @@ impl<'a> Consuming<'a> {
         let end = match self.channel.convert_message(message) {
             Ok(delivery) if !self.exceeds_prefetch() => return ConsumerEvent::Delivery(delivery),
             Ok(_) => {
-                self.channel.watchdog.abort();
+                self.channel.kill_switch.abort();
                 self.is_cancelled = true;
                 Some(Fault::new(Kind::Unreachable, PREFETCH_EXCEEDED))
             }

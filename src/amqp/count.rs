@@ -43,7 +43,7 @@ impl Channel {
         for _ in 0..ATTEMPTS {
             let started = Instant::now();
             let counts = self.inspect(queue)?;
-            if !counts.may_be_false(started.elapsed(), self.watchdog.wire.round_trip.get()) {
+            if !counts.may_be_false(started.elapsed(), self.kill_switch.wire.round_trip.get()) {
                 return Ok(counts);
             }
         }

@@ -5,7 +5,7 @@
 //!
 //! 1. Dropping a `Consumer` races with its own cancel: `consuming` cancels and drains it first.
 //! 2. `ConfirmSmoother` turns nacks into acks: `publisher::core` tracks delivery tags itself.
-//! 3. `close` and every drop hang while the broker blocks the connection: `watchdog` guards each
+//! 3. `close` and every drop hang while the broker blocks the connection: `kill_switch` guards each
 //!    call, and [`Connection`] shuts down the socket before it is dropped.
 //! 4. The I/O thread panics if client and server close simultaneously: [`silence_client_panics`] hides the
 //!    panic, `panic = "abort"` is never set, and an error from [`Connection::close`] is not a
@@ -33,6 +33,7 @@ mod delivery;
 mod errors;
 #[cfg(test)]
 pub(crate) mod fuzz;
+mod kill_switch;
 mod name;
 mod open;
 mod optional;
@@ -41,7 +42,6 @@ mod queue;
 mod round_trip;
 mod stalls;
 mod tls;
-mod watchdog;
 mod wire;
 
 pub use channel::Channel;

@@ -2,9 +2,9 @@
 
 use super::connect_errors;
 use super::connection::Connection;
+use super::kill_switch::KillSwitch;
 use super::stalls::Stalls;
 use super::tls::{Peer, Session, Tls, TlsStream};
-use super::watchdog::Watchdog;
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
 use crate::base::{
     AuthMechanism, Endpoint, Fault, Scheme, WhenInterrupted, is_interrupted, run_with_timeout,
@@ -141,16 +141,17 @@ impl Attempt<'_> {
         let shutdown_handle = socket
             .try_clone()
             .map_err(|error| self.socket_fault(&error))?;
-        let watchdog = Watchdog::start(shutdown_handle, self.options.when_interrupted.clone())?;
+        let kill_switch =
+            KillSwitch::start(shutdown_handle, self.options.when_interrupted.clone())?;
         // The TLS handshake has no timeout, and amiquip's has only an idle timeout, which a peer
         // defeats by sending one byte per second.
-        let guard = watchdog.guard(self.remaining());
+        let guard = kill_switch.guard(self.remaining());
         let started = Instant::now();
-        let opened = self.open(socket, tls, &watchdog);
+        let opened = self.open(socket, tls, &kill_switch);
         let round_trip = started.elapsed() / HANDSHAKE_ROUND_TRIPS;
-        watchdog.wire.round_trip.record(round_trip);
+        kill_switch.wire.round_trip.record(round_trip);
         drop(guard);
-        if watchdog.is_aborted() {
+        if kill_switch.is_aborted() {
             return Err(if is_interrupted(&self.options.when_interrupted) {
                 connect_errors::cancelled()
             } else {
@@ -162,7 +163,7 @@ impl Attempt<'_> {
             client: Arc::new(Mutex::new(Some(client))),
             is_owner: true,
             blocked,
-            watchdog,
+            kill_switch,
             address: self.endpoint.address(),
             is_amazon_mq: self.endpoint.is_amazon_mq(),
             other_nodes: Arc::default(),
@@ -176,15 +177,15 @@ impl Attempt<'_> {
         &self,
         socket: TcpStream,
         tls: Option<Session>,
-        watchdog: &Watchdog,
+        kill_switch: &KillSwitch,
     ) -> Result<(amiquip::Connection, Receiver<ConnectionBlockedNotification>), Fault> {
         let fd = socket.as_raw_fd();
-        let wire = &watchdog.wire;
+        let wire = &kill_switch.wire;
         let transport: Box<dyn Transport> = match tls {
             None => Box::new(socket),
             Some(session) => Box::new(TlsStream::handshake(session, socket, wire)?),
         };
-        watchdog
+        kill_switch
             .socket
             .set_nonblocking(true)
             .map_err(|error| self.socket_fault(&error))?;

@@ -232,7 +232,7 @@ impl Channel {
         let started = Instant::now();
         let counts =
             self.request(|channel| Ok(counters(&channel.queue_declare_passive(queue)?)))?;
-        self.watchdog.wire.round_trip.record(started.elapsed());
+        self.kill_switch.wire.round_trip.record(started.elapsed());
         Ok(counts)
     }
 }

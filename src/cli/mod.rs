@@ -1,4 +1,6 @@
 //! The command line of both binaries: shared options, parsing, help, completions and manual pages.
+//!
+//! `common` has the shared options and their defaults. `arguments` hides passwords from `ps`.
 
 mod arguments;
 mod artifact;

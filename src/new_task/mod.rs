@@ -1,6 +1,7 @@
 //! The `new_task` command. Dependencies point down this list:
 //!
-//! - `args` parses the command line and converts it to the plain structs of `config`.
+//! - `args` parses the command line and converts it to the plain structs of `config`. It also has
+//!   the defaults, such as that of `--confirm-timeout`.
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code.
 //! - `send` connects the components to the event loop of [`crate::publisher`].
 //! - The components: `input` yields tasks, `recorder` and `history` store their outcomes, `results`

@@ -12,7 +12,8 @@
 //! - `watcher` finds out when the whole job is finished.
 //! - `reporter` and `monitoring` render events and `counters`; `recorder` writes the history.
 //!
-//! Components reach the event loop only through its `inbox`.
+//! Components reach the event loop through its `inbox`. The one exception is the ready queue of the
+//! `slots`, from which the loop collects the tasks that slots have finished and started by themselves.
 
 mod args;
 mod config;

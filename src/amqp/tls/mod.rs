@@ -2,7 +2,7 @@
 //!
 //! `pem` loads certificates and keys, `stream` encrypts amiquip's traffic, and `failure` explains
 //! errors. None of it runs for `amqp://`. The handshake runs on the connecting thread with a
-//! blocking socket, which the watchdog shuts down on timeout. amiquip gets the stream afterwards.
+//! blocking socket, which the kill switch shuts down on timeout. amiquip gets the stream afterwards.
 
 mod failure;
 mod pem;

@@ -24,7 +24,7 @@ pub(in crate::amqp) struct TlsStream {
 }
 
 impl TlsStream {
-    /// Performs the handshake on `socket`, which is still blocking. The watchdog enforces the
+    /// Performs the handshake on `socket`, which is still blocking. The kill switch enforces the
     /// timeout.
     ///
     /// With TLS 1.3, the client finishes before the broker checks the client certificate. A

@@ -1,7 +1,7 @@
 //! Reads `--csv`, where each row becomes a JSON object keyed by the header.
 //!
 //! The input passes through `decode`, `rows` and `header`. Beforehand, `layout` chooses the best
-//! `candidate` reading of a `sample` from its start.
+//! `candidate` reading of a `sample` from its start, and lists the separators that are tried.
 
 mod candidate;
 mod decode;

@@ -1,7 +1,7 @@
 //! Adds timeouts and cancellation to amiquip's blocking calls.
 //!
 //! amiquip has no timeouts: a request to a frozen broker, or `close` on a blocked connection, waits
-//! until the socket is shut down. The watchdog shuts it down when a guarded call exceeds its
+//! until the socket is shut down. The kill switch shuts it down when a guarded call exceeds its
 //! timeout or the user requests an immediate stop.
 
 use super::CLOSE_TIMEOUT;
@@ -23,15 +23,15 @@ const SEND_GRACE: Duration = Duration::from_secs(2);
 /// Tracks the deadlines of the guarded calls on one connection.
 ///
 /// Every acknowledgement is a guarded call, so guards must be cheap. Starting a call wakes the
-/// watchdog thread only if it would otherwise sleep past the new deadline.
+/// kill switch thread only if it would otherwise sleep past the new deadline.
 #[derive(Debug)]
-pub(super) struct Watchdog {
+pub(super) struct KillSwitch {
     pub(super) socket: TcpStream,
     is_aborted: AtomicBool,
     /// The connection's shared state, including the count of bytes written.
     pub(super) wire: Arc<WireState>,
     state: Mutex<State>,
-    /// Wakes the watchdog thread, which exits when this sender is dropped.
+    /// Wakes the kill switch thread, which exits when this sender is dropped.
     waker: Sender<()>,
 }
 
@@ -56,32 +56,32 @@ struct Call {
     written: u64,
 }
 
-impl Watchdog {
-    /// Starts a watchdog thread for the connection on `socket`.
+impl KillSwitch {
+    /// Starts a kill switch thread for the connection on `socket`.
     pub(super) fn start(
         socket: TcpStream,
         when_interrupted: WhenInterrupted,
     ) -> Result<Arc<Self>, Fault> {
-        let (watchdog, wakeups) = Self::new(socket);
-        let watchdog = Arc::new(watchdog);
-        let weak = Arc::downgrade(&watchdog);
-        spawn("watchdog", move || {
+        let (kill_switch, wakeups) = Self::new(socket);
+        let kill_switch = Arc::new(kill_switch);
+        let weak = Arc::downgrade(&kill_switch);
+        spawn("kill switch", move || {
             run(&weak, &wakeups, when_interrupted);
         })?;
-        Ok(watchdog)
+        Ok(kill_switch)
     }
 
     fn new(socket: TcpStream) -> (Self, Receiver<()>) {
         // One pending wake-up is enough.
         let (waker, wakeups) = bounded(1);
-        let watchdog = Self {
+        let kill_switch = Self {
             socket,
             is_aborted: AtomicBool::new(false),
             wire: Arc::default(),
             state: Mutex::default(),
             waker,
         };
-        (watchdog, wakeups)
+        (kill_switch, wakeups)
     }
 
     /// Shuts down the socket, so that every blocked call returns an error.
@@ -126,7 +126,7 @@ impl Watchdog {
             let _ = self.waker.try_send(());
         }
         Guard {
-            watchdog: self,
+            kill_switch: self,
             call_id: id,
         }
     }
@@ -160,13 +160,17 @@ impl Watchdog {
     }
 }
 
-/// The watchdog thread's loop, which runs until the watchdog is dropped.
-fn run(watchdog: &Weak<Watchdog>, wakeups: &Receiver<()>, mut when_interrupted: WhenInterrupted) {
+/// The kill switch thread's loop, which runs until the kill switch is dropped.
+fn run(
+    kill_switch: &Weak<KillSwitch>,
+    wakeups: &Receiver<()>,
+    mut when_interrupted: WhenInterrupted,
+) {
     loop {
         let now = Instant::now();
-        let Some(until) = watchdog
+        let Some(until) = kill_switch
             .upgrade()
-            .map(|watchdog| watchdog.check_deadlines(now))
+            .map(|kill_switch| kill_switch.check_deadlines(now))
         else {
             return;
         };
@@ -176,8 +180,8 @@ fn run(watchdog: &Weak<Watchdog>, wakeups: &Receiver<()>, mut when_interrupted: 
                 return;
             },
             recv(when_interrupted) -> _ => {
-                if let Some(watchdog) = watchdog.upgrade() {
-                    watchdog.state().cancel(Instant::now());
+                if let Some(kill_switch) = kill_switch.upgrade() {
+                    kill_switch.state().cancel(Instant::now());
                 }
                 when_interrupted = never();
             }
@@ -198,13 +202,13 @@ impl State {
 
 /// Stops guarding a call when dropped.
 pub(super) struct Guard<'a> {
-    watchdog: &'a Watchdog,
+    kill_switch: &'a KillSwitch,
     call_id: u64,
 }
 
 impl Drop for Guard<'_> {
     fn drop(&mut self) {
-        let mut state = self.watchdog.state();
+        let mut state = self.kill_switch.state();
         state.calls.retain(|call| call.id != self.call_id);
     }
 }
