@@ -14,6 +14,8 @@
 //!   `worker::event_loop` carries them out; `worker::slots` run the commands; `worker::fleet`
 //!   receives pauses, cancellations and requests.
 //! - [`admin`]: the subcommands of `worker`, such as `status`, `wait`, `pause` and `dead`.
+//! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`.
+//!   `completion::core` makes the decisions, without I/O; `completion::driver` carries them out.
 //! - [`history`]: writes and reads the record of a job, which `--history` turns on.
 //! - [`control`]: the requests, replies and stored records between `admin` and the workers.
 //! - [`publisher`]: gets messages confirmed, for all three programs. `publisher::core` makes the
@@ -30,6 +32,7 @@ pub mod admin;
 pub mod amqp;
 pub mod base;
 pub mod cli;
+pub mod completion;
 pub mod control;
 pub mod history;
 pub mod new_task;

@@ -3,10 +3,12 @@
 use crate::admin::management::Management;
 use crate::amqp::connector::Connector;
 use crate::amqp::{Connection, Declared};
-use crate::base::{Fault, Kind, WhenInterrupted, interrupt_handle, spawn};
+use crate::base::{
+    Fault, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until, spawn,
+};
+use crate::completion::observe::JobQueues;
 use crate::output::Report;
 use crate::queues::{QueueName, WorkQueue, inspect_briefly};
-use crossbeam_channel::RecvTimeoutError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
@@ -23,6 +25,14 @@ pub struct Config {
 }
 
 impl Config {
+    pub(super) fn job_queues(&self) -> JobQueues {
+        JobQueues {
+            work: self.queue.name.clone(),
+            dead_letters: self.dead_letters.clone(),
+            retry_delays: self.retry_delays.clone(),
+        }
+    }
+
     /// Connects and calls `first_step`. Transient errors of both are retried for `--retry-for`.
     pub(super) fn connect<T>(
         &self,
@@ -68,16 +78,8 @@ impl Config {
 
     /// Sleeps until `deadline`, or fails with [`Kind::Interrupted`] at a signal.
     pub(super) fn sleep_until(&self, deadline: Instant) -> Result<(), Fault> {
-        match self.interrupt().recv_deadline(deadline) {
-            Err(RecvTimeoutError::Timeout) => Ok(()),
-            _ => Err(interrupted()),
-        }
+        sleep_until(deadline, self.interrupt())
     }
-}
-
-/// The error of a command that a signal has stopped.
-pub(super) fn interrupted() -> Fault {
-    Fault::new(Kind::Interrupted, "interrupted")
 }
 
 /// Whether the user has confirmed a destructive command with `--yes`.
@@ -103,4 +105,25 @@ impl Consent {
 pub enum Refresh {
     Once,
     Watch,
+}
+
+impl Refresh {
+    /// Calls `show` once, or every second. After the first call, a signal ends the loop without error.
+    pub(super) fn repeat(
+        self,
+        config: &Config,
+        mut show: impl FnMut() -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        const INTERVAL: Duration = Duration::from_secs(1);
+        let mut started = Instant::now();
+        show()?;
+        while self == Self::Watch && config.sleep_until(started + INTERVAL).is_ok() {
+            started = Instant::now();
+            match show() {
+                Err(_) if is_interrupted(config.interrupt()) => break,
+                result => result?,
+            }
+        }
+        Ok(())
+    }
 }

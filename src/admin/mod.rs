@@ -8,23 +8,20 @@ mod delete;
 mod history;
 pub mod management;
 mod not_obeying;
-mod observe;
 mod purge;
 mod recording;
 mod status;
 mod status_line;
 mod steer;
 mod wait;
-mod watch;
 
-pub use crate::control::completion::OnUnknown;
+pub use crate::completion::core::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::Selection;
 pub use history::Filter;
 pub use steer::Steering;
-pub use watch::{Identity, check_may_watch, watch};
 
 use crate::base::{ExitCode, Fault, Kind, is_interrupted};
 use crate::output::Report;
@@ -68,7 +65,7 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
     report.flush();
     // A signal closes the connection, so a pending request fails as if the broker were lost.
     result.map_err(|fault| match fault.kind {
-        Kind::Lost if is_interrupted(config.interrupt()) => config::interrupted(),
+        Kind::Lost if is_interrupted(config.interrupt()) => Fault::interrupted(),
         _ => fault,
     })?;
     report.result().map(|()| ExitCode::DONE)

@@ -1,11 +1,12 @@
 //! `worker --status`: the broker's counts on one line, in a format that scripts rely on.
 
 use super::config::{Config, Refresh};
-use super::dead::readers;
-use super::observe::{DelayFinder, Poller, StatsPoller, paused_workers, repeat, work_queue};
-use crate::admin::management::QueueStats;
+use super::management::StatsPoller;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
+use crate::completion::observe::{
+    DelayFinder, Poller, QueueStats, paused_workers, readers, work_queue,
+};
 use crate::output::{Fields, Report};
 use crate::queues::{QueueName, inspect_briefly};
 use serde_json::json;
@@ -14,12 +15,12 @@ use std::time::Instant;
 /// Prints the line once, or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let name = &config.queue.name;
-    let mut poller = Poller::new(config);
-    let mut delays = DelayFinder::new(config);
-    let mut stats = StatsPoller::default();
+    let mut poller = Poller::new(&config.connector);
+    let mut delays = DelayFinder::new(&config.queue.name, &config.retry_delays);
+    let stats = StatsPoller::default();
     let mut previous: Option<Counts> = None;
-    repeat(config, refresh, || {
-        let counts = poller.poll(report, |connection| {
+    refresh.repeat(config, || {
+        let counts = poller.poll(&|text| report.warn(text), |connection| {
             Ok(Counts {
                 at: Instant::now(),
                 work: work_queue(connection, name)?,

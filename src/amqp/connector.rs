@@ -82,6 +82,19 @@ const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connector {
+    /// A connector that tries each node once, for callers that have a schedule of their own.
+    pub fn without_retries(&self) -> Self {
+        Self {
+            retry_for: RetryFor::AtMost(Duration::ZERO),
+            ..self.clone()
+        }
+    }
+
+    /// [`Self::connect_with`], without a first operation and without reports of retries.
+    pub fn connect(&self) -> Result<Connection, Fault> {
+        self.connect_with(None, Ok, |_| {})
+    }
+
     /// Connects on a new thread after `delay`, with jitter so that clients that were disconnected
     /// together do not reconnect together. The node `avoid` is tried last.
     ///

@@ -17,7 +17,7 @@ impl OptionalConnection {
     pub fn get(&mut self, connector: &Connector) -> Result<&mut Connection, Fault> {
         let connection = match self.0.take().filter(Connection::is_alive) {
             Some(connection) => connection,
-            None => connector.connect_with(None, Ok, |_| {})?,
+            None => connector.connect()?,
         };
         Ok(self.0.insert(connection))
     }

@@ -108,6 +108,11 @@ impl Fault {
         }
     }
 
+    /// The error of an operation that a signal has stopped.
+    pub fn interrupted() -> Self {
+        Self::new(Kind::Interrupted, "interrupted")
+    }
+
     /// Attaches the broker reply that caused this fault.
     pub fn with_reply(mut self, reply: Reply) -> Self {
         self.reply = Some(reply);

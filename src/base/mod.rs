@@ -24,6 +24,6 @@ pub(crate) use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{
     InterruptHandle, WhenInterrupted, interrupt_handle, interruptible, is_interrupted,
-    run_with_timeout, spawn,
+    run_with_timeout, sleep_until, spawn,
 };
 pub use time::{Backoff, duration, duration_in, jittered, milliseconds, rounded};

@@ -1,9 +1,9 @@
 //! Thread helpers that give blocking calls a timeout and make them cancellable.
 
 use super::fault::{Fault, Kind};
-use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, select};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TryRecvError, bounded, select};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Cancels all blocking calls when dropped.
 ///
@@ -50,7 +50,7 @@ pub fn run_with_timeout<T: Send + 'static>(
         recv(result) -> result => Some(result.unwrap_or_else(|_| {
             Err(Fault::new(Kind::Unreachable, "a thread ended unexpectedly"))
         })),
-        recv(when_interrupted) -> _ => Some(Err(Fault::new(Kind::Interrupted, "interrupted"))),
+        recv(when_interrupted) -> _ => Some(Err(Fault::interrupted())),
         default(timeout) => None,
     }
 }
@@ -61,5 +61,13 @@ pub fn interruptible<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
     let done = run_with_timeout(Duration::MAX, when_interrupted, work);
-    done.unwrap_or_else(|| Err(Fault::new(Kind::Interrupted, "interrupted")))
+    done.unwrap_or_else(|| Err(Fault::interrupted()))
+}
+
+/// Sleeps until `deadline`, or fails with [`Kind::Interrupted`] when `interrupt` disconnects.
+pub fn sleep_until(deadline: Instant, interrupt: &WhenInterrupted) -> Result<(), Fault> {
+    match interrupt.recv_deadline(deadline) {
+        Err(RecvTimeoutError::Timeout) => Ok(()),
+        _ => Err(Fault::interrupted()),
+    }
 }

@@ -146,7 +146,7 @@ impl Client {
                     self.connection.discard();
                     self.alarm = Some((reason, Instant::now()));
                 }
-                Err(_) if is_interrupted(&interrupt) => return Err(interrupted()),
+                Err(_) if is_interrupted(&interrupt) => return Err(Fault::interrupted()),
                 Err(fault) => return Err(connection.diagnose(fault)),
             }
         }
@@ -338,7 +338,7 @@ impl Broadcast<'_> {
                 }
                 ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
                 ConfirmsEvent::Timeout => return Ok(None),
-                ConfirmsEvent::Cancelled => return Err(interrupted()),
+                ConfirmsEvent::Cancelled => return Err(Fault::interrupted()),
                 ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
                     let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
                     return Err(confirms.take_cause().unwrap_or_else(lost));
@@ -385,8 +385,4 @@ impl Broadcast<'_> {
     fn has_timed_out(&self) -> bool {
         self.last_reply.elapsed() >= self.timeout || self.started.elapsed() >= MAX_DURATION
     }
-}
-
-fn interrupted() -> Fault {
-    Fault::new(Kind::Interrupted, "interrupted")
 }

@@ -1,14 +1,10 @@
 //! Observing and steering the workers of a queue, over AMQP alone.
 //!
 //! - [`Client`] broadcasts a [`Request`] to the running workers and collects each [`Reply`].
-//! - [`completion`] decides from repeated observations whether a job is finished.
-//! - [`held_delays`] knows when delayed tasks may be in no count.
 //! - [`stream`] stores what must also reach workers that start later: cancellations and pauses.
 
 mod client;
-pub mod completion;
 mod headcount;
-pub mod held_delays;
 mod message;
 mod status;
 pub mod stream;

@@ -3,7 +3,7 @@
 
 use super::buffer::Buffer;
 use super::record::{Attempt, Batch, Header, VERSION};
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::amqp::{OptionalConnection, Properties, check_name};
 use crate::base::{Fault, Kind, spawn};
 use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream};
@@ -65,8 +65,7 @@ impl Writer {
             is_suspended: true,
             keeps_connection: true,
         }));
-        let mut connector = connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        let mut connector = connector.without_retries();
         // The last records are written after a signal too.
         connector.options.when_interrupted = never();
         connector.options.connection_name += " history";

@@ -13,7 +13,7 @@ use super::name::QueueName;
 use super::request::{DeclareMode, DeclareRequest, inspect, inspect_briefly, mismatch};
 use super::results::{ResultsName, ResultsQueue};
 use super::work_queue::{Declare, WorkQueue};
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::amqp::{
     BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
     QueueArguments,
@@ -142,8 +142,7 @@ pub struct IndexWriter {
 
 impl IndexWriter {
     pub fn new(connector: &Connector, work: &WorkQueue) -> Self {
-        let mut connector = connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        let mut connector = connector.without_retries();
         connector.options.expected_queue = None;
         Self {
             connector,
@@ -306,7 +305,7 @@ impl IndexWriter {
         if self.work.declare == Declare::No {
             return Ok(());
         }
-        let mut connection = self.connector.connect_with(None, Ok, |_| {})?;
+        let mut connection = self.connector.connect()?;
         let changed = change(&mut connection);
         let _ = connection.close();
         changed

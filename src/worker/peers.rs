@@ -2,7 +2,7 @@
 
 use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::base::{Fault, run_with_timeout, spawn};
 use crate::control::{Client, Request};
 use crate::queues::QueueName;
@@ -28,10 +28,7 @@ impl Peers {
         Self {
             own_id: own_id.to_owned(),
             queue: queue.clone(),
-            connector: Connector {
-                retry_for: RetryFor::AtMost(Duration::ZERO),
-                ..connector.clone()
-            },
+            connector: connector.without_retries(),
             outbox,
         }
     }

@@ -3,10 +3,11 @@
 use super::config::Config;
 use super::core::Input;
 use super::inbox::Outbox;
-use crate::admin;
-use crate::amqp::connector::RetryFor;
-use crate::base::{InterruptHandle, Kind, interrupt_handle, spawn};
-use std::time::Duration;
+use crate::base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, spawn};
+use crate::completion::core::{Completion, Role};
+use crate::completion::observe::{JobQueues, QueueStats};
+use crate::completion::{Caller, await_verdict};
+use std::time::Instant;
 
 pub struct Watcher {
     outbox: Outbox,
@@ -26,31 +27,31 @@ impl Watcher {
         let Some(watcher) = config.core.exit.until_done else {
             return;
         };
-        let mut observed = admin::Config {
-            queue: config.queue.clone(),
+        let queues = JobQueues {
+            work: config.queue.name.clone(),
             dead_letters: config.core.dead_letters.clone(),
             retry_delays: config.core.policy.retry_delays(),
-            connector: config.connector.clone(),
-            management: None,
         };
-        observed.connector.retry_for = RetryFor::AtMost(Duration::ZERO);
-        let identity = admin::Identity {
-            watcher,
+        let role = Role::Watcher {
+            id: watcher,
             worker: config.core.worker_id.clone(),
             reconnects,
         };
+        let connector = config.connector.without_retries();
         let (handle, stop) = interrupt_handle();
         self.thread = Some(handle);
         let outbox = self.outbox.clone();
         let started = spawn("watcher", move || {
-            observed.connector.prefer_responsive_node();
-            match admin::watch(&observed, identity, &stop, &|text| outbox.warn(text)) {
-                Ok(Some(finished)) => outbox.input(Input::JobFinished {
+            connector.prefer_responsive_node();
+            let core = Completion::new(role, queues.work.clone(), Instant::now());
+            let thread = Thread { outbox, stop };
+            match await_verdict(core, &queues, &connector, &thread) {
+                Ok(snapshot) => thread.outbox.input(Input::JobFinished {
                     watcher,
-                    dead: finished.dead,
+                    dead: snapshot.dead.exact(),
                 }),
-                Err(fault) if fault.kind != Kind::Interrupted => outbox.input(Input::Failed(fault)),
-                Ok(None) | Err(_) => {}
+                Err(fault) if fault.kind == Kind::Interrupted => {}
+                Err(fault) => thread.outbox.input(Input::Failed(fault)),
             }
         });
         if let Err(fault) = started {
@@ -60,5 +61,27 @@ impl Watcher {
 
     pub fn stop(&mut self) {
         self.thread = None;
+    }
+}
+
+struct Thread {
+    outbox: Outbox,
+    stop: WhenInterrupted,
+}
+
+impl Caller for Thread {
+    fn warn(&self, text: &str) {
+        self.outbox.warn(text.to_owned());
+    }
+
+    /// The worker itself reports an outage.
+    fn warn_of_connection(&self, _: &str) {}
+
+    fn stats(&self) -> Result<Option<QueueStats>, Fault> {
+        Ok(None)
+    }
+
+    fn stop(&self) -> &WhenInterrupted {
+        &self.stop
     }
 }

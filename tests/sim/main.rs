@@ -38,6 +38,9 @@ mod bad_hosts;
 /// Pauses, stops and `worker wait`.
 mod steering;
 
+/// Round trips between the processes and the broker.
+mod distances;
+
 /// Task histories and invariants.
 mod ledger;
 

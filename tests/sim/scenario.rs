@@ -149,6 +149,11 @@ impl Scenario {
         self.senders.len() + self.workers.len()
     }
 
+    /// The actor that watches for the worker with this index.
+    pub fn watcher(&self, worker: usize) -> ActorId {
+        self.waiter() + 1 + worker
+    }
+
     /// The ledger keys of the tasks that use the result queue.
     pub fn kept(&self) -> BTreeSet<usize> {
         result_queue::keys(&self.senders)

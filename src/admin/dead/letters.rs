@@ -2,7 +2,6 @@
 
 use super::cursor::Cursor;
 use super::letter::{Letter, Selection, failed_since};
-use crate::admin::config::interrupted;
 use crate::amqp::AckToken;
 use crate::base::{Fault, Kind, WhenInterrupted, counted, is_interrupted};
 use crate::output::Report;
@@ -67,7 +66,7 @@ impl<'a> Letters<'a> {
     /// The selected letters of the next batch, which may be none. Returns `None` at the end.
     pub(super) fn next_batch(&mut self) -> Result<Option<Vec<Letter>>, Fault> {
         if is_interrupted(self.interrupt) {
-            return Err(interrupted());
+            return Err(Fault::interrupted());
         }
         let Some(cursor) = &mut self.cursor else {
             return Ok(None);

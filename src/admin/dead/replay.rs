@@ -3,7 +3,7 @@
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Letters;
 use super::session::{Purpose, Session};
-use crate::admin::config::{Config, interrupted};
+use crate::admin::config::Config;
 use crate::amqp::AckToken;
 use crate::base::{Fault, Kind, counted, is_interrupted};
 use crate::output::Report;
@@ -201,7 +201,7 @@ impl MessageSource for Replay<'_> {
     fn tick(&mut self, _: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
         self.acknowledge_finished()?;
         match &self.unsent {
-            Some(_) if is_interrupted(self.config.interrupt()) => self.stop(interrupted()),
+            Some(_) if is_interrupted(self.config.interrupt()) => self.stop(Fault::interrupted()),
             Some(unsent) if unsent.len() == 0 => match self.letters.next_batch() {
                 Ok(batch) => self.unsent = batch.map(Vec::into_iter),
                 Err(fault) => self.stop(fault),

@@ -3,11 +3,11 @@
 use super::cursor::Cursor;
 use super::letter::Selection;
 use super::letters::{Letters, Scope};
-use super::readers::readers;
 use crate::admin::config::Config;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{Channel, Connection, Properties};
 use crate::base::{Fault, Kind, jittered};
+use crate::completion::observe::readers;
 use crate::output::Report;
 use crate::queues::{QueueName, inspect};
 use std::time::{Duration, Instant, SystemTime};

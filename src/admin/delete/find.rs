@@ -2,9 +2,9 @@
 
 use crate::admin::config::Config;
 use crate::admin::dead::has_only_own_letters;
-use crate::admin::observe::DelayFinder;
 use crate::amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
 use crate::base::{Fault, escape};
+use crate::completion::observe::DelayFinder;
 use crate::output::Report;
 use crate::queues::{
     Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect_briefly,
@@ -131,7 +131,7 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
             contents,
         });
     };
-    let delays = DelayFinder::new(config).search(connection)?;
+    let delays = DelayFinder::new(&config.queue.name, &config.retry_delays).search(connection)?;
     if let Some(fault) = delays.fault() {
         return Err(fault.clone());
     }

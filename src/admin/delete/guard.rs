@@ -5,9 +5,9 @@
 
 use super::find::{Contents, Found};
 use crate::admin::config::Config;
-use crate::admin::observe::DelayFinder;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind, counted, escape};
+use crate::completion::observe::DelayFinder;
 use crate::queues::{Auxiliary, QueueName, inspect_briefly};
 
 pub(super) struct Guard<'a> {
@@ -36,7 +36,7 @@ impl<'a> Guard<'a> {
             .filter(|queue| queue.contents == Contents::Tasks);
         Self {
             work,
-            delays: DelayFinder::new(config),
+            delays: DelayFinder::new(&config.queue.name, &config.retry_delays),
             worker_lists,
             tasks: with_tasks.map(|queue| u64::from(queue.counts.ready)).sum(),
         }

@@ -1,6 +1,6 @@
 //! Compares the history with the queue, to find the tasks that are in neither.
 
-use crate::admin::observe::{Count, Snapshot};
+use crate::completion::observe::{Count, Snapshot};
 use crate::history::{Gap, Ledger, Totals};
 
 pub struct Balance {

@@ -1,8 +1,8 @@
 //! The number of done tasks for `worker status`, from a history that it reads bit by bit.
 
 use super::balance::Balance;
-use crate::admin::observe::{Count, Snapshot};
 use crate::amqp::Connection;
+use crate::completion::observe::{Count, Snapshot};
 use crate::history::{Gap, Reader};
 use crate::queues::QueueName;
 use std::ops::ControlFlow;

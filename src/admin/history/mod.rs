@@ -12,9 +12,10 @@ pub(super) use list::list;
 pub(super) use summary::summarize;
 
 use super::config::Config;
-use super::observe::Observer;
+use super::management::StatsPoller;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
+use crate::completion::observe::Observer;
 use crate::history::{Attempt, Gap, Header, Reader};
 use crate::output::Report;
 use balance::Balance;
@@ -33,6 +34,7 @@ fn read(
     mut on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
 ) -> Result<Balance, Fault> {
     let queue = &config.queue.name;
+    let queues = config.job_queues();
     let report = RefCell::new(report);
     let mut reader = Reader::new(queue);
     let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
@@ -55,8 +57,11 @@ fn read(
     let mut compare = |connection: &mut Connection| {
         read_new(&mut reader, connection)?;
         let sent_before = reader.ledger().account(&[]).0.sent;
-        let snapshot = match Observer::new(config).snapshot(connection, &report.borrow()) {
-            Ok(snapshot) => Some(snapshot),
+        let snapshot = match Observer::new(&queues, &config.connector).snapshot(connection) {
+            Ok(mut snapshot) => {
+                snapshot.stats = StatsPoller::default().fetch(config, &report.borrow())?;
+                Some(snapshot)
+            }
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }

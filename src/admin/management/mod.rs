@@ -5,6 +5,7 @@
 
 mod address;
 mod client;
+mod poller;
 mod tls;
 
 pub use address::Address;
@@ -13,9 +14,11 @@ use crate::amqp::OpenOptions;
 use crate::base::{
     AuthMechanism, Endpoint, Fault, Kind, Password, WhenInterrupted, escape, run_with_timeout,
 };
+use crate::completion::observe::QueueStats;
 use crate::queues::QueueName;
 use client::{Client, TIMED_OUT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+pub(super) use poller::StatsPoller;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
@@ -24,15 +27,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requests the queue's own totals instead of the sampled statistics, which are seconds old.
 const TOTALS: &str = "disable_stats=true&enable_queue_totals=true";
-
-/// The task counts that the API reports for a work queue.
-#[derive(Clone, Copy, Debug)]
-pub struct QueueStats {
-    /// Tasks delivered to workers but not yet acknowledged.
-    pub unacknowledged: u64,
-    /// Tasks in delay queues, or `None` if the API does not list queues.
-    pub delayed: Option<u64>,
-}
 
 /// The management API of a broker.
 #[derive(Clone)]

@@ -12,8 +12,9 @@ mod worker_table;
 
 use super::config::{Config, Refresh};
 use super::history::Follower;
-use super::observe::{Observer, Poller, repeat};
+use super::management::StatsPoller;
 use crate::base::Fault;
+use crate::completion::observe::{Observer, Poller};
 use crate::output::Report;
 use console::Term;
 use layout::Layout;
@@ -28,16 +29,19 @@ const ERASE_BELOW: &str = "\x1b[J";
 
 /// Prints the status once, or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
-    let mut poller = Poller::new(config);
-    let mut observer = Observer::new(config);
+    let mut poller = Poller::new(&config.connector);
+    let queues = config.job_queues();
+    let stats = StatsPoller::default();
+    let mut observer = Observer::new(&queues, &config.connector);
     observer.client().hurry();
     let mut seen = SeenWorkers::default();
     let mut follower = Follower::new(&config.queue.name);
     let mut is_first = true;
     let alert = report.highlight_style();
-    repeat(config, refresh, || {
-        let snapshot = poller.poll(report, |connection| {
-            let snapshot = observer.snapshot(connection, report)?;
+    refresh.repeat(config, || {
+        let snapshot = poller.poll(&|text| report.warn(text), |connection| {
+            let mut snapshot = observer.snapshot(connection)?;
+            snapshot.stats = stats.fetch(config, report)?;
             seen.set_recorded(follower.done(connection, &snapshot));
             Ok(snapshot)
         })?;

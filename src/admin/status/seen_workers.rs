@@ -1,6 +1,6 @@
 //! What a live view remembers about workers that no longer reply.
 
-use crate::admin::observe::{Count, Snapshot};
+use crate::completion::observe::{Count, Snapshot};
 use crate::control::{WorkerState, WorkerStatus};
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;

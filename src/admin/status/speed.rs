@@ -1,6 +1,6 @@
 //! Finds the workers that are much slower than the rest.
 
-use crate::admin::observe::Snapshot;
+use crate::completion::observe::Snapshot;
 use crate::control::{WorkerState, WorkerStatus};
 
 /// A worker is slow at this share of the median speed.

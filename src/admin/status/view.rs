@@ -1,7 +1,7 @@
 //! The figures that both the text and the JSON form of a status show.
 
 use super::seen_workers::SeenWorkers;
-use crate::admin::observe::Snapshot;
+use crate::completion::observe::Snapshot;
 use crate::control::{RunningTask, WorkerStatus};
 use crate::queues::QueueName;
 use std::cmp::Reverse;

@@ -1,7 +1,7 @@
 //! Notices when results stop arriving: `--wait-timeout`, and polls of the work queue that explain
 //! the silence.
 
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::amqp::{Declared, OptionalConnection};
 use crate::base::{Fault, Kind, run_with_timeout};
 use crate::control::stream::pause_state;
@@ -58,8 +58,7 @@ impl Stall {
         if self == (Self::QueueEmpty { has_workers: true }) {
             return self;
         }
-        let mut connector = connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        let mut connector = connector.without_retries();
         connector.options.expected_queue = None;
         let interrupt = connector.options.when_interrupted.clone();
         let queue = queue.clone();

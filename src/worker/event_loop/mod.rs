@@ -124,7 +124,7 @@ impl<'a> EventLoop<'a> {
             statistics: Statistics::new(),
             fleet: Fleet::new(fleet_settings, Instant::now()),
             fleet_threads: Threads::new(
-                connector.clone(),
+                connector,
                 queue.name.clone(),
                 Arc::new(move |notice| outbox.send(Incoming::Fleet(notice))),
             ),

@@ -1,9 +1,9 @@
 //! Checks for likely mistakes, before the worker consumes its first task.
 
 use super::EventLoop;
-use crate::admin::check_may_watch;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
+use crate::completion::check_may_watch;
 use crate::queues::{Declare, Destination, inspect};
 use crate::worker::config::Config;
 use crate::worker::core::{Ack, OnFailure};

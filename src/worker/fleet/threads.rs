@@ -4,11 +4,10 @@ use super::core::{Access, Command, Notice, Outbound};
 use super::listener::{self, ListenerRequest};
 use super::{Notify, follower, responder};
 use crate::amqp::Connection;
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::base::{Fault, InterruptHandle};
 use crate::queues::{QueueName, QueueType};
 use crossbeam_channel::Sender;
-use std::time::Duration;
 
 pub struct Threads {
     connector: Connector,
@@ -23,11 +22,10 @@ pub struct Threads {
 
 impl Threads {
     /// `notify` is called on other threads, and must get each notice to the core.
-    pub fn new(mut connector: Connector, queue: QueueName, notify: Notify) -> Self {
-        // Each thread has its own backoff, and must see every failure.
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+    pub fn new(connector: &Connector, queue: QueueName, notify: Notify) -> Self {
         Self {
-            connector,
+            // Each thread has its own backoff, and must see every failure.
+            connector: connector.without_retries(),
             queue,
             notify,
             connection: None,

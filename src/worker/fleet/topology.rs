@@ -73,7 +73,7 @@ impl Topology {
         if !self.may_be_clustered {
             return Ok(());
         }
-        let mut connection = self.connector.connect_with(None, Ok, |_| {})?;
+        let mut connection = self.connector.connect()?;
         inspect_briefly(&connection, queue)?;
         connection.close()
     }

@@ -9,7 +9,7 @@ mod lock;
 use super::core::Input;
 use super::inbox::{Incoming, Outbox};
 use crate::amqp::Connection;
-use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::connector::Connector;
 use crate::base::{Backoff, Fault, Kind, spawn};
 use crate::queues::WorkQueue;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
@@ -57,8 +57,7 @@ impl RateLimiter {
         connector: &Connector,
         outbox: Outbox,
     ) -> Result<Self, Fault> {
-        let mut connector = connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        let mut connector = connector.without_retries();
         connector.options.heartbeat = connector.options.heartbeat.min(MAX_HEARTBEAT);
         let (request_sender, requests) = unbounded();
         let (stop_sender, stop) = bounded(0);

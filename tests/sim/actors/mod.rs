@@ -34,9 +34,9 @@ impl Content for Payload {
 }
 
 /// Applies the AMQP wrapper's rule to counts that arrived after `elapsed`.
-fn may_be_false(ready: u64, consumers: u64, elapsed: Duration) -> bool {
+fn may_be_false(ready: u64, consumers: u64, elapsed: Duration, round_trip: Duration) -> bool {
     let [ready, consumers] = [ready, consumers].map(|count| count.try_into().unwrap());
-    Declared { ready, consumers }.may_be_false(elapsed, Duration::ZERO)
+    Declared { ready, consumers }.may_be_false(elapsed, round_trip)
 }
 
 /// The fault that the AMQP wrapper reports for a closed channel.

@@ -1,5 +1,5 @@
-//! A simulated `worker wait`, or the watcher of `--until-done`: observes the broker and the workers, and
-//! lets the real core decide.
+//! A simulated `worker wait`, or the watcher of `--until-done`: the real core, with a driver that asks
+//! the model.
 
 use super::may_be_false;
 use crate::broker::declaration::{Declaration, DeclareKind, ReplyMode};
@@ -8,11 +8,13 @@ use crate::broker::{FalseZeros, Time};
 use crate::fault::WORK;
 use crate::sabotage::Sabotage;
 use crate::world::{ActorEvent, ActorId, ControlEvent, InFlight, Port, Role, World};
+use std::collections::VecDeque;
 use std::time::Duration;
-use work_queue::control::completion::{
-    Completion, JobState, Observation, OnUnknown, WATCH_INTERVAL,
-};
-use work_queue::control::{self, WorkerStatus};
+use work_queue::amqp::Declared;
+use work_queue::base::{Fault, Kind};
+use work_queue::completion::core::{self, Answer, Completion, Question, Step};
+use work_queue::completion::observe::{Count, Snapshot};
+use work_queue::control;
 
 /// The causes of false zeros, and how long each lasts at most.
 const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [
@@ -20,74 +22,67 @@ const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [
     (FalseZeros::Election, Duration::from_millis(1200)),
 ];
 
-/// The percentage of observations that meet false zeros, while faults are injected and
-/// unless the queue is settling.
+/// The percentage of snapshots that meet false zeros, while faults are injected and unless the
+/// queue is settling.
 const FALSE_ZERO_PERCENT: u64 = 20;
 
-const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// While tasks are left, observations are up to this far apart.
-const BACKLOG_INTERVAL: Duration = Duration::from_secs(8);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 pub struct Waiter {
     pub port: Port,
     /// The watcher's ID, if this is a worker's watcher.
     pub watcher: Option<u64>,
-    completion: Completion,
-    pub state: JobState,
+    core: Completion,
+    /// The core's last step.
+    pub verdict: Option<Result<(), Fault>>,
     wire: Option<ConnectionId>,
     channel: ChannelId,
-    reconnects: u64,
     had_outage: bool,
-    step: Step,
-    seen: Seen,
+    /// The last snapshot has shown tasks.
+    has_seen_tasks: bool,
+    activity: Activity,
+    asking: Option<Asking>,
 }
 
-/// The steps of one observation, in their order.
+/// What the driver is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Step {
+enum Activity {
     Connecting,
-    Sleeping {
-        until: Time,
-    },
-    CountingConsumers,
-    Surveying {
-        deadline: Time,
-    },
-    /// Counting a delay queue, with these still to come.
-    CountingDelayed(Vec<String>),
-    CountingReady,
-    CountingDead,
+    Sleeping { until: Time },
+    Counting { queue: String, since: Time },
+    Surveying { deadline: Time },
 }
 
-/// The observation in progress.
-#[derive(Default)]
-struct Seen {
-    /// The correlation ID of the status request.
+/// One part of answering a question.
+enum Operation {
+    Count(String),
+    /// Send the request, and wait this long for replies.
+    Survey(control::Request, Duration),
+    CountDelayQueues,
+}
+
+/// The question in progress, and what has been seen for it.
+struct Asking {
+    question: Question,
+    /// The correlation ID of the request to the workers.
     id: String,
     started: Time,
-    /// When the pending declaration was sent.
-    asked_at: Time,
-    consumers: u64,
+    operations: VecDeque<Operation>,
     listeners: u64,
-    workers: Vec<WorkerStatus>,
-    counts: Observation<'static>,
+    snapshot: Snapshot,
 }
 
-impl Seen {
-    fn misses_workers(&self) -> bool {
-        let consumers = self.workers.iter().map(|worker| worker.consumers).sum();
-        self.consumers > consumers || self.listeners > self.workers.len() as u64
+impl Asking {
+    fn silent(&self) -> u64 {
+        let snapshot = &self.snapshot;
+        let consumers = u64::from(snapshot.work.consumers);
+        let consumers = consumers.saturating_sub(snapshot.total(|worker| worker.consumers));
+        consumers.max(self.listeners.saturating_sub(snapshot.workers.len() as u64))
     }
 }
 
 impl Waiter {
-    pub fn start(
-        (actor, generation): (ActorId, u32),
-        watcher: Option<u64>,
-        world: &mut World,
-    ) -> Self {
+    pub fn start((actor, generation): (ActorId, u32), role: core::Role, world: &mut World) -> Self {
         let port = Port {
             actor,
             generation,
@@ -96,70 +91,140 @@ impl Waiter {
         world.connect(port, Duration::ZERO, None);
         Self {
             port,
-            watcher,
-            completion: Completion::new(OnUnknown::KeepWaiting),
-            state: JobState::Unfinished,
+            watcher: match role {
+                core::Role::Wait(_) => None,
+                core::Role::Watcher { id, .. } => Some(id),
+            },
+            core: Completion::new(role, WORK.parse().unwrap(), world.instant()),
+            verdict: None,
             wire: None,
             channel: 0,
-            reconnects: 0,
             had_outage: false,
-            step: Step::Connecting,
-            seen: Seen::default(),
+            has_seen_tasks: true,
+            activity: Activity::Connecting,
+            asking: None,
         }
     }
 
     pub fn handle(&mut self, world: &mut World, event: ActorEvent) {
-        match (event, &self.step) {
+        match (event, &self.activity) {
             (ActorEvent::Connected(wire), _) => {
                 self.wire = Some(wire);
                 if std::mem::take(&mut self.had_outage) {
-                    self.completion.record_outage(world.instant());
+                    self.core.on_outage(world.instant());
                 }
-                self.observe(world);
+                match self.asking.take() {
+                    Some(interrupted) => self.ask(world, interrupted.question),
+                    None => self.run_core(world),
+                }
             }
             (ActorEvent::CannotConnect, _) => {
                 self.had_outage = true;
-                world.connect(self.port, POLL_INTERVAL, None);
+                world.connect(self.port, RECONNECT_DELAY, None);
             }
             (ActorEvent::Disconnected(wire), _) if self.wire == Some(wire) => self.reconnect(world),
             (ActorEvent::Received { wire, reply, .. }, _) if self.wire == Some(wire) => {
                 self.on_reply(world, wire, &reply);
             }
-            (ActorEvent::Wake, Step::Sleeping { until }) if *until <= world.now => {
-                self.observe(world);
+            (ActorEvent::Wake, Activity::Sleeping { until }) if *until <= world.now => {
+                self.run_core(world);
             }
-            (ActorEvent::Wake, Step::Surveying { deadline }) if *deadline <= world.now => {
+            (ActorEvent::Wake, Activity::Surveying { deadline }) if *deadline <= world.now => {
                 self.end_survey(world);
             }
-            (ActorEvent::Control(event), Step::Surveying { .. }) => self.on_status(world, *event),
+            (ActorEvent::Control(event), Activity::Surveying { .. }) => {
+                self.on_status(world, *event);
+            }
             _ => {}
         }
     }
 
     fn reconnect(&mut self, world: &mut World) {
         self.disconnect(world);
-        self.reconnects += 1;
-        world.connect(self.port, POLL_INTERVAL, None);
+        self.core.on_reconnect();
+        world.connect(self.port, RECONNECT_DELAY, None);
     }
 
     /// Whether an outage keeps this waiter from deciding.
     pub fn awaits_held_delays(&self, world: &World) -> bool {
-        self.completion.may_hold_delays(world.instant())
+        self.core.may_hold_delays(world.instant())
     }
 
     pub fn disconnect(&mut self, world: &mut World) {
-        self.step = Step::Connecting;
+        self.activity = Activity::Connecting;
         if let Some(wire) = self.wire.take() {
             world.disconnect(wire, InFlight::All);
         }
     }
 
-    fn observe(&mut self, world: &mut World) {
+    /// Executes the core's steps until one takes time.
+    fn run_core(&mut self, world: &mut World) {
+        loop {
+            match self.core.next_step() {
+                Step::Ask(question) => return self.ask(world, question),
+                Step::Sleep { until } => {
+                    let until = world.time_of(until).max(world.now);
+                    self.activity = Activity::Sleeping { until };
+                    return world.notify(until, self.port, ActorEvent::Wake);
+                }
+                Step::Warn(text) => world.trace.note(world.now, || text),
+                Step::Publish(request) => world.broadcast(Some(self.port), &request, ""),
+                Step::End(verdict) => return self.end(world, verdict.map(drop)),
+            }
+        }
+    }
+
+    fn end(&mut self, world: &mut World, verdict: Result<(), Fault>) {
+        let text = || format!("{:?} ends with {verdict:?}", self.port);
+        world.trace.note(world.now, text);
+        self.verdict = Some(verdict);
+        self.disconnect(world);
+    }
+
+    fn ask(&mut self, world: &mut World, question: Question) {
+        let work = || Operation::Count(WORK.to_owned());
+        let operations = match question {
+            Question::Roster | Question::Backlog => vec![work()],
+            Question::Announce {
+                watcher,
+                workers,
+                timeout,
+            } => {
+                let request = control::Request::Watch {
+                    watcher,
+                    workers,
+                    lacks_stream: false,
+                };
+                vec![Operation::Survey(request, timeout)]
+            }
+            Question::Queued => vec![work(), Operation::CountDelayQueues],
+            Question::Everything { timeout, .. } => {
+                self.draw_false_zeros(world);
+                vec![
+                    work(),
+                    Operation::Survey(control::Request::Status, timeout),
+                    Operation::CountDelayQueues,
+                    work(),
+                    Operation::Count(format!("{WORK}.dead")),
+                ]
+            }
+        };
+        self.asking = Some(Asking {
+            question,
+            id: format!("request of {} at {:?}", self.port.actor, world.now),
+            started: world.now,
+            operations: operations.into(),
+            listeners: 0,
+            snapshot: Snapshot::default(),
+        });
+        self.proceed(world);
+    }
+
+    fn draw_false_zeros(&self, world: &mut World) {
         let control = &mut world.control;
         // A second election in a row would outlast the time that `wait` allows for one.
-        let may_fail = control.has_false_zeros
-            && self.state == JobState::Unfinished
-            && !world.broker.has_false_zeros();
+        let may_fail =
+            control.has_false_zeros && self.has_seen_tasks && !world.broker.has_false_zeros();
         if may_fail && control.random.chance(FALSE_ZERO_PERCENT) {
             let (cause, longest) = *control.random.pick(&FALSE_ZEROS);
             let length = control.random.between(longest / 4, longest);
@@ -167,33 +232,43 @@ impl Waiter {
             world.trace.note(world.now, text);
             world.broker.report_false_zeros(cause, length);
         }
-        world.control.observers.remove(&self.seen.id);
-        self.seen = Seen {
-            id: format!("status for {} at {:?}", self.port.actor, world.now),
-            started: world.now,
-            ..Seen::default()
-        };
-        world
-            .control
-            .observers
-            .insert(self.seen.id.clone(), self.port);
-        if let Some(watcher) = self.watcher {
-            let workers = world.roster().try_into().unwrap();
-            let announcement = control::Request::Watch {
-                watcher,
-                workers,
-                lacks_stream: false,
-            };
-            world.broadcast(&announcement, "");
+    }
+
+    /// Starts the next operation, or answers the question.
+    fn proceed(&mut self, world: &mut World) {
+        let asking = self.asking.as_mut().unwrap();
+        match asking.operations.pop_front() {
+            Some(Operation::Count(queue)) => self.count(world, queue),
+            Some(Operation::Survey(request, timeout)) => {
+                asking.listeners = world.roster();
+                world.control.observers.insert(asking.id.clone(), self.port);
+                world.broadcast(Some(self.port), &request, &asking.id);
+                // The time for replies starts with the broker's confirm.
+                let deadline = world.now + world.round_trip(self.port.actor) + timeout;
+                self.activity = Activity::Surveying { deadline };
+                world.notify(deadline, self.port, ActorEvent::Wake);
+            }
+            // The broker's list of queues stands in for the index of delay queues.
+            Some(Operation::CountDelayQueues) => {
+                let prefix = format!("{WORK}.delay.");
+                let names = world.broker.queue_names();
+                for name in names.filter(|name| name.starts_with(&prefix)) {
+                    let count = Operation::Count(name.to_owned());
+                    asking.operations.push_front(count);
+                }
+                self.proceed(world);
+            }
+            None => self.answer(world),
         }
-        self.count(world, WORK.to_owned(), Step::CountingConsumers);
     }
 
     /// Declares `queue` passively. A missing queue closes the channel, so each gets a new one.
-    fn count(&mut self, world: &mut World, queue: String, step: Step) {
+    fn count(&mut self, world: &mut World, queue: String) {
         let Some(wire) = self.wire else { return };
-        self.step = step;
-        self.seen.asked_at = world.now;
+        self.activity = Activity::Counting {
+            queue: queue.clone(),
+            since: world.now,
+        };
         self.channel = self.channel % 1000 + 1;
         let declaration = Declaration {
             queue,
@@ -205,129 +280,94 @@ impl Waiter {
     }
 
     fn on_reply(&mut self, world: &mut World, wire: ConnectionId, reply: &Reply) {
-        let needs_queue = matches!(self.step, Step::CountingConsumers | Step::CountingReady);
+        if matches!(reply, Reply::ConnectionClosed { .. }) {
+            return self.reconnect(world);
+        }
+        let Activity::Counting { queue, since } = self.activity.clone() else {
+            return;
+        };
         match *reply {
             Reply::Declared { ready, consumers } => {
                 world.send(wire, self.channel, Request::Close);
-                self.seen.counts.has_unknown_count |= world.sabotage
-                    != Some(Sabotage::TrustsSlowZeros)
-                    && may_be_false(
-                        ready,
-                        consumers,
-                        world.now.saturating_sub(self.seen.asked_at),
-                    );
-                self.on_counts(world, ready, consumers);
+                let round_trip = world.round_trip(self.port.actor);
+                let is_doubtful = may_be_false(ready, consumers, world.now - since, round_trip)
+                    && world.sabotage != Some(Sabotage::TrustsSlowZeros);
+                let [ready, consumers] = [ready, consumers].map(|it| it.try_into().unwrap());
+                self.record(&queue, Declared { ready, consumers }, is_doubtful);
+                self.proceed(world);
             }
-            Reply::ChannelClosed { .. } if !needs_queue => self.on_counts(world, 0, 0),
-            Reply::ChannelClosed { .. } | Reply::ConnectionClosed { .. } => self.reconnect(world),
+            Reply::ChannelClosed { .. } if queue != WORK => self.proceed(world),
+            Reply::ChannelClosed { .. } => self.reconnect(world),
             _ => {}
         }
     }
 
-    fn on_counts(&mut self, world: &mut World, ready: u64, consumers: u64) {
-        match self.step.clone() {
-            Step::CountingConsumers => {
-                self.seen.consumers = consumers;
-                self.seen.listeners = world.roster();
-                world.broadcast(&control::Request::Status, &self.seen.id);
-                let deadline = world.now + REPLY_TIMEOUT;
-                self.step = Step::Surveying { deadline };
-                world.notify(deadline, self.port, ActorEvent::Wake);
-            }
-            Step::CountingDelayed(queues) => {
-                self.seen.counts.delayed += ready;
-                self.count_delayed(world, queues);
-            }
-            Step::CountingReady => {
-                self.seen.counts.ready = ready;
-                self.seen.counts.has_no_consumers = consumers == 0;
-                self.count(world, format!("{WORK}.dead"), Step::CountingDead);
-            }
-            Step::CountingDead => {
-                self.seen.counts.dead = Some(ready);
-                self.decide(world);
-            }
-            Step::Connecting | Step::Sleeping { .. } | Step::Surveying { .. } => {}
+    fn record(&mut self, queue: &str, counts: Declared, is_doubtful: bool) {
+        let snapshot = &mut self.asking.as_mut().unwrap().snapshot;
+        if is_doubtful {
+            snapshot.work_fault = Some(Fault::new(Kind::Unavailable, "a slow leader"));
+        }
+        match queue.rsplit('.').next().unwrap().parse() {
+            Ok(ms) => drop(
+                snapshot
+                    .delays
+                    .found
+                    .insert(Duration::from_millis(ms), counts),
+            ),
+            Err(_) if queue == WORK => snapshot.work = counts,
+            Err(_) => snapshot.dead = Count::Exactly(counts.ready.into()),
         }
     }
 
     fn on_status(&mut self, world: &mut World, event: ControlEvent) {
+        let asking = self.asking.as_mut().unwrap();
         match event {
-            ControlEvent::Reply(id, status) if id == self.seen.id => {
-                self.seen.workers.push(*status);
+            ControlEvent::Reply(id, status) if id == asking.id => {
+                asking.snapshot.workers.push(*status);
             }
             _ => return,
         }
-        if !self.seen.misses_workers() {
+        if asking.silent() == 0 || matches!(asking.question, Question::Announce { .. }) {
             self.end_survey(world);
         }
     }
 
-    /// The broker's list of queues stands in for the index of delay queues.
     fn end_survey(&mut self, world: &mut World) {
-        let prefix = format!("{WORK}.delay.");
-        let names = world
-            .broker
-            .queue_names()
-            .filter(|name| name.starts_with(&prefix));
-        let queues: Vec<String> = names.map(str::to_owned).collect();
-        self.seen.counts.has_delay_queues = !queues.is_empty();
-        self.count_delayed(world, queues);
+        let asking = self.asking.as_mut().unwrap();
+        world.control.observers.remove(&asking.id);
+        asking.snapshot.silent = asking.silent();
+        self.proceed(world);
     }
 
-    fn count_delayed(&mut self, world: &mut World, mut queues: Vec<String>) {
-        match queues.pop() {
-            Some(queue) => self.count(world, queue, Step::CountingDelayed(queues)),
-            None => self.count(world, WORK.to_owned(), Step::CountingReady),
-        }
-    }
-
-    fn decide(&mut self, world: &mut World) {
+    fn answer(&mut self, world: &mut World) {
+        let asking = self.asking.take().unwrap();
+        let mut snapshot = asking.snapshot;
+        snapshot.delays.has_index = true;
         if self.watcher.is_some() && world.sabotage == Some(Sabotage::WatcherOverlooksPeers) {
-            self.seen
-                .workers
-                .iter_mut()
-                .for_each(|worker| worker.running = 0);
+            for worker in &mut snapshot.workers {
+                worker.running = 0;
+            }
+            snapshot.workers.retain(|worker| {
+                worker.holds_tasks() || !matches!(asking.question, Question::Announce { .. })
+            });
         }
-        let seen = Observation {
-            workers: &self.seen.workers,
-            misses_workers: self.seen.misses_workers(),
-            ..self.seen.counts
-        };
-        let started = world.instant_of(self.seen.started);
-        self.state = match self
-            .completion
-            .handle(started..world.instant(), self.reconnects, &seen)
-        {
-            JobState::Settling { .. }
-                if world.sabotage == Some(Sabotage::FinishesWithoutSettling) =>
-            {
-                JobState::Finished
-            }
-            state => state,
-        };
-        world
-            .trace
-            .note(world.now, || format!("wait observes {seen:?}"));
-        let until = match self.state {
-            JobState::Finished => {
-                world.trace.note(world.now, || "wait returns".to_owned());
-                return self.disconnect(world);
-            }
-            JobState::Settling { until } => {
-                world.time_of(until).min(self.seen.started + POLL_INTERVAL)
-            }
-            JobState::Unfinished if self.watcher.is_some() => self.seen.started + WATCH_INTERVAL,
-            JobState::Unfinished => {
-                world.now
-                    + world
-                        .control
-                        .random
-                        .between(POLL_INTERVAL, BACKLOG_INTERVAL)
+        let answer = match asking.question {
+            Question::Roster => Answer::Roster(world.roster().try_into().unwrap()),
+            Question::Announce { .. } => Answer::Busy(snapshot.workers),
+            Question::Backlog | Question::Queued => Answer::HasTasks(snapshot.remaining() > 0),
+            Question::Everything { .. } => {
+                self.has_seen_tasks = snapshot.observation().may_have_tasks();
+                let is_hasty = world.sabotage == Some(Sabotage::FinishesWithoutSettling);
+                if is_hasty && !self.has_seen_tasks && snapshot.is_complete() {
+                    return self.end(world, Ok(()));
+                }
+                Answer::Everything(Box::new(snapshot))
             }
         };
-        let until = until.max(world.now);
-        self.step = Step::Sleeping { until };
-        world.notify(until, self.port, ActorEvent::Wake);
+        let text = || format!("{:?} observes {answer:?}", self.port);
+        world.trace.note(world.now, text);
+        let during = world.instant_of(asking.started)..world.instant();
+        self.core.handle(during, Ok(answer));
+        self.run_core(world);
     }
 }

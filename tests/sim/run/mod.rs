@@ -13,8 +13,9 @@ use crate::ledger::Ledger;
 use crate::random::Random;
 use crate::sabotage::Sabotage;
 use crate::scenario::{Scenario, ScheduleKind};
-use crate::world::{ActorEvent, Port, Trace, Turn, World};
+use crate::world::{ActorEvent, ActorId, Port, Trace, Turn, World};
 use plan::Plan;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 use waiting::Waiting;
 
@@ -61,7 +62,8 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     crate::fleet::extend(&mut scenario, seed);
     crate::steering::extend(&mut scenario, seed);
     crate::held_delays::replace(&mut scenario, seed);
-    let mut run = Run::new(scenario, ledger, random, sabotage, record);
+    let round_trips = crate::distances::draw(&scenario, seed);
+    let mut run = Run::new(scenario, ledger, random, round_trips, sabotage, record);
     run.run_to_end();
     Report {
         seed,
@@ -93,6 +95,7 @@ impl Run {
         scenario: Scenario,
         ledger: Ledger,
         mut random: Random,
+        round_trips: BTreeMap<ActorId, Duration>,
         sabotage: Option<Sabotage>,
         record: Record,
     ) -> Self {
@@ -112,6 +115,10 @@ impl Run {
         );
         let mut world = World::new(broker, random, trace, epoch);
         world.sabotage = sabotage;
+        world
+            .trace
+            .note(Time::ZERO, || format!("round trips: {round_trips:?}"));
+        world.round_trips = round_trips;
         if let Some(percent) = scenario.lost_reply_percent {
             world.control.random = Random::new(world.random.next());
             world.control.has_latency = true;

@@ -33,7 +33,7 @@ impl Run {
             Steering::Cancel(share) => self.cancel(share),
             Steering::Stop(worker) => {
                 let targets = target(worker);
-                self.world.broadcast(&Request::Stop { targets }, "");
+                self.world.broadcast(None, &Request::Stop { targets }, "");
             }
             Steering::StreamOutage(length) => {
                 self.world.control.unreadable_until = self.world.now + length;
@@ -69,7 +69,8 @@ impl Run {
         self.wake_workers(CONTROL_LATENCY, &ControlEvent::Read);
         self.wake_workers(PROBE_INTERVAL, &ControlEvent::Probe);
         let record = id.clone();
-        self.world.broadcast(&Request::Refresh { record }, &id);
+        self.world
+            .broadcast(None, &Request::Refresh { record }, &id);
     }
 
     fn wake_workers(&mut self, within: Duration, event: &ControlEvent) {

@@ -102,7 +102,7 @@ impl Run {
                     self.restart_if_exited(self.senders.len() + worker, &ProcessState::Running);
                 }
             }
-            Plan::Request(request) => self.world.broadcast(&request, ""),
+            Plan::Request(request) => self.world.broadcast(None, &request, ""),
             Plan::RepairAll => {
                 self.check_independence();
                 repair_all(&mut self.world);

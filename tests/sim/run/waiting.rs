@@ -9,9 +9,8 @@ use crate::held_delays;
 use crate::world::{ActorEvent, Port};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use work_queue::control::Request;
-use work_queue::control::completion::JobState;
-use work_queue::control::held_delays::HOLD_TIME;
+use work_queue::completion::core::{OnUnknown, Role};
+use work_queue::completion::held_delays::HOLD_TIME;
 use work_queue::worker::core::Input;
 
 /// How long after the last task and the last fault `worker wait` and `--until-done` must have
@@ -41,9 +40,9 @@ impl Run {
         }
         let (waiting, world) = (&mut self.waiting, &mut self.world);
         let actor = self.scenario.waiter();
-        waiting
-            .wait
-            .get_or_insert_with(|| Waiter::start((actor, 0), None, world));
+        waiting.wait.get_or_insert_with(|| {
+            Waiter::start((actor, 0), Role::Wait(OnUnknown::KeepWaiting), world)
+        });
         for (index, worker) in self.workers.iter().enumerate() {
             let running = waiting.watchers.get(&index).and_then(|it| it.watcher);
             if running == worker.watching() {
@@ -54,10 +53,15 @@ impl Run {
             }
             if let Some(id) = worker.watching() {
                 waiting.watchers_started += 1;
-                let port = (actor + 1 + index, waiting.watchers_started);
+                let port = (self.scenario.watcher(index), waiting.watchers_started);
+                let role = Role::Watcher {
+                    id,
+                    worker: worker.status(world).id,
+                    reconnects: 0,
+                };
                 waiting
                     .watchers
-                    .insert(index, Waiter::start(port, Some(id), world));
+                    .insert(index, Waiter::start(port, role, world));
             }
         }
     }
@@ -68,21 +72,23 @@ impl Run {
             .wait
             .iter_mut()
             .chain(self.waiting.watchers.values_mut());
-        let Some(waiter) = all.find(|it| it.port == port && it.state != JobState::Finished) else {
+        let Some(waiter) = all.find(|it| it.port == port && it.verdict.is_none()) else {
             return;
         };
         waiter.handle(&mut self.world, event);
-        match (waiter.state, waiter.watcher) {
-            (JobState::Finished, None) => self.declare_finished(),
-            (JobState::Finished, Some(watcher)) => {
-                let dead = None;
-                self.world
-                    .broadcast(&Request::Finished { watcher, dead }, "");
-                let worker = port.actor - self.scenario.waiter() - 1;
-                self.plan_input(self.world.now, worker, Input::JobFinished { watcher, dead });
+        let input = match (waiter.verdict.clone(), waiter.watcher) {
+            (None, _) => return,
+            (Some(Ok(())), None) => return self.declare_finished(),
+            (Some(Err(fault)), None) => {
+                return self.ledger.violation(format!("`wait` fails: {fault}"));
             }
-            _ => {}
-        }
+            (Some(Ok(())), Some(watcher)) => Input::JobFinished {
+                watcher,
+                dead: None,
+            },
+            (Some(Err(fault)), Some(_)) => Input::Failed(fault),
+        };
+        self.plan_input(self.world.now, port.actor - self.scenario.watcher(0), input);
     }
 
     /// Checks the exit of the worker with this index, if that was due to `--until-done`.
@@ -130,7 +136,7 @@ impl Run {
     }
 
     fn still_waiting(&self) -> Option<&'static str> {
-        if self.waiting.wait.as_ref()?.state != JobState::Finished {
+        if self.waiting.wait.as_ref()?.verdict.is_none() {
             return Some("wait");
         }
         let mut workers = self.scenario.workers.iter().enumerate();

@@ -106,24 +106,33 @@ impl World {
         self.notify(at, port, ActorEvent::Control(Box::new(event)));
     }
 
+    /// Likewise for a message that first spends `transit` on its way to the broker.
+    pub fn deliver_control(&mut self, transit: Duration, port: Port, event: ControlEvent) {
+        let way = transit + self.round_trip(port.actor) / 2;
+        let at = self.now + way + self.control.latency(CONTROL_LATENCY);
+        self.notify(at, port, ActorEvent::Control(Box::new(event)));
+    }
+
     /// The number of workers on the roster, including those whose loss the broker has not noticed.
     pub fn roster(&mut self) -> u64 {
         self.control.listeners.retain(|id, _| self.broker.has(*id));
         self.control.listeners.len() as u64
     }
 
-    /// Sends a request to every listener, unless the broker accepts no messages.
-    pub fn broadcast(&mut self, request: &Request, correlation_id: &str) {
+    /// Sends a request to every listener, unless the broker accepts no messages. Without a
+    /// `sender`, it comes from an operator near the broker.
+    pub fn broadcast(&mut self, sender: Option<Port>, request: &Request, correlation_id: &str) {
         if !self.broker.accepts_messages() {
             return;
         }
+        let transit = sender.map_or(Duration::ZERO, |port| self.round_trip(port.actor) / 2);
         for (wire, port) in self.control.listeners.clone() {
             let reply_to = ReplyAddress {
                 routing_key: String::new(),
                 correlation_id: correlation_id.to_owned(),
             };
             let event = ControlEvent::Request(wire, request.clone(), reply_to);
-            self.notify_control(CONTROL_LATENCY, port, event);
+            self.deliver_control(transit, port, event);
         }
     }
 }

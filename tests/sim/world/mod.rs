@@ -39,6 +39,8 @@ pub struct World {
     pub sabotage: Option<Sabotage>,
     /// The latency of all connections, without jitter. `None` draws random latencies.
     pub fixed_latency: Option<Duration>,
+    /// The round trips of the actors that are far from the broker, on top of that latency.
+    pub round_trips: BTreeMap<ActorId, Duration>,
     pub dispatch_events: Vec<(Time, ActorId, DispatchEvent)>,
     event_queue: EventQueue,
     wires: BTreeMap<ConnectionId, Wire>,
@@ -58,6 +60,7 @@ impl World {
             trace,
             sabotage: None,
             fixed_latency: None,
+            round_trips: BTreeMap::new(),
             dispatch_events: Vec::new(),
             event_queue: EventQueue::default(),
             wires: BTreeMap::new(),
@@ -154,7 +157,7 @@ impl World {
     pub fn connect(&mut self, port: Port, after: Duration, rate: Option<u64>) {
         /// `--connect-timeout`
         const TIMEOUT: Duration = Duration::from_secs(10);
-        let at = self.now + after + self.latency();
+        let at = self.now + after + self.latency() + self.handshake_time(port.actor);
         // The attempt is made now, but its result is reported later.
         let Some(id) = self.broker.open() else {
             let reported_at = match self.broker.power() {
@@ -163,7 +166,7 @@ impl World {
             };
             return self.notify(reported_at, port, ActorEvent::CannotConnect);
         };
-        let latency = self.latency();
+        let latency = self.latency() + self.round_trip(port.actor) / 2;
         self.owners.insert(id, port);
         let mut wire = Wire::new(port, rate, latency, at);
         if self.fixed_latency.is_some() {
@@ -171,6 +174,15 @@ impl World {
         }
         self.wires.insert(id, wire);
         self.notify(at, port, ActorEvent::Connected(id));
+    }
+
+    pub fn round_trip(&self, actor: ActorId) -> Duration {
+        self.round_trips.get(&actor).copied().unwrap_or_default()
+    }
+
+    /// How long the actor needs to open a connection: one round trip for TCP, and three for AMQP.
+    pub fn handshake_time(&self, actor: ActorId) -> Duration {
+        4 * self.round_trip(actor)
     }
 
     fn latency(&mut self) -> Duration {

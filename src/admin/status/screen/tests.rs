@@ -1,7 +1,7 @@
 use super::*;
-use crate::admin::observe::Snapshot;
 use crate::admin::status::seen_workers::SeenWorkers;
 use crate::base::fuzz;
+use crate::completion::observe::Snapshot;
 use crate::control::{RunningTask, WorkerState, WorkerStatus};
 use proptest::prelude::*;
 use std::time::Instant;

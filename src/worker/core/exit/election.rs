@@ -7,7 +7,7 @@
 //! The election only saves work: the verdict of any watcher is valid.
 
 use super::{Decision, Situation};
-use crate::control::completion::WATCH_INTERVAL;
+use crate::completion::core::WATCH_INTERVAL;
 use crate::worker::core::StopReason;
 use crate::worker::core::consumer::Phase;
 use std::collections::BTreeSet;

@@ -16,7 +16,7 @@ mod retries;
 
 use super::consumer::Phase;
 use super::{Counts, ExitSettings, StopReason};
-use crate::control::held_delays::HOLD_REASON;
+use crate::completion::held_delays::HOLD_REASON;
 use crate::task::Task;
 use election::Election;
 use empty::EmptyCheck;

@@ -1,6 +1,6 @@
 //! Remembers which of this worker's retries may still be on their way back to the work queue.
 
-use crate::control::held_delays::{HOLD_TIME, HeldDelays};
+use crate::completion::held_delays::{HOLD_TIME, HeldDelays};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -122,7 +122,7 @@ fn a_peer_that_completes_nothing_is_waited_for_only_so_long() {
     let awaited = results(ResultsName::unique());
     let collected = results("nightly".parse().unwrap());
     let direct = task_with_reply_to("x");
-    for (mut script, task, seconds) in [
+    for (mut script, task, seconds) in vec![
         (successful_worker(BreakerMode::Peers), &plain, Some(30)),
         (successful_worker(outage), &plain, Some(600)),
         (successful_worker(outage), &awaited, Some(30)),

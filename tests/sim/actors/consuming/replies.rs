@@ -98,6 +98,7 @@ impl Consuming {
             ready,
             consumers,
             world.now.saturating_sub(counting.asked_at),
+            world.round_trip(self.port.actor),
         ) {
             self.counting = None;
             return Some(Input::CountsUnknown);

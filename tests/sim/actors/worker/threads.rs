@@ -11,6 +11,9 @@ use work_queue::worker::fleet::core::{Command, Duty, Notice, Outbound, StreamEve
 /// The longest time between a connection and joining the roster.
 const JOIN_DELAY: Duration = Duration::from_millis(200);
 
+/// The responder closes its connection after this time without a reply.
+const RESPONDER_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct Threads {
@@ -22,6 +25,8 @@ pub struct Threads {
     follower: Option<Follower>,
     /// When the latest notice reaches the event loop. Notices keep their order.
     last_notice: Time,
+    /// When the responder has sent its latest reply, or will have.
+    replied_at: Option<Time>,
 }
 
 #[derive(Default)]
@@ -40,6 +45,7 @@ impl Threads {
             generation: 0,
             follower: None,
             last_notice: Time::ZERO,
+            replied_at: None,
         }
     }
 
@@ -63,12 +69,13 @@ impl Threads {
             }
             Command::StopFollowing => self.follower = None,
             Command::Send(Outbound::Reply { to, reply }) => {
+                let transit = self.send_reply(world);
                 let control = &mut world.control;
                 let is_lost = control.random.chance(control.lost_reply_percent);
                 let observer = control.observers.get(&to.correlation_id).copied();
                 if let Some(observer) = observer.filter(|_| !is_lost) {
                     let event = ControlEvent::Reply(to.correlation_id, Box::new(reply.status));
-                    world.notify_control(CONTROL_LATENCY, observer, event);
+                    world.deliver_control(transit, observer, event);
                 }
             }
             Command::Send(Outbound::AcknowledgeStop) => {
@@ -79,6 +86,16 @@ impl Threads {
             Command::DeleteQueues
             | Command::Send(Outbound::Broadcast(_) | Outbound::Disconnect) => {}
         }
+    }
+
+    /// Returns how long a reply needs to the broker. The responder may have to connect first.
+    fn send_reply(&mut self, world: &World) -> Duration {
+        let sent_at = match self.replied_at {
+            Some(last) if world.now < last + RESPONDER_IDLE_TIMEOUT => last.max(world.now),
+            _ => world.now + world.handshake_time(self.port.actor),
+        };
+        self.replied_at = Some(sent_at);
+        sent_at.saturating_sub(world.now) + world.round_trip(self.port.actor) / 2
     }
 
     /// Handles an event, and returns the notice that has reached the event loop, if any.

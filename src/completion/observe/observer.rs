@@ -2,21 +2,18 @@
 
 use super::count::Count;
 use super::delays::DelayFinder;
+use super::readers::readers;
 use super::snapshot::{PauseState, Snapshot};
-use super::stats::StatsPoller;
-use crate::admin::config::Config;
-use crate::admin::dead::readers;
-use crate::amqp::connector::RetryFor;
+use crate::amqp::connector::Connector;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::control::{Client, Request, WorkerState, WorkerStatus, stream};
-use crate::output::Report;
 use crate::queues::{Auxiliary, QueueName, inspect_briefly, inspect_work_queue};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// A consumer counts as silent this long after the last reply of any other.
-const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
+pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// How long the pause state is cached, because reading it replays all cancellations.
 const PAUSE_MAX_AGE: Duration = Duration::from_secs(5);
@@ -24,13 +21,21 @@ const PAUSE_MAX_AGE: Duration = Duration::from_secs(5);
 /// The most dead-letter queues that are counted.
 const MAX_DEAD_LETTER_QUEUES: usize = 32;
 
+/// The queues of a job, as far as the command line names them.
+#[derive(Clone, Debug)]
+pub struct JobQueues {
+    pub work: QueueName,
+    pub dead_letters: QueueName,
+    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    pub retry_delays: Vec<Duration>,
+}
+
 /// Remembers the auxiliary queues that workers have reported, also after those workers exit.
 pub struct Observer<'a> {
-    config: &'a Config,
+    work: &'a QueueName,
     client: Client,
     delays: DelayFinder,
     dead_letter_queues: BTreeSet<String>,
-    stats: StatsPoller,
     pause: Option<CachedPause>,
 }
 
@@ -42,15 +47,12 @@ struct CachedPause {
 }
 
 impl<'a> Observer<'a> {
-    pub fn new(config: &'a Config) -> Self {
-        let mut connector = config.connector.clone();
-        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+    pub fn new(queues: &'a JobQueues, connector: &Connector) -> Self {
         Self {
-            config,
-            client: Client::new(connector, config.queue.name.clone()),
-            delays: DelayFinder::new(config),
-            dead_letter_queues: BTreeSet::from([config.dead_letters.as_str().to_owned()]),
-            stats: StatsPoller::default(),
+            work: &queues.work,
+            client: Client::new(connector.without_retries(), queues.work.clone()),
+            delays: DelayFinder::new(&queues.work, &queues.retry_delays),
+            dead_letter_queues: BTreeSet::from([queues.dead_letters.as_str().to_owned()]),
             pause: None,
         }
     }
@@ -67,28 +69,27 @@ impl<'a> Observer<'a> {
 
     /// Whether tasks are certainly waiting or delayed. This costs no request to the workers.
     pub fn has_queued_tasks(&mut self, connection: &mut Connection) -> Result<bool, Fault> {
-        Ok(work_queue(connection, &self.config.queue.name)?.ready > 0
+        Ok(work_queue(connection, self.work)?.ready > 0
             || self.delays.search(connection)?.tasks() > 0)
     }
 
-    /// [`Self::count_tasks`], with the pause and the counts of the management API.
-    pub fn snapshot(
-        &mut self,
-        connection: &mut Connection,
-        report: &Report,
-    ) -> Result<Snapshot, Fault> {
-        let mut snapshot = self.count_tasks(connection)?;
-        snapshot.stats = self.stats.fetch(self.config, report)?;
+    /// [`Self::count_tasks`], with the pause.
+    pub fn snapshot(&mut self, connection: &mut Connection) -> Result<Snapshot, Fault> {
+        let mut snapshot = self.count_tasks(connection, REPLY_TIMEOUT)?;
         snapshot.pause = self.pause_state(connection, &snapshot.workers);
         Ok(snapshot)
     }
 
     /// Reads workers, delay queues, work queue and dead letters, in the order in which a failed
     /// task passes through them. Nothing is published on `connection`, so no alarm blocks it.
-    pub fn count_tasks(&mut self, connection: &mut Connection) -> Result<Snapshot, Fault> {
-        let name = &self.config.queue.name;
+    pub fn count_tasks(
+        &mut self,
+        connection: &mut Connection,
+        timeout: Duration,
+    ) -> Result<Snapshot, Fault> {
+        let name = self.work;
         let mut snapshot = Snapshot::default();
-        match self.client.broadcast(&Request::Status, REPLY_TIMEOUT) {
+        match self.client.broadcast(&Request::Status, timeout) {
             Ok(survey) => {
                 snapshot.workers = survey
                     .replies
@@ -156,7 +157,11 @@ impl<'a> Observer<'a> {
         Ok(())
     }
 
-    fn pause_state(&mut self, connection: &mut Connection, workers: &[WorkerStatus]) -> PauseState {
+    pub fn pause_state(
+        &mut self,
+        connection: &mut Connection,
+        workers: &[WorkerStatus],
+    ) -> PauseState {
         let any_paused = workers
             .iter()
             .any(|worker| worker.state == WorkerState::Paused);
@@ -164,7 +169,7 @@ impl<'a> Observer<'a> {
             cached.any_paused != any_paused || cached.read_at.elapsed() >= PAUSE_MAX_AGE
         });
         let cached = self.pause.get_or_insert_with(|| CachedPause {
-            state: read_pause(connection, &self.config.queue.name),
+            state: read_pause(connection, self.work),
             read_at: Instant::now(),
             any_paused,
         });

@@ -1,6 +1,5 @@
 //! Finds the delay queues of a work queue.
 
-use crate::admin::config::Config;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind, milliseconds};
 use crate::queues::{Destination, GUESSED_DELAYS, Index, QueueName, inspect_briefly};
@@ -63,16 +62,11 @@ enum Sweep {
 }
 
 impl DelayFinder {
-    pub fn new(config: &Config) -> Self {
+    pub fn new(work: &QueueName, retry_delays: &[Duration]) -> Self {
         Self {
-            work: config.queue.name.clone(),
+            work: work.clone(),
             known: BTreeSet::new(),
-            hints: config
-                .retry_delays
-                .iter()
-                .copied()
-                .map(milliseconds)
-                .collect(),
+            hints: retry_delays.iter().copied().map(milliseconds).collect(),
             guessed_at: None,
             sweep: Sweep::NotWanted,
         }

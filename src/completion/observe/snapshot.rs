@@ -2,11 +2,10 @@
 
 use super::count::Count;
 use super::delays::DelayQueues;
-use crate::admin::management::QueueStats;
 use crate::amqp::Declared;
 use crate::base::{Fault, counted};
-use crate::control::completion::Observation;
-use crate::control::held_delays::HOLD_REASON;
+use crate::completion::core::Observation;
+use crate::completion::held_delays::HOLD_REASON;
 use crate::control::stream::Pause;
 use crate::control::{LostNode, WorkerStatus};
 use crate::queues::{Auxiliary, QueueName};
@@ -19,6 +18,15 @@ pub enum PauseState {
     Unknown,
     NotPaused,
     Paused(Pause),
+}
+
+/// The task counts that the API reports for a work queue.
+#[derive(Clone, Copy, Debug)]
+pub struct QueueStats {
+    /// Tasks delivered to workers but not yet acknowledged.
+    pub unacknowledged: u64,
+    /// Tasks in delay queues, or `None` if the API does not list queues.
+    pub delayed: Option<u64>,
 }
 
 /// The counts are read one after another, so a task that moves may be missed or counted twice.

@@ -1,23 +1,21 @@
 //! Repeats an observation across lost connections.
 
-use crate::admin::config::{Config, Refresh, interrupted};
+use crate::amqp::connector::Connector;
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, is_interrupted};
-use crate::output::Report;
-use std::time::{Duration, Instant};
 
 /// A connection that is opened on first use and reopened after a transient error.
 pub struct Poller<'a> {
-    config: &'a Config,
+    connector: &'a Connector,
     connection: OptionalConnection,
     reconnects: u64,
     had_outage: bool,
 }
 
 impl<'a> Poller<'a> {
-    pub fn new(config: &'a Config) -> Self {
+    pub fn new(connector: &'a Connector) -> Self {
         Self {
-            config,
+            connector,
             connection: OptionalConnection::default(),
             reconnects: 0,
             had_outage: false,
@@ -37,14 +35,16 @@ impl<'a> Poller<'a> {
     /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
     pub fn poll<T>(
         &mut self,
-        report: &Report,
+        warn: &dyn Fn(&str),
         mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         if let Some(connection) = self.connection.current() {
             match observe(connection) {
-                Err(_) if is_interrupted(self.config.interrupt()) => return Err(interrupted()),
+                Err(_) if is_interrupted(&self.connector.options.when_interrupted) => {
+                    return Err(Fault::interrupted());
+                }
                 Err(fault) if fault.is_transient() => {
-                    report.warn(&format!("{fault}; reconnecting"));
+                    warn(&format!("{fault}; reconnecting"));
                 }
                 result => return result,
             }
@@ -56,30 +56,9 @@ impl<'a> Poller<'a> {
             self.connection = OptionalConnection::new(connection);
             Ok(observation)
         };
-        self.config
-            .connector
-            .connect_with(None, first_step, |fault| {
-                self.had_outage |= fault.is_outage();
-                report.warn(&format!("{fault}; retrying"));
-            })
+        self.connector.connect_with(None, first_step, |fault| {
+            self.had_outage |= fault.is_outage();
+            warn(&format!("{fault}; retrying"));
+        })
     }
-}
-
-/// Calls `show` once, or every second. After the first call, a signal ends the loop without error.
-pub fn repeat(
-    config: &Config,
-    refresh: Refresh,
-    mut show: impl FnMut() -> Result<(), Fault>,
-) -> Result<(), Fault> {
-    const INTERVAL: Duration = Duration::from_secs(1);
-    let mut started = Instant::now();
-    show()?;
-    while refresh == Refresh::Watch && config.sleep_until(started + INTERVAL).is_ok() {
-        started = Instant::now();
-        match show() {
-            Err(_) if is_interrupted(config.interrupt()) => break,
-            result => result?,
-        }
-    }
-    Ok(())
 }

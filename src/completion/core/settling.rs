@@ -1,6 +1,5 @@
-//! Decides whether a job is finished: no task is waiting, running or delayed on any worker.
+//! Judges repeated observations: is no task waiting, running or delayed on any worker?
 //!
-//! [`Completion`] is a state machine without I/O or clock. Its caller observes the queue repeatedly.
 //! One empty observation proves nothing, because a task in transit is counted nowhere:
 //!
 //! - From the work queue to a worker. The worker's delivery counter then differs in a later one.
@@ -14,15 +13,14 @@
 //! requeues them, and its classic queues. The decision waits until the former must be back. It also
 //! waits for the delayed tasks that a restarted broker may hold back.
 //!
-//! `--exit-when-empty` (`worker/core/idle.rs`) asks a narrower question: is anything left for this
+//! `--exit-when-empty` (`worker/core/exit`) asks a narrower question: is anything left for this
 //! worker? It ignores the tasks and retries of other workers, and rules out a delivery in transit by
 //! cancelling its own consumer. An observer can do neither, so the two share only their distrust of
 //! counts (`amqp/count.rs`).
 
-use super::headcount::LostNode;
-use super::held_delays::{HOLD_TIME, HeldDelays};
-use super::status::WorkerStatus;
 use crate::amqp::ELECTION_TIME;
+use crate::completion::held_delays::{HOLD_TIME, HeldDelays};
+use crate::control::{LostNode, WorkerStatus};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -44,9 +42,6 @@ const DEAD_READER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long tasks stay hidden after a node has died: RabbitMQ 4.3 requeues its deliveries after a
 /// minute (`consumer_disconnected_timeout`).
 const DEAD_NODE_TIME: Duration = Duration::from_secs(75);
-
-/// How often the watcher of `--until-done` announces itself while the job is unfinished.
-pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What to do about consumers and queues that cannot be observed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,7 +91,7 @@ impl Observation<'_> {
         self.lost_node.is_some_and(|node| !node.is_certain)
     }
 
-    fn may_have_tasks(&self) -> bool {
+    pub fn may_have_tasks(&self) -> bool {
         self.ready > 0
             || self.delayed > 0
             || self.has_unknown_count
@@ -132,7 +127,7 @@ pub enum JobState {
 }
 
 /// The state machine.
-pub struct Completion {
+pub struct Settling {
     on_unknown: OnUnknown,
     /// The counters of the consecutive observations without any task, and when they have settled.
     idle: Option<(Counters, Instant)>,
@@ -152,7 +147,7 @@ struct Counters {
     reconnects: u64,
 }
 
-impl Completion {
+impl Settling {
     pub fn new(on_unknown: OnUnknown) -> Self {
         Self {
             on_unknown,

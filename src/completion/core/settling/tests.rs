@@ -2,7 +2,7 @@ use super::*;
 
 /// An observer whose observations take 100 ms each.
 struct Script {
-    completion: Completion,
+    settling: Settling,
     start: Instant,
     reconnects: u64,
 }
@@ -10,7 +10,7 @@ struct Script {
 impl Script {
     fn new(on_unknown: OnUnknown) -> Self {
         Self {
-            completion: Completion::new(on_unknown),
+            settling: Settling::new(on_unknown),
             start: Instant::now(),
             reconnects: 0,
         }
@@ -29,7 +29,7 @@ impl Script {
 
     fn see(&mut self, ms: u64, seen: &Observation) -> JobState {
         let during = self.time(ms)..self.time(ms + 100);
-        self.completion.handle(during, self.reconnects, seen)
+        self.settling.handle(during, self.reconnects, seen)
     }
 
     fn settling(&self, ms: u64) -> JobState {
@@ -186,7 +186,7 @@ fn a_late_reply_does_not_restart_the_wait_for_a_lost_node() {
 fn a_node_that_was_not_observed_in_between_may_have_been_lost_again() {
     let lost = lost_node(1, true);
     let mut script = Script::after(&lost);
-    script.completion.record_tasks();
+    script.settling.record_tasks();
     assert_eq!(script.see(80_000, &lost), script.settling(155_100));
 }
 
@@ -204,7 +204,7 @@ fn an_outage_postpones_the_end_only_if_there_are_delay_queues() {
     let with_queues = seen(|seen| seen.has_delay_queues = true);
     for (idle, until) in [(with_queues, 187_000), (Observation::default(), 10_600)] {
         let mut script = Script::new(OnUnknown::KeepWaiting);
-        script.completion.record_outage(script.time(2000));
+        script.settling.record_outage(script.time(2000));
         assert_eq!(script.see(10_000, &idle), script.settling(until));
         assert_eq!(script.see(until, &idle), JobState::Finished);
     }

@@ -1,0 +1,69 @@
+//! Explains to the user why the job is not finished.
+
+use super::{OnUnknown, Role};
+use crate::completion::observe::Snapshot;
+use crate::queues::QueueName;
+use std::collections::BTreeSet;
+use std::mem::replace;
+
+const HINT: &str = " (see --management and --ignore-unknown)";
+
+/// Yields each warning once, until a snapshot has none. A frozen node changes them with every poll.
+#[derive(Default)]
+pub(super) struct Warnings {
+    printed: BTreeSet<String>,
+    /// The silent consumers and the replying workers of the previous snapshot.
+    previous: (u64, usize),
+}
+
+impl Warnings {
+    /// The new warnings for `now`.
+    pub fn update(&mut self, queue: &QueueName, now: &Snapshot, role: &Role) -> Vec<String> {
+        let (on_unknown, hint) = match role {
+            Role::Wait(on_unknown) => (*on_unknown, HINT),
+            Role::Watcher { .. } => (OnUnknown::KeepWaiting, ""),
+        };
+        let mut warnings = warnings_for(queue, now, on_unknown, hint);
+        if warnings.is_empty() {
+            self.printed.clear();
+        }
+        let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
+        let has_left =
+            now.silent < silent && now.lost_node.is_none() && now.workers.len() <= workers;
+        if has_left && now.stats.is_none() {
+            let text = "a consumer that did not reply has stopped consuming; if it still runs \
+                        tasks, only `worker wait --management` sees them";
+            warnings.push(text.to_owned());
+        }
+        warnings.retain(|warning| self.printed.insert(warning.clone()));
+        warnings
+    }
+}
+
+/// What keeps the job from being finished. `hint` follows a blind spot that is waited for.
+fn warnings_for(
+    queue: &QueueName,
+    snapshot: &Snapshot,
+    on_unknown: OnUnknown,
+    hint: &str,
+) -> Vec<String> {
+    let seen = snapshot.observation();
+    let blind = format!("waiting, because unseen tasks may remain{hint}");
+    let held = format!("waiting that long{hint}");
+    let consequence = match on_unknown {
+        _ if seen.has_unknown_count => "waiting",
+        OnUnknown::Ignore => "ignoring any unseen tasks",
+        OnUnknown::KeepWaiting if seen.has_blind_spot() => &blind,
+        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &held,
+        OnUnknown::KeepWaiting => {
+            "waiting a minute or two for hidden tasks, then going by what is visible"
+        }
+    };
+    let mut warnings = snapshot.obstacles(queue);
+    let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
+    if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
+        let spots = snapshot.blind_spots().into_iter();
+        warnings.extend(spots.map(|spot| format!("{spot}; {consequence}")));
+    }
+    warnings
+}

@@ -1,0 +1,35 @@
+//! Checks before the first task that `--until-done` will be able to see the end of the job.
+
+use crate::amqp::Connection;
+use crate::base::{Fault, Kind};
+use crate::queues::{Auxiliary, QueueName, inspect};
+
+/// Fails unless the queue exists, and the user may watch it and reply to a watcher. Changes nothing.
+pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
+    let control = Auxiliary::ControlExchange.name(queue);
+    let requests = Auxiliary::Requests(0).name(queue);
+    let index = Auxiliary::DelayIndex.name(queue);
+    let channel = connection.channel()?;
+    for (writable, readable) in [
+        (control.as_str(), &control),
+        (&requests, &requests),
+        ("amq.default", &index),
+    ] {
+        channel.probe(writable, readable).map_err(|fault| {
+            if fault.is_transient() {
+                return fault;
+            }
+            let text = format!(
+                "--until-done needs the permissions of `worker wait`, and those to reply to it: {fault}"
+            );
+            Fault::new(fault.kind, text)
+        })?;
+    }
+    drop(channel);
+    // The worker would create the queue, and a mistyped name would pass for a finished job.
+    if inspect(connection, queue.as_str())?.is_none() {
+        let text = format!("there is no queue `{queue}`; with --until-done, send the tasks first");
+        return Err(Fault::new(Kind::Queue, text));
+    }
+    Ok(())
+}
