@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::management::StatsPoller;
-use crate::base::{Fault, Kind, WhenInterrupted, counted};
+use crate::base::{Fault, Kind, counted};
 use crate::completion::core::{Completion, OnUnknown, Role};
 use crate::completion::observe::{Count, QueueStats, Snapshot};
 use crate::completion::{Caller, await_verdict};
@@ -49,8 +49,8 @@ impl Caller for Wait<'_> {
         self.stats.fetch(self.config, self.report)
     }
 
-    fn stop(&self) -> &WhenInterrupted {
-        self.config.interrupt()
+    fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault> {
+        self.config.sleep_until(deadline).map(|()| false)
     }
 }
 

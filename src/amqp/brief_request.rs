@@ -33,7 +33,7 @@ impl Connection {
         } else {
             TIMEOUT
         };
-        let timeout = timeout + self.kill_switch.wire.round_trip.get() * ROUND_TRIPS;
+        let timeout = timeout + self.round_trip() * ROUND_TRIPS;
         let mut shared = self.share();
         let running = Arc::new(());
         let thread = Arc::downgrade(&running);

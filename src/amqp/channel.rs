@@ -4,7 +4,7 @@ use super::delivery::{Ack, AckMode, AckToken, Delivery, coalesce_acks};
 use super::kill_switch::{Guard, KillSwitch};
 use super::name::check_name;
 use super::{BACKGROUND_RPC_TIMEOUT, CLOSE_TIMEOUT, Properties, RPC_TIMEOUT};
-use crate::base::Fault;
+use crate::base::{Fault, spawn};
 use amiquip::Publish;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -31,6 +31,8 @@ pub struct Channel {
     pub(super) ack_mode: Cell<AckMode>,
     /// Whether this is a background channel, whose requests have a long timeout.
     pub(super) is_background: bool,
+    /// Whether dropping the channel returns before the broker has closed it.
+    pub(super) closes_in_background: bool,
 }
 
 impl Channel {
@@ -42,6 +44,7 @@ impl Channel {
             unsettled: RefCell::default(),
             ack_mode: Cell::new(AckMode::Manual),
             is_background: false,
+            closes_in_background: false,
         }
     }
 
@@ -181,7 +184,14 @@ impl Channel {
 impl Drop for Channel {
     fn drop(&mut self) {
         // Dropping amiquip's channel waits for the broker's `close-ok`.
-        let client = self.client.take();
+        let Some(client) = self.client.take() else {
+            return;
+        };
+        if self.closes_in_background {
+            let rest = Self::new(client, Arc::clone(&self.kill_switch)).into_background();
+            let _ = spawn("close", move || drop(rest));
+            return;
+        }
         let _guard = self.guard(CLOSE_TIMEOUT);
         drop(client);
     }

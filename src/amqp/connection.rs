@@ -2,6 +2,7 @@
 
 use super::channel::Channel;
 use super::kill_switch::KillSwitch;
+use super::route::Route;
 use super::stalls::Stalls;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
 use crate::base::{Endpoint, Fault, Kind, escape, spawn};
@@ -9,6 +10,7 @@ use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::{Receiver, bounded, select};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 /// RabbitMQ's major and minor version, such as `(4, 3)`. An unknown version is `(0, 0)`.
 pub type BrokerVersion = (u16, u16);
@@ -30,6 +32,9 @@ pub struct Connection {
     /// The other nodes that the user has listed.
     pub other_nodes: Arc<[Endpoint]>,
     pub(super) stalls: Stalls,
+    pub(super) route: Route,
+    /// The next channels, after [`Connection::hide_latency`].
+    pub(super) opened_ahead: Option<Receiver<Result<Channel, Fault>>>,
     /// An unused open channel, which the next call of [`Connection::channel`] returns.
     pub spare: Option<Channel>,
     /// Whether the next channel passively declares [`super::OpenOptions::expected_queue`].
@@ -49,6 +54,8 @@ impl Connection {
             is_amazon_mq: self.is_amazon_mq,
             other_nodes: Arc::clone(&self.other_nodes),
             stalls: self.stalls.clone(),
+            route: self.route.clone(),
+            opened_ahead: self.opened_ahead.clone(),
             spare: None,
             checks_queue: false,
         }
@@ -61,6 +68,11 @@ impl Connection {
     /// `host:port` of the broker.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// The shortest time in which the broker has replied on this connection.
+    pub fn round_trip(&self) -> Duration {
+        self.kill_switch.wire.round_trip.get()
     }
 
     /// The version that the broker reported in the handshake.
@@ -87,6 +99,9 @@ impl Connection {
             return Ok(channel);
         }
         self.checks_queue = false;
+        if let Some(opened) = self.take_opened_ahead() {
+            return opened;
+        }
         let guard = self.kill_switch.guard(RPC_TIMEOUT);
         let opened = match self.client().as_mut() {
             Some(client) => client.open_channel(None),

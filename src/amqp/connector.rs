@@ -78,7 +78,7 @@ const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 const MIN_LOGIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 
-/// How long a healthy node of a cluster may need for a handshake.
+/// How long a healthy node of a cluster may need for a handshake, beyond the usual time.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connector {
@@ -194,7 +194,10 @@ impl Connector {
     /// A refused login is a response too.
     fn responds(&self, node: &Endpoint) -> bool {
         let options = OpenOptions {
-            timeout: self.options.timeout.min(PROBE_TIMEOUT),
+            timeout: self
+                .options
+                .timeout
+                .min(PROBE_TIMEOUT + self.options.route.time_for(2)),
             ..self.options.clone()
         };
         match amqp::open(node, &options) {

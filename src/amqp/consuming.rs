@@ -3,6 +3,7 @@
 use super::channel::Channel;
 use super::delivery::{AckMode, Delivery};
 use super::name::check_name;
+use super::properties::DIRECT_REPLY_TO;
 use super::queue::QueueArguments;
 use super::{Connection, RPC_TIMEOUT};
 use crate::base::{Fault, Kind};
@@ -164,10 +165,12 @@ impl Channel {
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
-        // Quorum queues do not support a `global` prefetch.
-        let started = Instant::now();
-        self.request(|channel| channel.qos(0, count, false))?;
-        self.kill_switch.wire.round_trip.record(started.elapsed());
+        // Direct replies know no prefetch, and quorum queues no `global` one.
+        if queue != DIRECT_REPLY_TO {
+            let started = Instant::now();
+            self.request(|channel| channel.qos(0, count, false))?;
+            self.kill_switch.wire.round_trip.record(started.elapsed());
+        }
         self.ack_mode.set(ack_mode);
         let consumer = self.request(|channel| channel.basic_consume(queue, options))?;
         let max_unsettled = match (count, ack_mode) {

@@ -3,6 +3,7 @@
 use super::connect_errors;
 use super::connection::Connection;
 use super::kill_switch::KillSwitch;
+use super::route::Route;
 use super::stalls::Stalls;
 use super::tls::{Peer, Session, Tls, TlsStream};
 use super::wire::{FRAME_MAX, GuardedStream, Transport};
@@ -38,6 +39,8 @@ pub struct OpenOptions {
     pub expected_queue: Option<String>,
     /// The unanswered requests of all connections with these options.
     pub stalls: Stalls,
+    /// What all connections with these options have measured.
+    pub route: Route,
     /// Cancels the attempt and every later call on the connection.
     pub when_interrupted: WhenInterrupted,
 }
@@ -59,10 +62,11 @@ const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 /// `Kind::Unreachable` if a retry may help, `Kind::Refused` for bad credentials or vhosts,
 /// `Kind::Config` for invalid settings, and `Kind::Interrupted` on cancellation.
 pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fault> {
+    let started = Instant::now();
     let attempt = Attempt {
         endpoint,
         options,
-        deadline: Instant::now() + options.timeout,
+        deadline: started + options.timeout,
     };
     let tls = match endpoint.scheme {
         Scheme::Tcp => None,
@@ -88,7 +92,9 @@ pub fn open(endpoint: &Endpoint, options: &OpenOptions) -> Result<Connection, Fa
             dial(endpoint, 2 * timeout)
         })?,
     };
-    attempt.handshake(socket, tls)
+    let connection = attempt.handshake(socket, tls)?;
+    options.route.record_connect_time(started.elapsed());
+    Ok(connection)
 }
 
 /// Whether the node's port accepts a connection within `timeout`. No handshake is attempted.
@@ -168,6 +174,8 @@ impl Attempt<'_> {
             is_amazon_mq: self.endpoint.is_amazon_mq(),
             other_nodes: Arc::default(),
             stalls: self.options.stalls.clone(),
+            route: self.options.route.clone(),
+            opened_ahead: None,
             spare: None,
             checks_queue: self.options.expected_queue.is_some(),
         })

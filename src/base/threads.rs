@@ -71,3 +71,21 @@ pub fn sleep_until(deadline: Instant, interrupt: &WhenInterrupted) -> Result<(),
         _ => Err(Fault::interrupted()),
     }
 }
+
+/// Runs `first` on a new thread while `second` runs on this one, or after it if there is no thread.
+pub fn concurrently<A: Send, B>(
+    first: impl FnOnce() -> A + Send,
+    second: impl FnOnce() -> B,
+) -> (A, B) {
+    let (mut job, mut result) = (Some(first), None);
+    let other = thread::scope(|scope| {
+        let run = || result = job.take().map(|job| job());
+        let _ = thread::Builder::new().spawn_scoped(scope, run);
+        second()
+    });
+    match (result, job) {
+        (Some(result), _) => (result, other),
+        (None, Some(job)) => (job(), other),
+        (None, None) => unreachable!("the scope passes on a panic of its thread"),
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::Generate;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{OpenOptions, Stalls, Tls};
+use crate::amqp::{OpenOptions, Route, Stalls, Tls};
 use crate::base::{
     Endpoint, Fault, Kind, Password, Scheme, UrlOptions, WhenInterrupted, duration, duration_in,
     interruptible, split_urls, with_password,
@@ -269,6 +269,7 @@ impl Common {
                 connection_name,
                 expected_queue: None,
                 stalls: Stalls::default(),
+                route: Route::default(),
                 when_interrupted,
             },
             retry_for,

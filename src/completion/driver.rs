@@ -1,14 +1,18 @@
 //! Executes the steps of the core until it has a verdict.
 
-use super::core::{Answer, Completion, Question, Step};
-use super::observe::{JobQueues, Observer, Poller, QueueStats, Snapshot, work_queue};
-use crate::amqp::Connection;
+use super::core::{Answer, Completion, Outages, Question, Step};
+use super::observe::{
+    HOLD_NOTICE, JobQueues, Observer, PauseState, Plan, Poller, QueueStats, Snapshot, Workers,
+};
 use crate::amqp::connector::Connector;
-use crate::base::{Fault, WhenInterrupted, is_interrupted, sleep_until};
-use crate::control::{Request, stream};
-use crate::queues::{Auxiliary, inspect_briefly};
-use std::ops::ControlFlow;
+use crate::amqp::{Connection, Properties};
+use crate::base::Fault;
+use crate::control::{Request, WorkerState, stream};
+use crate::queues::{Auxiliary, QueueName};
 use std::time::{Duration, Instant};
+
+/// How long the notice of a hold may wait for its confirm.
+const NOTICE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What differs between `worker wait` and a worker's watcher, apart from the core's role.
 pub trait Caller {
@@ -20,14 +24,15 @@ pub trait Caller {
     /// The counts of the management API, if it is used and replies.
     fn stats(&self) -> Result<Option<QueueStats>, Fault>;
 
-    /// Disconnects when the verdict is no longer wanted.
-    fn stop(&self) -> &WhenInterrupted;
+    /// Sleeps until `deadline` at most. Returns whether the caller has tasks of its own, or fails with
+    /// [`crate::base::Kind::Interrupted`] once the verdict is no longer wanted.
+    fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault>;
 }
 
 /// Observes the job until it is finished, and returns the last snapshot.
 ///
 /// # Errors
-/// [`crate::base::Kind::Interrupted`] once the caller stops, and what waiting would not fix.
+/// Those of the caller, and what waiting would not fix.
 pub fn await_verdict(
     mut core: Completion,
     queues: &JobQueues,
@@ -35,95 +40,105 @@ pub fn await_verdict(
     caller: &impl Caller,
 ) -> Result<Box<Snapshot>, Fault> {
     let mut driver = Driver {
-        queues,
+        work: &queues.work,
         poller: Poller::new(connector),
         observer: Observer::new(queues, connector),
         polls_stream: true,
+        notes_holds: true,
     };
+    driver.observer.prepare_for_verdict();
+    let mut wakes_at = Instant::now();
     loop {
-        match core.next_step() {
-            Step::Ask(_) if is_interrupted(caller.stop()) => return Err(Fault::interrupted()),
+        core.set_worker_busy(caller.sleep_until(wakes_at)?);
+        let now = Instant::now();
+        wakes_at = now;
+        match core.next_step(now) {
             Step::Ask(question) => {
-                let (started, reconnects) = (Instant::now(), driver.poller.reconnects());
                 let answer = driver.ask(question, caller);
-                if driver.poller.reconnects() > reconnects {
-                    core.on_reconnect();
-                }
-                if driver.poller.take_outage() {
-                    core.on_outage(Instant::now());
-                }
-                core.handle(started..Instant::now(), answer);
+                let disruption = driver.poller.take_disruption();
+                core.handle(now..Instant::now(), disruption, answer);
             }
-            Step::Sleep { until } => sleep_until(until, caller.stop())?,
+            Step::Sleep { until } => wakes_at = until,
             Step::Warn(text) => caller.warn(&text),
-            Step::Publish(request) => {
-                // Workers that miss a verdict elect another watcher.
-                let _ = driver.observer.client().broadcast(&request, Duration::ZERO);
-            }
+            // Workers that miss a verdict elect another watcher.
+            Step::Notify(request) => drop(driver.observer.client().notify(&request)),
+            Step::NoteHold(lifetime) => driver.note_hold(lifetime),
             Step::End(verdict) => return verdict,
         }
     }
 }
 
+/// A snapshot for a command that only shows the job. It doubts the delayed tasks whenever a `worker
+/// wait` does, or would.
+pub fn display_snapshot(
+    observer: &mut Observer,
+    outages: &mut Outages,
+    connection: &mut Connection,
+) -> Result<Snapshot, Fault> {
+    let started = Instant::now();
+    let mut snapshot = observer.snapshot(connection)?;
+    outages.on_replies(&(started..Instant::now()), &snapshot.workers);
+    snapshot.may_hold_delays =
+        snapshot.delays.has_hold_notice || outages.held_until(&snapshot.delays, started).is_some();
+    Ok(snapshot)
+}
+
 struct Driver<'a> {
-    queues: &'a JobQueues,
+    work: &'a QueueName,
     poller: Poller<'a>,
-    observer: Observer<'a>,
+    observer: Observer,
     /// False once the stream of cancellations and pauses exists, or the user may not ask.
     polls_stream: bool,
+    /// False if the user may not write to the index.
+    notes_holds: bool,
 }
 
 impl Driver<'_> {
     fn ask(&mut self, question: Question, caller: &impl Caller) -> Result<Answer, Fault> {
-        let (work, observer) = (&self.queues.work, &mut self.observer);
-        let warn = |text: &str| caller.warn_of_connection(text);
         match question {
-            Question::Roster => {
-                let connection = observer.client().connection()?;
-                let roster = inspect_briefly(connection, &Auxiliary::Roster.name(work));
-                let workers = roster.ok().flatten().unwrap_or_default().consumers;
-                Ok(Answer::Roster(workers))
-            }
+            Question::Observe(plan) => self.observe(plan, caller),
             Question::Announce {
                 watcher,
                 workers,
                 timeout,
-            } => self.announce(watcher, workers, timeout),
-            Question::Backlog => self.poller.poll(&warn, |connection| {
-                has_tasks(work_queue(connection, work).map(|counts| counts.ready > 0))
-            }),
-            Question::Queued => self.poller.poll(&warn, |connection| {
-                has_tasks(observer.has_queued_tasks(connection))
-            }),
-            Question::Everything {
-                timeout,
-                guess_delays,
-                with_pause,
             } => {
-                if guess_delays {
-                    observer.guess_delays_again();
-                }
-                self.poller.poll(&warn, |connection| {
-                    let mut snapshot = observer.count_tasks(connection, timeout)?;
-                    snapshot.stats = caller.stats()?;
-                    if with_pause {
-                        snapshot.pause = observer.pause_state(connection, &snapshot.workers);
-                    }
-                    Ok(Answer::Everything(Box::new(snapshot)))
-                })
+                let announcement = Request::Watch {
+                    watcher,
+                    workers,
+                    lacks_stream: self.lacks_stream()?,
+                };
+                self.announce(&announcement, timeout)
             }
         }
     }
 
-    fn announce(&mut self, watcher: u64, workers: u16, timeout: Duration) -> Result<Answer, Fault> {
-        let announcement = Request::Watch {
-            watcher,
-            workers,
-            lacks_stream: self.lacks_stream()?,
-        };
-        let first_reply = |_: &_| ControlFlow::Break(());
+    fn observe(&mut self, plan: Plan, caller: &impl Caller) -> Result<Answer, Fault> {
+        let observer = &mut self.observer;
+        let warn = |text: &str| caller.warn_of_connection(text);
+        self.poller.poll(&warn, |connection| {
+            let mut snapshot = observer.observe(connection, plan)?;
+            if plan.workers != Workers::Omitted {
+                snapshot.stats = caller.stats()?;
+                // A pause matters only if it keeps tasks from running.
+                let mut workers = snapshot.workers.iter();
+                let may_be_paused = snapshot.workers.is_empty()
+                    || workers.any(|worker| worker.state == WorkerState::Paused);
+                snapshot.pause = if may_be_paused && snapshot.remaining() > 0 {
+                    observer.pause_state(connection, &snapshot.workers)
+                } else {
+                    PauseState::Unknown
+                };
+            }
+            Ok(Answer::Snapshot(Box::new(snapshot)))
+        })
+    }
+
+    fn announce(&mut self, request: &Request, timeout: Option<Duration>) -> Result<Answer, Fault> {
         let client = self.observer.client();
-        let survey = client.broadcast_with(&announcement, timeout, first_reply)?;
+        let Some(timeout) = timeout else {
+            return client.notify(request).map(|()| Answer::Busy(Vec::new()));
+        };
+        let survey = client.ask_any(request, timeout)?;
         // A worker may exit before the next survey, and leave retries in its delay queues.
         for worker in survey.workers() {
             self.observer.remember_queues(worker);
@@ -136,7 +151,7 @@ impl Driver<'_> {
         if !self.polls_stream {
             return Ok(false);
         }
-        let queue = self.queues.work.clone();
+        let queue = self.work.clone();
         let subject = Auxiliary::StreamExchange.name(&queue);
         let poll =
             move |connection: &mut Connection| stream::exists(&connection.channel()?, &queue);
@@ -149,12 +164,16 @@ impl Driver<'_> {
         };
         Ok(matches!(exists, Some(Ok(false))))
     }
-}
 
-/// A queue that cannot be counted has no known tasks. A snapshot explains why.
-fn has_tasks(counted: Result<bool, Fault>) -> Result<Answer, Fault> {
-    match counted {
-        Err(fault) if fault.is_unavailable() => Ok(Answer::HasTasks(false)),
-        counted => counted.map(Answer::HasTasks),
+    fn note_hold(&mut self, lifetime: Duration) {
+        if !self.notes_holds {
+            return;
+        }
+        let index = Auxiliary::DelayIndex.name(self.work);
+        let properties = Properties::default().with_expiration(lifetime.as_millis());
+        let noted = self.observer.client().connection().and_then(|connection| {
+            connection.publish(&index, properties, HOLD_NOTICE.as_bytes(), NOTICE_TIMEOUT)
+        });
+        self.notes_holds = noted.err().is_none_or(|fault| fault.is_transient());
     }
 }

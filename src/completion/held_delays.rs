@@ -1,56 +1,129 @@
-//! Remembers that the broker may hold back delayed tasks after an outage.
+//! What one process knows about the delayed tasks that a restarted broker may hold back.
 //!
 //! A starting broker runs its delay queues before the work queue accepts messages. A task that is due
-//! by then is moved only three minutes later (`dead_letter_worker_publisher_confirm_timeout`). Until
-//! then it is in no count of AMQP, so only a process that saw the outage can know to wait.
+//! by then is moved only after one or two periods of three minutes
+//! (`dead_letter_worker_publisher_confirm_timeout`). Until then it is in no count of AMQP.
 //!
-//! No process knows of all delayed tasks, so every outage counts. A failover is no outage.
+//! So each process keeps a [`ConnectionLog`], and `core::outages` weighs the reports of all.
 
+use crate::base::milliseconds;
+use crate::control::{ConnectionReport, InterruptionReport};
 use std::time::{Duration, Instant};
 
 /// How long after its return the broker has moved such tasks.
-pub const HOLD_TIME: Duration = Duration::from_secs(185);
+pub const HOLD_TIME: Duration = Duration::from_secs(365);
 
 /// The explanation for users.
 pub const HOLD_REASON: &str =
-    "after an outage, the broker may hold back delayed tasks for three minutes";
+    "after an outage, the broker may hold back delayed tasks for six minutes";
 
-/// What one process knows about outages.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct HeldDelays {
-    is_unreachable: bool,
-    until: Option<Instant>,
+/// A time without a connection, or several that began with an outage.
+#[derive(Clone, Copy, Debug)]
+struct Interruption {
+    number: u64,
+    began: Instant,
+    ended: Instant,
+    was_outage: bool,
+    had_retries: bool,
 }
 
-impl HeldDelays {
-    /// Records that no node has accepted a connection.
+/// The connections of one process.
+#[derive(Clone, Debug)]
+pub struct ConnectionLog {
+    /// When the current connection was opened or lost; at first, when the process started.
+    since: Instant,
+    is_connected: bool,
+    has_connected: bool,
+    is_unreachable: bool,
+    indexed_delays: Option<Vec<u64>>,
+    latest: Option<Interruption>,
+}
+
+impl ConnectionLog {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            since: now,
+            is_connected: false,
+            has_connected: false,
+            is_unreachable: false,
+            indexed_delays: None,
+            latest: None,
+        }
+    }
+
+    /// When the current connection was opened.
+    pub fn connected_at(&self) -> Option<Instant> {
+        self.is_connected.then_some(self.since)
+    }
+
+    /// Whether an outage has just ended, or is recent enough to matter.
+    pub fn has_outage(&self, now: Instant) -> bool {
+        self.is_unreachable || self.recent_outage(now).is_some()
+    }
+
+    pub fn on_lost(&mut self, now: Instant) {
+        if std::mem::take(&mut self.is_connected) {
+            self.since = now;
+            self.indexed_delays = None;
+        }
+    }
+
+    /// Records that no node has accepted a connection. A failover is no outage.
     pub fn on_unreachable(&mut self) {
         self.is_unreachable = true;
     }
 
-    /// Records a connection, and returns whether it ends an outage.
-    pub fn on_connected(&mut self, now: Instant) -> bool {
-        let was_unreachable = std::mem::take(&mut self.is_unreachable);
-        if was_unreachable {
-            self.extend(now, HOLD_TIME);
+    /// Records a connection, and returns whether it ends an outage. With `had_retries`, retries of
+    /// this process may have been in a delay queue meanwhile.
+    pub fn on_connected(&mut self, now: Instant, had_retries: bool) -> bool {
+        let was_outage = std::mem::take(&mut self.is_unreachable);
+        let earlier = self.recent_outage(now);
+        if was_outage || (self.has_connected && earlier.is_none()) {
+            self.latest = Some(Interruption {
+                number: self.latest.map_or(0, |latest| latest.number + 1),
+                began: earlier.map_or(self.since, |earlier| earlier.began),
+                ended: now,
+                was_outage,
+                had_retries: had_retries || earlier.is_some_and(|earlier| earlier.had_retries),
+            });
         }
-        was_unreachable
+        (self.since, self.is_connected, self.has_connected) = (now, true, true);
+        was_outage
     }
 
-    /// Adopts the [`Self::remaining`] time of another process.
-    pub fn extend(&mut self, now: Instant, remaining: Duration) {
-        if !remaining.is_zero() {
-            self.until = self.until.max(Some(now + remaining.min(HOLD_TIME)));
-        }
+    /// Records which delay queues the index has listed at the start of this connection.
+    pub fn on_index(&mut self, delays: Vec<u64>) {
+        self.indexed_delays.get_or_insert(delays);
     }
 
-    /// For how much longer tasks may be held back.
-    pub fn remaining(&self, now: Instant) -> Duration {
-        match self.until {
+    /// For how much longer tasks may be held back, by this process's outages alone.
+    pub fn held_for(&self, now: Instant) -> Duration {
+        match self.recent_outage(now) {
             // A worker can reply to a status request before its main connection is back.
             _ if self.is_unreachable => HOLD_TIME,
-            Some(until) => until.saturating_duration_since(now),
+            Some(outage) => (outage.ended + HOLD_TIME).saturating_duration_since(now),
             None => Duration::ZERO,
         }
+    }
+
+    /// The facts for others, or `None` without a connection.
+    pub fn report(&self, now: Instant) -> Option<ConnectionReport> {
+        let age = |time| milliseconds(now.saturating_duration_since(time));
+        Some(ConnectionReport {
+            age_ms: age(self.connected_at()?),
+            indexed_delays: self.indexed_delays.clone(),
+            interruption: self.latest.map(|latest| InterruptionReport {
+                number: latest.number,
+                began_ms_ago: age(latest.began),
+                ended_ms_ago: age(latest.ended),
+                was_outage: latest.was_outage,
+                had_retries: latest.had_retries,
+            }),
+        })
+    }
+
+    fn recent_outage(&self, now: Instant) -> Option<Interruption> {
+        self.latest
+            .filter(|latest| latest.was_outage && now < latest.ended + HOLD_TIME)
     }
 }

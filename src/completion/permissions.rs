@@ -1,8 +1,9 @@
 //! Checks before the first task that `--until-done` will be able to see the end of the job.
 
 use crate::amqp::Connection;
+use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind};
-use crate::queues::{Auxiliary, QueueName, inspect};
+use crate::queues::{Auxiliary, QueueName};
 
 /// Fails unless the queue exists, and the user may watch it and reply to a watcher. Changes nothing.
 pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
@@ -25,11 +26,16 @@ pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result
             Fault::new(fault.kind, text)
         })?;
     }
-    drop(channel);
     // The worker would create the queue, and a mistyped name would pass for a finished job.
-    if inspect(connection, queue.as_str())?.is_none() {
+    let found = channel.inspect(queue.as_str());
+    if found.as_ref().is_err_and(|fault| {
+        fault
+            .reply()
+            .is_some_and(|reply| is_missing(reply, queue.as_str()))
+    }) {
         let text = format!("there is no queue `{queue}`; with --until-done, send the tasks first");
         return Err(Fault::new(Kind::Queue, text));
     }
-    Ok(())
+    connection.spare = Some(channel);
+    found.map(drop)
 }

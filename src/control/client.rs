@@ -1,43 +1,19 @@
-//! Broadcasts a request to the workers of a queue and collects their replies by direct reply-to.
+//! Sends requests to the workers of a queue.
 
-use super::headcount::{Headcount, LostNode, Replied, Routing};
+use super::broadcast::{Broadcast, BroadcastOutcome, CONFIRM_TIMEOUT, Replies, Timing};
+use super::headcount::{Headcount, LostNode};
 use super::message::{Reply, Request};
 use super::status::WorkerStatus;
+use super::timeouts::Distance;
 use crate::amqp::connector::Connector;
-use crate::amqp::{
-    AckMode, Channel, Confirms, ConfirmsEvent, Connection, ConsumeOptions, DIRECT_REPLY_TO,
-    OptionalConnection, Prefetch, Properties, PublishEvent, check_name,
-};
-use crate::base::{Fault, Kind, WhenInterrupted, is_interrupted};
+use crate::amqp::{Connection, OptionalConnection, Properties, check_name};
+use crate::base::{Fault, is_interrupted};
 use crate::queues::{Auxiliary, QueueName};
-use crossbeam_channel::never;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
-
-/// After this long without a reply the request is repeated, for workers that have only just started.
-const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
-
-const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long the broker may take to confirm a request. While a worker's queue is on a node that is
-/// frozen or switched off, RabbitMQ 4.3 routes a channel's first request only when its attempt to
-/// reach that node has failed, after up to seven seconds (`net_setuptime`).
-const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long a hurried client waits for the confirm, unless a node is known not to respond.
-const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
 /// the broker until its heartbeat fails.
 const ALARM_RECHECK: Duration = Duration::from_secs(5);
-
-/// Workers beyond this number count as silent.
-const MAX_REPLIES: usize = 10_000;
-/// Bounds a broadcast to a fleet whose workers keep arriving, as under a supervisor after a stop.
-const MAX_DURATION: Duration = Duration::from_secs(30);
-/// Bounds a broadcast to a fleet whose workers keep leaving.
-const MAX_ROUNDS: u32 = 5;
 
 /// The outcome of one broadcast.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +51,7 @@ pub struct Client {
     /// The last alarm, and when it was seen.
     alarm: Option<(String, Instant)>,
     is_hurried: bool,
+    skips_unlisted: bool,
 }
 
 impl Client {
@@ -86,6 +63,7 @@ impl Client {
             connection: OptionalConnection::default(),
             alarm: None,
             is_hurried: false,
+            skips_unlisted: false,
         }
     }
 
@@ -100,41 +78,60 @@ impl Client {
         self.is_hurried = true;
     }
 
+    /// Stops counting the workers that neither consume nor listen. Their queue is usually missing, so
+    /// each count leaves an error in the broker's log.
+    pub fn leave_unlisted_to_caller(&mut self) {
+        self.skips_unlisted = true;
+    }
+
     /// The client's connection, for other requests between broadcasts.
     pub fn connection(&mut self) -> Result<&mut Connection, Fault> {
-        self.connection.get(&self.connector)
+        let connection = self.connection.get(&self.connector)?;
+        connection.hide_latency();
+        Ok(connection)
     }
 
-    /// Sends `request`. Returns when all workers have replied, or none has for `timeout`.
+    /// Sends `request`, and expects no reply.
+    pub fn notify(&mut self, request: &Request) -> Result<(), Fault> {
+        let exchange = Auxiliary::ControlExchange.name(&self.queue);
+        let (properties, body) = (Properties::default(), request.encode());
+        let connection = self.connection()?;
+        let sent = connection.publish_through(&exchange, "", properties, &body, CONFIRM_TIMEOUT);
+        // An alarm or a frozen node may have blocked the connection.
+        sent.map(drop).inspect_err(|_| self.connection.discard())
+    }
+
+    /// Sends `request`. Returns when all workers have replied, or none has for a while: `timeout` for
+    /// a consumer near the broker, and longer as [`Distance::reply_timeout`] says.
     pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
-        self.broadcast_with(request, timeout, |_| ControlFlow::Continue(()))
+        self.send(request, Replies::All, timeout)
     }
 
-    /// Like [`Client::broadcast`], but passes each reply to `on_reply`, which may end the wait.
-    pub fn broadcast_with(
+    /// Like [`Client::broadcast`], but returns with the first reply.
+    pub fn ask_any(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
+        self.send(request, Replies::First, timeout)
+    }
+
+    fn send(
         &mut self,
         request: &Request,
+        replies: Replies,
         timeout: Duration,
-        mut on_reply: impl FnMut(&Reply) -> ControlFlow<()>,
     ) -> Result<Survey, Fault> {
         let queue = self.queue.clone();
         let interrupt = self.connector.options.when_interrupted.clone();
-        let mut headcount = Headcount::default();
+        let mut headcount = Headcount::new(self.skips_unlisted);
         headcount.update(self.connection()?, &queue)?;
-        let mut broadcast = Broadcast {
-            queue: &queue,
-            round: Round::new(1),
-            body: request.encode(),
+        let timing = Timing {
+            replies,
             timeout,
+            distance: Distance {
+                round_trip: self.connection()?.round_trip(),
+                connect_time: self.connector.options.route.connect_time(),
+            },
             is_hurried: self.is_hurried,
-            started: Instant::now(),
-            was_confirmed: false,
-            last_reply: Instant::now(),
-            interrupt: &interrupt,
-            headcount,
-            replies: BTreeMap::new(),
-            on_reply: &mut on_reply,
         };
+        let mut broadcast = Broadcast::new(&queue, request, timing, headcount, &interrupt);
         self.alarm
             .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
         // No worker listens on a queue whose name leaves no room for the exchange's.
@@ -163,226 +160,5 @@ impl Client {
             is_uncounted,
             alarm,
         })
-    }
-}
-
-enum BroadcastOutcome {
-    Finished,
-    Alarm(String),
-}
-
-/// The replies that can be compared with the current [`Headcount`].
-struct Round {
-    number: u32,
-    /// The correlation ID. A worker replies once per ID, however often the request is repeated.
-    id: String,
-    worker_ids: BTreeSet<String>,
-    replied: Replied,
-}
-
-impl Round {
-    fn new(number: u32) -> Self {
-        Self {
-            number,
-            id: uuid::Uuid::now_v7().to_string(),
-            worker_ids: BTreeSet::new(),
-            replied: Replied::default(),
-        }
-    }
-}
-
-/// One request and the replies to it so far.
-struct Broadcast<'a> {
-    queue: &'a QueueName,
-    round: Round,
-    body: Vec<u8>,
-    timeout: Duration,
-    is_hurried: bool,
-    started: Instant,
-    was_confirmed: bool,
-    /// When the last reply or the first confirm arrived or, before that, when the broadcast began.
-    last_reply: Instant,
-    interrupt: &'a WhenInterrupted,
-    headcount: Headcount,
-    /// The first reply of each worker, by worker ID.
-    replies: BTreeMap<String, Reply>,
-    on_reply: &'a mut dyn FnMut(&Reply) -> ControlFlow<()>,
-}
-
-impl Broadcast<'_> {
-    fn run(&mut self, connection: &mut Connection) -> Result<BroadcastOutcome, Fault> {
-        loop {
-            match self.run_on_new_channel(connection) {
-                // No worker has declared the exchange yet.
-                Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
-                result => return result,
-            }
-            self.headcount.set_routing(Routing::Nowhere);
-            if self.missing() == 0 || self.has_timed_out() {
-                return Ok(BroadcastOutcome::Finished);
-            }
-            let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
-            self.headcount.update(connection, self.queue)?;
-        }
-    }
-
-    fn run_on_new_channel(
-        &mut self,
-        connection: &mut Connection,
-    ) -> Result<BroadcastOutcome, Fault> {
-        let channel = connection.channel()?;
-        let mut options = ConsumeOptions::new(Prefetch::Unlimited);
-        options.ack_mode = AckMode::Automatic;
-        let consumer = channel.consume(connection, DIRECT_REPLY_TO, options)?;
-        let mut confirms = channel.confirms(connection)?;
-        confirms.receive_replies_from(&consumer);
-        loop {
-            self.publish(&channel)?;
-            let confirm_timeout = self.confirm_timeout(connection);
-            if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
-                if matches!(ending, BroadcastOutcome::Alarm(_)) {
-                    self.headcount.set_routing(Routing::Nowhere);
-                    // A blocked connection can neither cancel its consumer nor close its channel.
-                    connection.abort();
-                }
-                return Ok(ending);
-            }
-            self.recount(connection)?;
-            if self.is_complete() || self.has_timed_out() {
-                if self.headcount.routing() == Routing::Unconfirmed {
-                    // Closing the channel would wait for the frozen node too.
-                    connection.abort();
-                }
-                return Ok(BroadcastOutcome::Finished);
-            }
-        }
-    }
-
-    fn confirm_timeout(&self, connection: &Connection) -> Duration {
-        match self.headcount.routing() {
-            // A repeated request is routed at once, and only its nack is late.
-            Routing::Nacked => REPEAT_INTERVAL,
-            _ if !self.is_hurried => CONFIRM_TIMEOUT,
-            _ if connection.has_stalls() => self.timeout,
-            _ => HURRIED_CONFIRM_TIMEOUT,
-        }
-    }
-
-    /// Counts again, since workers may have exited or stopped consuming.
-    ///
-    /// A worker that left after its reply would cancel out a silent one, even if that reply is still
-    /// in transit. If the counts have fallen, all workers must therefore reply again. Every request
-    /// is idempotent.
-    fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
-        if self.round.number == MAX_ROUNDS {
-            return Ok(());
-        }
-        let missing_before = self.missing();
-        self.headcount.update(connection, self.queue)?;
-        if self.missing() < missing_before {
-            self.round = Round::new(self.round.number + 1);
-            self.last_reply = Instant::now();
-        }
-        Ok(())
-    }
-
-    fn publish(&self, channel: &Channel) -> Result<(), Fault> {
-        let properties = Properties::default()
-            .with_correlation_id(self.round.id.clone())
-            .with_reply_to(DIRECT_REPLY_TO.to_owned());
-        let exchange = Auxiliary::ControlExchange.name(self.queue);
-        channel
-            .burst(PUBLISH_TIMEOUT)
-            .publish_through(&exchange, "", properties, &self.body)
-    }
-
-    /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
-    fn collect(
-        &mut self,
-        confirms: &mut Confirms<'_>,
-        confirm_timeout: Duration,
-    ) -> Result<Option<BroadcastOutcome>, Fault> {
-        if self.headcount.routing() != Routing::Nacked {
-            self.headcount.set_routing(Routing::Unconfirmed);
-        }
-        let mut deadline = Instant::now() + confirm_timeout;
-        while !self.is_complete() {
-            match confirms.wait(&never::<()>(), self.interrupt, deadline) {
-                ConfirmsEvent::Reply(delivery) => {
-                    let Some(reply) = Reply::decode(&delivery.body) else {
-                        continue;
-                    };
-                    if delivery.properties.correlation_id() == Some(&self.round.id) {
-                        self.count_reply(&reply.status);
-                    }
-                    if self.accept(reply).is_break() {
-                        break;
-                    }
-                    if self.is_hurried || self.headcount.routing() != Routing::Unconfirmed {
-                        deadline = self.last_reply + REPEAT_INTERVAL;
-                    }
-                }
-                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
-                    if !std::mem::replace(&mut self.was_confirmed, true) {
-                        // The workers get their whole time, however late the request was routed.
-                        self.last_reply = Instant::now();
-                    }
-                    self.headcount.on_confirm(confirm);
-                    deadline = Instant::now() + REPEAT_INTERVAL;
-                }
-                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
-                    return Ok(Some(BroadcastOutcome::Alarm(reason)));
-                }
-                ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
-                    self.headcount.set_routing(Routing::Nowhere);
-                }
-                ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
-                ConfirmsEvent::Timeout => return Ok(None),
-                ConfirmsEvent::Cancelled => return Err(Fault::interrupted()),
-                ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
-                    let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
-                    return Err(confirms.take_cause().unwrap_or_else(lost));
-                }
-            }
-        }
-        Ok(Some(BroadcastOutcome::Finished))
-    }
-
-    fn count_reply(&mut self, worker: &WorkerStatus) {
-        if self.round.worker_ids.insert(worker.id.clone()) {
-            self.last_reply = Instant::now();
-            self.round.replied.workers += 1;
-            self.round.replied.consumers += worker.consumers;
-        }
-    }
-
-    fn accept(&mut self, reply: Reply) -> ControlFlow<()> {
-        if self.replies.len() >= MAX_REPLIES {
-            return ControlFlow::Break(());
-        }
-        if self.replies.contains_key(&reply.status.id) {
-            return ControlFlow::Continue(());
-        }
-        self.last_reply = Instant::now();
-        let flow = (self.on_reply)(&reply);
-        self.replies.insert(reply.status.id.clone(), reply);
-        flow
-    }
-
-    fn lost_node(&self) -> Option<LostNode> {
-        self.headcount.lost_node(self.round.replied)
-    }
-
-    fn missing(&self) -> u64 {
-        self.headcount.missing(self.round.replied)
-    }
-
-    fn is_complete(&self) -> bool {
-        self.headcount.routing() != Routing::Unconfirmed
-            && self.headcount.is_complete(self.round.replied)
-    }
-
-    fn has_timed_out(&self) -> bool {
-        self.last_reply.elapsed() >= self.timeout || self.started.elapsed() >= MAX_DURATION
     }
 }

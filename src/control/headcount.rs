@@ -1,5 +1,6 @@
 //! Works out from the broker's consumer counts how many replies are missing.
 
+use super::timeouts::Awaited;
 use crate::amqp::{Confirm, Connection};
 use crate::base::{Fault, counted};
 use crate::queues::{Auxiliary, QueueName, inspect_briefly};
@@ -16,6 +17,8 @@ pub(super) struct Headcount {
     peak_listeners: u64,
     /// Workers that neither consume nor listen.
     unlisted: u64,
+    /// The caller counts those itself.
+    skips_unlisted: bool,
     routing: Routing,
     /// The roster's node is down.
     has_lost_node: bool,
@@ -67,6 +70,13 @@ pub(super) struct Replied {
 }
 
 impl Headcount {
+    pub fn new(skips_unlisted: bool) -> Self {
+        Self {
+            skips_unlisted,
+            ..Self::default()
+        }
+    }
+
     /// Asks the broker for the current counts.
     pub fn update(&mut self, connection: &Connection, queue: &QueueName) -> Result<(), Fault> {
         self.consumers = match consumers(connection, queue.as_str()) {
@@ -75,11 +85,12 @@ impl Headcount {
         };
         // The roster and the unlisted workers are optional: the user may lack the permission.
         let roster = consumers(connection, &Auxiliary::Roster.name(queue));
-        let unlisted = consumers(connection, &Auxiliary::Unlisted.name(queue));
         self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);
         self.listeners = roster.ok();
         self.peak_listeners = self.peak_listeners.max(self.listeners.unwrap_or(0));
-        self.unlisted = unlisted.unwrap_or(0);
+        if !self.skips_unlisted {
+            self.unlisted = consumers(connection, &Auxiliary::Unlisted.name(queue)).unwrap_or(0);
+        }
         Ok(())
     }
 
@@ -120,6 +131,16 @@ impl Headcount {
     /// A lower bound: a silent worker may be on the roster, consume from the work queue, or both.
     pub fn missing(&self, replied: Replied) -> u64 {
         self.silent_workers(replied) + self.unexplained(replied)
+    }
+
+    /// Whose reply is missing. Behind a node that is down, a worker on the roster may be gone too.
+    pub fn awaited(&self, replied: Replied) -> Awaited {
+        let is_listed = self.listeners.is_some_and(|all| all > replied.workers);
+        if is_listed && self.routing == Routing::Delivered {
+            Awaited::Worker
+        } else {
+            Awaited::Consumer
+        }
     }
 
     /// The lost node that explains missing replies, if there are signs of one.

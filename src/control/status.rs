@@ -28,7 +28,10 @@ pub struct WorkerStatus {
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
     /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw.
+    /// Only release 0.2.0 goes by this alone.
     pub delays_held_ms: u64,
+    /// `None` while the worker is disconnected, and from earlier releases.
+    pub connection: Option<ConnectionReport>,
     pub dead_letter_queue: String,
     /// How many of the consumers that the broker counts on the work queue are this worker's.
     pub consumers: u64,
@@ -59,6 +62,31 @@ impl WorkerStatus {
     pub fn holds_tasks(&self) -> bool {
         self.prefetched > 0 || self.running > 0 || self.settling > 0
     }
+}
+
+/// The evidence of one worker on whether the broker has restarted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConnectionReport {
+    /// How long the consuming connection has been open.
+    pub age_ms: u64,
+    /// The delays that the index listed when it was opened. They are read only after an outage.
+    pub indexed_delays: Option<Vec<u64>>,
+    /// The latest time without a connection.
+    pub interruption: Option<InterruptionReport>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct InterruptionReport {
+    /// Tells the interruptions of one worker apart.
+    pub number: u64,
+    pub began_ms_ago: u64,
+    pub ended_ms_ago: u64,
+    /// No node has accepted a connection.
+    pub was_outage: bool,
+    /// Retries of this worker may have been in a delay queue.
+    pub had_retries: bool,
 }
 
 /// Whether a worker takes tasks.

@@ -77,7 +77,9 @@ impl Buffer {
 
     /// Empties the buffer, and returns its messages in order.
     pub fn take(&mut self) -> VecDeque<Vec<u8>> {
-        if !std::mem::take(&mut self.has_news) {
+        // A sender shows that it is alive, even while its input pauses.
+        let is_sending = self.header.batch.is_some() && !self.header.last;
+        if !std::mem::take(&mut self.has_news) && !is_sending {
             return VecDeque::new();
         }
         // After dropped records, the number of an empty message tells readers how many they were.

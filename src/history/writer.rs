@@ -4,7 +4,7 @@
 use super::buffer::Buffer;
 use super::record::{Attempt, Batch, Header, VERSION};
 use crate::amqp::connector::Connector;
-use crate::amqp::{OptionalConnection, Properties, check_name};
+use crate::amqp::{OptionalConnection, Properties, Route, check_name};
 use crate::base::{Fault, Kind, spawn};
 use crate::queues::{Auxiliary, Declare, WorkQueue, declare_stream};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, never};
@@ -14,6 +14,9 @@ use std::thread;
 use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// A sender whose input is slow to start has written this soon, before `worker wait` could return.
+const FIRST_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The interval where each write opens a connection, or the last one was refused.
 const SLOW_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,6 +29,9 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
 const FINAL_TRIES: u32 = 3;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(150);
 
+/// The round trips of the last message, and of one that may be in progress before it.
+const FINAL_ROUND_TRIPS: u32 = 24;
+
 /// The process whose records these are.
 pub struct Origin {
     /// Unique per process.
@@ -36,6 +42,8 @@ pub struct Origin {
 struct Shared {
     buffer: Buffer,
     is_suspended: bool,
+    /// A suspended writer resumes by itself after [`FIRST_INTERVAL`].
+    starts_by_itself: bool,
     keeps_connection: bool,
 }
 
@@ -44,6 +52,7 @@ pub struct Writer {
     shared: Arc<Mutex<Shared>>,
     wake: Sender<()>,
     closed: Receiver<Result<(), Fault>>,
+    route: Route,
 }
 
 impl Writer {
@@ -63,12 +72,14 @@ impl Writer {
                 ..Header::default()
             }),
             is_suspended: true,
+            starts_by_itself: false,
             keeps_connection: true,
         }));
         let mut connector = connector.without_retries();
         // The last records are written after a signal too.
         connector.options.when_interrupted = never();
         connector.options.connection_name += " history";
+        let route = connector.options.route.clone();
         let (wake, woken) = bounded(1);
         let (report, closed) = bounded(1);
         let (thread_shared, queue) = (Arc::clone(&shared), queue.clone());
@@ -88,6 +99,7 @@ impl Writer {
             shared,
             wake,
             closed,
+            route,
         })
     }
 
@@ -122,6 +134,15 @@ impl Writer {
         }
     }
 
+    /// Whether a writer that is still suspended after a moment resumes by itself.
+    pub fn set_start_by_itself(&self, is_wanted: bool) {
+        lock(&self.shared).starts_by_itself = is_wanted;
+    }
+
+    pub fn is_suspended(&self) -> bool {
+        lock(&self.shared).is_suspended
+    }
+
     /// From now on, holds a connection only while writing, and writes less often.
     pub fn release_connection(&self) {
         if std::mem::take(&mut lock(&self.shared).keeps_connection) {
@@ -135,9 +156,10 @@ impl Writer {
         self.wake();
     }
 
-    /// Waits at most `timeout` for the broker to confirm the last message.
+    /// Waits for the broker to confirm the last message: `timeout`, and longer if it is distant.
     pub fn close(self, timeout: Duration) -> Result<(), Fault> {
         self.finish();
+        let timeout = timeout + self.route.time_for(FINAL_ROUND_TRIPS);
         let result = self.closed.recv_timeout(timeout).unwrap_or_else(|_| {
             let text = "the broker did not confirm the last records in time";
             Err(Fault::new(Kind::NotAccepted, text))
@@ -165,9 +187,14 @@ impl Sink {
     /// Writes until the last message, or until the handle is dropped.
     fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
         let mut on_refusal = Some(on_refusal);
-        let mut interval = INTERVAL;
-        while woken.recv_timeout(interval) != Err(RecvTimeoutError::Disconnected) {
-            let shared = lock(&self.shared);
+        let mut interval = FIRST_INTERVAL;
+        loop {
+            let wake = woken.recv_timeout(interval);
+            if wake == Err(RecvTimeoutError::Disconnected) {
+                return Ok(());
+            }
+            let mut shared = lock(&self.shared);
+            shared.is_suspended &= !(shared.starts_by_itself && wake.is_err());
             if shared.buffer.is_finished() {
                 drop(shared);
                 return self.write_last();
@@ -184,13 +211,16 @@ impl Sink {
                 self.connection = OptionalConnection::default();
             }
             let is_usual = keeps_connection && refusal.is_none();
-            interval = if is_usual { INTERVAL } else { SLOW_INTERVAL };
+            interval = match (is_suspended, is_usual) {
+                (true, _) if interval == FIRST_INTERVAL && wake.is_ok() => FIRST_INTERVAL,
+                (_, true) => INTERVAL,
+                (_, false) => SLOW_INTERVAL,
+            };
             if let Some((fault, on_refusal)) = refusal.and_then(|it| Some((it, on_refusal.take()?)))
             {
                 on_refusal(&fault);
             }
         }
-        Ok(())
     }
 
     fn write_last(&mut self) -> Result<(), Fault> {

@@ -1,4 +1,4 @@
-//! Records in the history how many tasks of this run were confirmed.
+//! Records in the history how many tasks of this run were confirmed, and that more may follow.
 
 use super::counts::SendCounts;
 use super::input::Pending;
@@ -35,13 +35,16 @@ impl BatchHistory {
             id: batch,
             ..Batch::default()
         };
+        writer.set_batch(batch.clone());
+        writer.set_start_by_itself(true);
         Ok(Self { writer, batch })
     }
 
     /// Passes on the counts. Writing begins after the first confirm, when the publisher has its
-    /// connection. The last record does not wait for the results of `--wait`.
+    /// connection, or while the input has no first task yet. The last record does not wait for the results of `--wait`.
     pub fn update(&mut self, counts: SendCounts, input: &Pending) {
         if counts.confirmed == 0 {
+            self.writer.set_start_by_itself(counts.sent == 0);
             return;
         }
         if (counts.sent, counts.confirmed) != (self.batch.published, self.batch.confirmed) {
@@ -56,9 +59,14 @@ impl BatchHistory {
         }
     }
 
-    /// Writes the last record, unless nothing was sent.
+    /// Writes the last record, unless there is no first.
     pub fn close(mut self, counts: SendCounts, input: &Pending) -> Result<(), Fault> {
         if counts.confirmed == 0 {
+            self.writer.set_start_by_itself(false);
+            if !self.writer.is_suspended() {
+                // Without this record, `worker wait` only takes longer.
+                let _ = self.writer.close(CLOSE_TIMEOUT);
+            }
             return Ok(());
         }
         self.update(counts, input);

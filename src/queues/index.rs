@@ -28,6 +28,9 @@ use std::time::{Duration, Instant};
 /// How long a writer waits for its confirm, and a reader for its turn.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The round trips that are added to that, for a distant broker.
+const ROUND_TRIPS: u32 = 12;
+
 /// The delays whose queues are found without an index: common ones, and those of default retries.
 pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(1),
@@ -97,10 +100,20 @@ impl Index {
         connection: &mut Connection,
         work: &QueueName,
     ) -> Result<Option<BTreeSet<String>>, Fault> {
-        let queue = self.object().name(work);
-        if inspect_briefly(connection, &queue)?.is_none() {
-            return Ok(None);
+        match inspect_briefly(connection, &self.object().name(work))? {
+            Some(_) => self.read_existing(connection, work),
+            None => Ok(None),
         }
+    }
+
+    /// Like [`Self::read`], for an index that has just responded.
+    pub fn read_existing(
+        self,
+        connection: &mut Connection,
+        work: &QueueName,
+    ) -> Result<Option<BTreeSet<String>>, Fault> {
+        let queue = self.object().name(work);
+        let timeout = TIMEOUT + connection.round_trip() * ROUND_TRIPS;
         let busy = || {
             Fault::new(
                 Kind::NotAccepted,
@@ -111,14 +124,14 @@ impl Index {
         let channel = connection.channel()?;
         let options = ConsumeOptions::new(Prefetch::Unlimited);
         let mut consumer = channel.consume(connection, &queue, options)?;
-        let mut entries = match consumer.wait(&never::<()>(), TIMEOUT) {
+        let mut entries = match consumer.wait(&never::<()>(), timeout) {
             ConsumerEvent::Delivery(first) => vec![first],
             ConsumerEvent::Ended(fault) => return Err(fault),
             ConsumerEvent::Cancelled => return Ok(None),
             _ if channel.inspect(&queue)?.consumers > 1 => return Err(busy()),
             _ => Vec::new(),
         };
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + timeout;
         while channel.inspect(&queue)?.ready > 0 {
             if Instant::now() > deadline {
                 return Err(busy());
@@ -291,8 +304,9 @@ impl IndexWriter {
         change: impl FnOnce(&mut Connection, &QueueName) -> Result<(), Fault> + Send + 'static,
     ) -> Result<(), Fault> {
         let writer = self.clone();
+        let timeout = TIMEOUT + self.connector.options.route.time_for(ROUND_TRIPS);
         let when_interrupted = &self.connector.options.when_interrupted;
-        let changed = run_with_timeout(TIMEOUT, when_interrupted, move || {
+        let changed = run_with_timeout(timeout, when_interrupted, move || {
             writer.with_connection(|connection| change(connection, &writer.work.name))
         });
         changed.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "its node may be down")))

@@ -76,11 +76,12 @@ fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
 
 /// How many of the listed nodes accept no connection.
 fn nodes_down(connection: &Connection) -> usize {
+    let margin = 2 * connection.round_trip();
     let is_up = |node: &Endpoint| {
         let node = node.clone();
-        let dial = move || Ok(is_listening(&node, DIAL_TIMEOUT));
+        let dial = move || Ok(is_listening(&node, DIAL_TIMEOUT + margin));
         matches!(
-            run_with_timeout(NODE_TIMEOUT, &never(), dial),
+            run_with_timeout(NODE_TIMEOUT + 2 * margin, &never(), dial),
             Some(Ok(true))
         )
     };

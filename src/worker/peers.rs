@@ -15,6 +15,9 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// delays the request by seconds, and without replies a broken host would take last attempts.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The round trips that a distant broker adds to that.
+const CHECK_ROUND_TRIPS: u32 = 24;
+
 #[derive(Clone)]
 pub struct Peers {
     own_id: String,
@@ -40,7 +43,8 @@ impl Peers {
         let started = spawn("peer check", move || {
             let outbox = peers.outbox.clone();
             let interrupt = peers.connector.options.when_interrupted.clone();
-            let survey = run_with_timeout(CHECK_TIMEOUT, &interrupt, move || peers.survey());
+            let timeout = CHECK_TIMEOUT + peers.connector.options.route.time_for(CHECK_ROUND_TRIPS);
+            let survey = run_with_timeout(timeout, &interrupt, move || peers.survey());
             outbox.input(Input::Peers(
                 survey.and_then(Result::ok).unwrap_or_default(),
             ));

@@ -1,17 +1,20 @@
 //! The thread that watches for the end of the job while this worker is elected (`--until-done`).
 
 use super::config::Config;
-use super::core::Input;
+use super::core::{Input, Occupation};
 use super::inbox::Outbox;
-use crate::base::{Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, spawn};
+use crate::base::{Fault, Kind, spawn};
 use crate::completion::core::{Completion, Role};
 use crate::completion::observe::{JobQueues, QueueStats};
 use crate::completion::{Caller, await_verdict};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
+use std::cell::Cell;
 use std::time::Instant;
 
 pub struct Watcher {
     outbox: Outbox,
-    thread: Option<InterruptHandle>,
+    /// Dropping this sender stops the thread.
+    thread: Option<Sender<Occupation>>,
 }
 
 impl Watcher {
@@ -22,40 +25,23 @@ impl Watcher {
         }
     }
 
-    /// Starts a thread that ends with [`Input::JobFinished`] or [`Input::Failed`], unless it is stopped.
-    pub fn start(&mut self, config: &Config, reconnects: u64) {
-        let Some(watcher) = config.core.exit.until_done else {
-            return;
-        };
-        let queues = JobQueues {
-            work: config.queue.name.clone(),
-            dead_letters: config.core.dead_letters.clone(),
-            retry_delays: config.core.policy.retry_delays(),
-        };
-        let role = Role::Watcher {
-            id: watcher,
-            worker: config.core.worker_id.clone(),
-            reconnects,
-        };
-        let connector = config.connector.without_retries();
-        let (handle, stop) = interrupt_handle();
-        self.thread = Some(handle);
-        let outbox = self.outbox.clone();
-        let started = spawn("watcher", move || {
-            connector.prefer_responsive_node();
-            let core = Completion::new(role, queues.work.clone(), Instant::now());
-            let thread = Thread { outbox, stop };
-            match await_verdict(core, &queues, &connector, &thread) {
-                Ok(snapshot) => thread.outbox.input(Input::JobFinished {
-                    watcher,
-                    dead: snapshot.dead.exact(),
-                }),
-                Err(fault) if fault.kind == Kind::Interrupted => {}
-                Err(fault) => thread.outbox.input(Input::Failed(fault)),
+    /// Informs the thread, or starts one. It ends with [`Input::JobFinished`] or [`Input::Failed`],
+    /// unless it is stopped.
+    pub fn watch(&mut self, config: &Config, occupation: Occupation) {
+        if let Some(thread) = &self.thread {
+            // A thread that has ended has sent its last input.
+            let _ = thread.send(occupation);
+        } else if let Some(id) = config.core.exit.until_done {
+            let (sender, changes) = unbounded();
+            self.thread = Some(sender);
+            let thread = Thread {
+                outbox: self.outbox.clone(),
+                changes,
+                occupation: Cell::new(occupation),
+            };
+            if let Err(fault) = thread.start(config, id) {
+                self.outbox.input(Input::Failed(fault));
             }
-        });
-        if let Err(fault) = started {
-            self.outbox.input(Input::Failed(fault));
         }
     }
 
@@ -66,7 +52,33 @@ impl Watcher {
 
 struct Thread {
     outbox: Outbox,
-    stop: WhenInterrupted,
+    changes: Receiver<Occupation>,
+    occupation: Cell<Occupation>,
+}
+
+impl Thread {
+    fn start(self, config: &Config, id: u64) -> Result<(), Fault> {
+        let queues = JobQueues {
+            work: config.queue.name.clone(),
+            dead_letters: config.core.dead_letters.clone(),
+            retry_delays: config.core.policy.retry_delays(),
+        };
+        let worker = config.core.worker_id.clone();
+        let connector = config.connector.without_retries();
+        spawn("watcher", move || {
+            connector.prefer_responsive_node();
+            let role = Role::Watcher { id, worker };
+            let core = Completion::new(role, queues.work.clone(), Instant::now());
+            match await_verdict(core, &queues, &connector, &self) {
+                Ok(snapshot) => self.outbox.input(Input::JobFinished {
+                    watcher: id,
+                    dead: snapshot.dead.exact(),
+                }),
+                Err(fault) if fault.kind == Kind::Interrupted => {}
+                Err(fault) => self.outbox.input(Input::Failed(fault)),
+            }
+        })
+    }
 }
 
 impl Caller for Thread {
@@ -81,7 +93,18 @@ impl Caller for Thread {
         Ok(None)
     }
 
-    fn stop(&self) -> &WhenInterrupted {
-        &self.stop
+    fn sleep_until(&self, mut deadline: Instant) -> Result<bool, Fault> {
+        loop {
+            match self.changes.recv_deadline(deadline) {
+                Ok(occupation) => self.occupation.set(occupation),
+                Err(RecvTimeoutError::Timeout) => {
+                    return Ok(self.occupation.get() == Occupation::Busy);
+                }
+                Err(RecvTimeoutError::Disconnected) => return Err(Fault::interrupted()),
+            }
+            if self.occupation.get() == Occupation::Idle {
+                deadline = Instant::now();
+            }
+        }
     }
 }

@@ -88,6 +88,11 @@ fn tasks(
     for _ in 0..bad {
         kinds.insert(random.index(kinds.len()), Kind::Fails);
     }
+    plan_tasks(random, ledger, kinds)
+}
+
+/// Registers a small task of each of these kinds.
+pub fn plan_tasks(random: &mut Random, ledger: &mut Ledger, kinds: Vec<Kind>) -> Vec<PlannedTask> {
     let plan = |kind| {
         let key = ledger.add(kind, Origin::Ours);
         PlannedTask {

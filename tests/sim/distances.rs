@@ -6,8 +6,7 @@ use crate::world::ActorId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// `--until-done` fails further away: with 300 here, seed 188 shows that.
-const MAX_ROUND_TRIP_MS: u64 = 30;
+const MAX_ROUND_TRIP_MS: u64 = 300;
 
 /// The round trip of each actor's connections. A watcher is as far away as its worker.
 pub fn draw(scenario: &Scenario, seed: u64) -> BTreeMap<ActorId, Duration> {
@@ -32,7 +31,7 @@ pub fn draw(scenario: &Scenario, seed: u64) -> BTreeMap<ActorId, Duration> {
 }
 
 /// Whether the seed has exposed its bug with all processes near the broker, and must stay so.
-fn is_older_regression(seed: u64) -> bool {
+pub fn is_older_regression(seed: u64) -> bool {
     let lines = include_str!("seeds").lines();
     let mut near = lines.take_while(|line| !line.starts_with("# With distances"));
     near.any(|line| line.parse() == Ok(seed))

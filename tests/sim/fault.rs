@@ -24,6 +24,8 @@ pub enum Fault {
     /// An actor's connections break. The durations are the detection delays of the actor and the
     /// broker, in that order.
     Cut(ActorId, Duration, Duration),
+    /// An actor's connections break, and it cannot connect for this time.
+    LinkDown(ActorId, Duration),
     /// An administrator closes all connections.
     CloseConnections,
     /// A worker is killed and restarts after this time.
@@ -163,6 +165,13 @@ impl Fault {
                     if world.random.chance(70) {
                         world.cut(id, *client, *broker);
                     }
+                }
+                None
+            }
+            Self::LinkDown(actor, length) => {
+                world.links_down.insert(*actor, world.now + *length);
+                for id in world.connections(Some(*actor)) {
+                    world.cut(id, Duration::ZERO, Duration::ZERO);
                 }
                 None
             }

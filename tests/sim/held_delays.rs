@@ -1,5 +1,6 @@
 //! Schedules whose only fault is a restart, after which the broker holds back the tasks that are due.
 
+use crate::distances;
 use crate::fault::Fault;
 use crate::random::Random;
 use crate::scenario::{Scenario, ScheduleKind};
@@ -7,7 +8,10 @@ use std::time::Duration;
 
 /// Replaces the faults of some seeds, chosen so that older regression seeds keep their schedules.
 pub fn replace(scenario: &mut Scenario, seed: u64) {
-    if seed % 31 != 8 || scenario.schedule_kind != ScheduleKind::Any {
+    if ![8, 9].contains(&(seed % 31))
+        || (seed % 31 != 8 && distances::is_older_regression(seed))
+        || scenario.schedule_kind != ScheduleKind::Any
+    {
         return;
     }
     let random = &mut Random::new(seed.rotate_left(24));

@@ -35,6 +35,9 @@ mod held_delays;
 /// Jobs in which no good task may die on a bad host.
 mod bad_hosts;
 
+/// Jobs without faults, which must end promptly.
+mod ordinary;
+
 /// Pauses, stops and `worker wait`.
 mod steering;
 

@@ -58,10 +58,14 @@ pub enum Sabotage {
     TrustsSlowZeros,
     /// The watcher of `--until-done` ignores the running tasks of other workers.
     WatcherOverlooksPeers,
+    /// An observer does not see that a sender is still sending.
+    IgnoresSenders,
+    /// Workers claim that their connection has survived every outage.
+    DeniesOutage,
 }
 
 impl Sabotage {
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::ForgetsInFlight,
         Self::TreatsNackAsAck,
         Self::IgnoresMultiple,
@@ -89,6 +93,8 @@ impl Sabotage {
         Self::FinishesWithoutSettling,
         Self::TrustsSlowZeros,
         Self::WatcherOverlooksPeers,
+        Self::IgnoresSenders,
+        Self::DeniesOutage,
     ];
 
     /// The name on the command line.

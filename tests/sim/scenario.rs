@@ -45,6 +45,8 @@ pub enum ScheduleKind {
     DeadLettersRefused,
     /// One host fails good tasks, and no other fault occurs. No good task may become a dead letter.
     BadHost,
+    /// At most a link is lost for a moment, and all workers have `--until-done`.
+    Ordinary,
 }
 
 impl Scenario {
@@ -101,11 +103,11 @@ impl Scenario {
             (at, Fault::pick(random, senders.len(), workers.len()))
         });
         let faults = match schedule_kind {
-            ScheduleKind::Any | ScheduleKind::BadHost => faults.collect(),
             ScheduleKind::DeadLettersRefused => {
                 let long = Duration::from_secs(1000);
                 vec![(Duration::ZERO, Fault::Fill(Queue::Dead, long))]
             }
+            _ => faults.collect(),
         };
         let faults = result_queue::with_fault(random, faults, &senders);
         let faults = fatal_bodies::with_fault(random, faults, schedule_kind);

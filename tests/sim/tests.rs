@@ -81,6 +81,8 @@ fn a_premature_finished_decision_is_found() {
         Sabotage::FinishesWithoutSettling,
         Sabotage::TrustsSlowZeros,
         Sabotage::WatcherOverlooksPeers,
+        Sabotage::IgnoresSenders,
+        Sabotage::DeniesOutage,
     ] {
         expect_found_by(sabotage, "after the job was declared finished");
     }

@@ -15,6 +15,8 @@ use super::config::Config;
 use super::management::StatsPoller;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
+use crate::completion::core::Outages;
+use crate::completion::display_snapshot;
 use crate::completion::observe::Observer;
 use crate::history::{Attempt, Gap, Header, Reader};
 use crate::output::Report;
@@ -57,7 +59,9 @@ fn read(
     let mut compare = |connection: &mut Connection| {
         read_new(&mut reader, connection)?;
         let sent_before = reader.ledger().account(&[]).0.sent;
-        let snapshot = match Observer::new(&queues, &config.connector).snapshot(connection) {
+        let mut observer = Observer::new(&queues, &config.connector);
+        let mut outages = Outages::new(Instant::now());
+        let snapshot = match display_snapshot(&mut observer, &mut outages, connection) {
             Ok(mut snapshot) => {
                 snapshot.stats = StatsPoller::default().fetch(config, &report.borrow())?;
                 Some(snapshot)

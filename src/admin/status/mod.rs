@@ -14,6 +14,8 @@ use super::config::{Config, Refresh};
 use super::history::Follower;
 use super::management::StatsPoller;
 use crate::base::Fault;
+use crate::completion::core::Outages;
+use crate::completion::display_snapshot;
 use crate::completion::observe::{Observer, Poller};
 use crate::output::Report;
 use console::Term;
@@ -36,13 +38,18 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     observer.client().hurry();
     let mut seen = SeenWorkers::default();
     let mut follower = Follower::new(&config.queue.name);
+    let mut outages = Outages::new(Instant::now());
     let mut is_first = true;
     let alert = report.highlight_style();
     refresh.repeat(config, || {
         let snapshot = poller.poll(&|text| report.warn(text), |connection| {
-            let mut snapshot = observer.snapshot(connection)?;
+            let mut snapshot = display_snapshot(&mut observer, &mut outages, connection)?;
             snapshot.stats = stats.fetch(config, report)?;
-            seen.set_recorded(follower.done(connection, &snapshot));
+            let recorded = follower.done(connection, &snapshot);
+            seen.set_recorded(recorded);
+            if recorded.is_some() && snapshot.waiting().minimum() == 0 {
+                snapshot.senders = observer.senders();
+            }
             Ok(snapshot)
         })?;
         seen.update(&snapshot, Instant::now());

@@ -89,7 +89,11 @@ fn counts(view: &View) -> String {
 
 fn progress(view: &View) -> String {
     let done = view.seen.done();
-    if view.snapshot.remaining() == 0 && view.snapshot.blind_spots().is_empty() {
+    let snapshot = view.snapshot;
+    if snapshot.remaining() == 0
+        && snapshot.blind_spots().is_empty()
+        && !snapshot.senders.may_send()
+    {
         return format!("done {done}, nothing left");
     }
     let throughput = match view.throughput() {

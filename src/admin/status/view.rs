@@ -43,7 +43,8 @@ impl View<'_> {
     pub fn percent_done(&self) -> Option<usize> {
         let done = self.seen.done();
         self.snapshot.waiting().exact()?;
-        if (done.minimum() == 0 && done.exact().is_none()) || self.snapshot.hides_held_delays() {
+        let may_grow = self.snapshot.hides_held_delays() || self.snapshot.senders.may_send();
+        if (done.minimum() == 0 && done.exact().is_none()) || may_grow {
             return None;
         }
         let done = u128::from(done.minimum());

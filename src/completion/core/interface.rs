@@ -2,7 +2,7 @@
 
 use super::OnUnknown;
 use crate::base::Fault;
-use crate::completion::observe::Snapshot;
+use crate::completion::observe::{Plan, Snapshot};
 use crate::control::{Request, WorkerStatus};
 use std::time::{Duration, Instant};
 
@@ -17,56 +17,61 @@ pub enum Role {
         id: u64,
         /// The worker's ID in replies.
         worker: String,
-        /// How often the worker has lost its connection.
-        reconnects: u64,
     },
+}
+
+impl Role {
+    pub(super) fn on_unknown(&self) -> OnUnknown {
+        match self {
+            Self::Wait(on_unknown) => *on_unknown,
+            Self::Watcher { .. } => OnUnknown::KeepWaiting,
+        }
+    }
+
+    /// When the watcher's worker has last reconnected. The watcher itself may be newer than that.
+    pub(super) fn reconnected_at(&self, seen: &Snapshot, now: Instant) -> Option<Instant> {
+        let Self::Watcher { worker, .. } = self else {
+            return None;
+        };
+        let own = seen.workers.iter().find(|other| other.id == *worker)?;
+        let report = own.connection.as_ref()?;
+        report.interruption?;
+        now.checked_sub(Duration::from_millis(report.age_ms))
+    }
 }
 
 /// Something that the driver must do.
 #[derive(Debug)]
 pub enum Step {
     Ask(Question),
+    /// A watcher's sleep ends early when its worker becomes idle.
     Sleep {
         until: Instant,
     },
     Warn(String),
     /// Send this to all workers, and expect no reply.
-    Publish(Request),
+    Notify(Request),
+    /// Show `worker status`, for this long, that delayed tasks may be held back.
+    NoteHold(Duration),
     /// The snapshot that shows the job finished, or why the end cannot be seen.
     End(Result<Box<Snapshot>, Fault>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// How many workers listen for requests?
-    Roster,
-    /// Announces the watcher. Does a worker with tasks reply within `timeout`?
+    Observe(Plan),
+    /// Announces the watcher of this many workers. With a `timeout`, waits for the reply of a worker
+    /// that has tasks.
     Announce {
         watcher: u64,
         workers: u16,
-        timeout: Duration,
-    },
-    /// Are tasks ready in the work queue?
-    Backlog,
-    /// Are tasks ready or delayed?
-    Queued,
-    /// What do all workers and queues report?
-    Everything {
-        /// A consumer counts as silent this long after the last reply of any other.
-        timeout: Duration,
-        /// Also search for delay queues that are not indexed.
-        guess_delays: bool,
-        /// Also read whether the queue is paused.
-        with_pause: bool,
+        timeout: Option<Duration>,
     },
 }
 
 #[derive(Debug)]
 pub enum Answer {
-    Roster(u32),
+    Snapshot(Box<Snapshot>),
     /// The workers that have replied to an announcement.
     Busy(Vec<WorkerStatus>),
-    /// Whether tasks are certainly there, for [`Question::Backlog`] and [`Question::Queued`].
-    HasTasks(bool),
-    Everything(Box<Snapshot>),
 }

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! loop {
-//!     match core.next_step() {
+//!     match core.next_step(now) {
 //!         Step::Ask(question) => core.handle(during, ask(question)),
 //!         Step::End(verdict) => return verdict,
 //!         step => execute(step),
@@ -12,282 +12,336 @@
 //! }
 //! ```
 //!
-//! A job may wait for one task for hours. So each round starts with cheap questions, and all workers
-//! are asked for their status only once no task is known to be left. `settling` judges those
-//! snapshots, and `warnings` explains why the job is not finished.
+//! A job may wait for one task for hours, so a round goes through these stages only as far as it finds
+//! nothing. Until the third, it asks for no queue that is likely to be missing.
+//!
+//! 1. *Count* the queues that are known to exist.
+//! 2. *Survey* the workers. In a large fleet, a watcher first asks only those that have tasks.
+//! 3. *Search* for further delay queues, and for senders that are still sending.
+//! 4. After the settle time, *confirm* all of that.
+//!
+//! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
+//! if the end cannot be seen, and `warnings` explains why the job is not finished.
 
 mod interface;
+mod outages;
 mod settling;
+mod visibility;
 mod warnings;
 
 pub use interface::{Answer, Question, Role, Step};
+pub use outages::Outages;
 pub use settling::{Observation, OnUnknown};
 
-use super::observe::{REPLY_TIMEOUT, Snapshot};
-use crate::base::{Fault, Kind};
-use crate::control::{Request, WorkerStatus};
+use super::observe::{Disruption, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
+use crate::base::Fault;
+use crate::control::Request;
 use crate::queues::QueueName;
-use settling::{JobState, Settling};
+use settling::{Depth, JobState, Settling};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
+use visibility::Visibility;
 use warnings::Warnings;
 
 /// How often the watcher of `--until-done` announces itself while the job is unfinished.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How often `worker wait` asks.
+/// How often a round starts, except for a watcher of a large fleet.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// While tasks are ready, snapshots serve only for warnings and are taken this rarely. Each one
-/// queries all workers, and leaves a line in the broker's log for every missing auxiliary queue.
-const BACKLOG_SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15);
+/// While tasks are queued, the surveys of `worker wait` serve only for warnings, and are this rare.
+const BACKLOG_SURVEY_INTERVAL: Duration = Duration::from_secs(15);
 
-/// How long a worker with tasks may take to reply to an announcement. It may have to connect first.
+/// Up to this many workers, a survey is cheaper than first waiting for the reply of a busy one.
+const SMALL_FLEET: u16 = 8;
+
+/// How long a worker with tasks, near the broker, may take to reply to an announcement.
 const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Added to that per worker, since the announcement goes to all. A reply that is missed costs a survey.
 const BUSY_REPLY_TIME_PER_WORKER: Duration = Duration::from_millis(5);
 
-/// How long a broker limit may prevent a verdict. The worker itself may be what fills the limit.
-const LIMIT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often the notice of a hold is renewed. It lasts twice as long.
+const HOLD_NOTICE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// What the pending question is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Count,
+    /// An announcement that no reply follows, at the start of a round.
+    Announce,
+    AskBusy,
+    Look(Depth),
+}
+
+/// When the steps that are rationed were last taken.
+#[derive(Default)]
+struct Latest {
+    announcement: Option<Instant>,
+    survey: Option<Instant>,
+    hold_notice: Option<Instant>,
+}
 
 pub struct Completion {
     role: Role,
     queue: QueueName,
     settling: Settling,
+    outages: Outages,
+    visibility: Visibility,
     warnings: Warnings,
-    /// When the current round began.
+    stage: Stage,
     round_started: Instant,
-    /// How often the connection was lost.
-    reconnects: u64,
-    /// Since when a broker limit has prevented a verdict.
-    limited_since: Option<Instant>,
-    /// The next snapshot may decide, so it must search as thoroughly as possible.
-    guesses_delays: bool,
+    latest: Latest,
+    /// The workers on the roster, when it was last counted.
+    workers: u16,
+    /// The watcher's own worker has tasks, or no connection.
+    is_worker_busy: bool,
     steps: VecDeque<Step>,
 }
 
 impl Completion {
     pub fn new(role: Role, queue: QueueName, now: Instant) -> Self {
-        let (on_unknown, reconnects) = match role {
-            Role::Wait(on_unknown) => (on_unknown, 0),
-            Role::Watcher { reconnects, .. } => (OnUnknown::KeepWaiting, reconnects),
-        };
         Self {
+            settling: Settling::new(role.on_unknown()),
             role,
             queue,
-            settling: Settling::new(on_unknown),
+            outages: Outages::new(now),
+            visibility: Visibility::default(),
             warnings: Warnings::default(),
+            stage: Stage::Count,
             round_started: now,
-            reconnects,
-            limited_since: None,
-            guesses_delays: false,
+            latest: Latest::default(),
+            workers: 0,
+            is_worker_busy: false,
             steps: VecDeque::new(),
         }
     }
 
     /// Removes the next step. When a round is over, that is the first question of the next.
-    pub fn next_step(&mut self) -> Step {
-        self.steps.pop_front().unwrap_or_else(|| {
-            Step::Ask(match self.role {
-                Role::Wait(_) => self.everything(),
-                Role::Watcher { .. } => Question::Roster,
-            })
-        })
+    pub fn next_step(&mut self, now: Instant) -> Step {
+        loop {
+            match self.steps.pop_front() {
+                Some(step) => return step,
+                None => self.start_round(now),
+            }
+        }
     }
 
-    /// Records that the driver has replaced a lost connection.
-    pub fn on_reconnect(&mut self) {
-        self.reconnects += 1;
-    }
-
-    /// Records that the driver has just reconnected after an outage.
-    pub fn on_outage(&mut self, now: Instant) {
-        self.settling.record_outage(now);
-    }
-
-    /// Whether the broker may be holding back the tasks of any delay queue.
-    pub fn may_hold_delays(&self, now: Instant) -> bool {
-        self.settling.may_hold_delays(now)
+    /// While its own worker is busy, a watcher only counts the queues. That is its evidence if the
+    /// broker restarts.
+    pub fn set_worker_busy(&mut self, is_busy: bool) {
+        self.is_worker_busy = is_busy;
     }
 
     /// Applies the answer to the last question, which took the time `during`.
-    pub fn handle(&mut self, during: Range<Instant>, answer: Result<Answer, Fault>) {
+    pub fn handle(
+        &mut self,
+        during: Range<Instant>,
+        disruption: Disruption,
+        answer: Result<Answer, Fault>,
+    ) {
         let now = during.end;
-        let applied = answer.and_then(|answer| {
-            match answer {
-                Answer::Roster(workers) => self.announce(workers, during.start),
-                Answer::Busy(workers) => self.on_busy(&workers, now),
-                Answer::HasTasks(has_tasks) => self.on_count(has_tasks, now),
-                Answer::Everything(snapshot) => return self.on_snapshot(during, snapshot),
+        if disruption.was_lost {
+            self.outages.on_lost(during.start);
+            self.settling.on_connection_lost();
+        }
+        if disruption.was_unreachable || answer.as_ref().is_err_and(Fault::is_outage) {
+            self.outages.on_unreachable();
+        }
+        let applied = match answer {
+            Ok(Answer::Busy(workers)) => {
+                self.outages.on_replies(&during, &workers);
+                self.on_announced(!workers.is_empty());
+                Ok(())
             }
-            Ok(())
-        });
-        if let Err(fault) = applied.or_else(|fault| self.on_fault(fault, now)) {
+            Ok(Answer::Snapshot(snapshot)) => self.on_snapshot(&during, snapshot),
+            Err(fault) => self.on_fault(fault, now),
+        };
+        if let Err(fault) = applied {
             self.steps.push_back(Step::End(Err(fault)));
         }
     }
 
-    fn everything(&mut self) -> Question {
-        Question::Everything {
-            timeout: REPLY_TIMEOUT,
-            guess_delays: std::mem::take(&mut self.guesses_delays),
-            with_pause: matches!(self.role, Role::Wait(_)),
-        }
-    }
-
-    fn announce(&mut self, workers: u32, round_started: Instant) {
-        let Role::Watcher { id, .. } = self.role else {
-            return;
-        };
-        self.round_started = round_started;
-        // While the queue settles, a survey follows in any case.
-        let timeout = if self.settling.is_settling() {
-            Duration::ZERO
-        } else {
-            BUSY_REPLY_TIMEOUT + BUSY_REPLY_TIME_PER_WORKER * workers
-        };
-        self.steps.push_back(Step::Ask(Question::Announce {
-            watcher: id,
-            workers: workers.try_into().unwrap_or(u16::MAX),
-            timeout,
-        }));
-    }
-
-    fn on_busy(&mut self, workers: &[WorkerStatus], now: Instant) {
-        for worker in workers {
-            self.settling.record_outage_of(worker, now);
-        }
-        if workers.is_empty() {
-            self.steps.push_back(Step::Ask(Question::Queued));
-        } else {
-            self.on_count(true, now);
-        }
-    }
-
-    fn on_count(&mut self, has_tasks: bool, now: Instant) {
-        match self.role {
-            Role::Wait(_) if has_tasks => {
-                let until = now + POLL_INTERVAL;
-                self.steps.push_back(Step::Sleep { until });
-                if until < self.round_started + BACKLOG_SNAPSHOT_INTERVAL {
-                    self.steps.push_back(Step::Ask(Question::Backlog));
-                }
-            }
-            Role::Wait(_) => self.end_round(None),
-            Role::Watcher { .. } if has_tasks => {
-                self.settling.record_tasks();
-                self.limited_since = None;
-                self.end_round(None);
-            }
-            Role::Watcher { .. } => {
-                let question = self.everything();
-                self.steps.push_back(Step::Ask(question));
-            }
-        }
-    }
-
-    fn on_snapshot(
-        &mut self,
-        during: Range<Instant>,
-        mut snapshot: Box<Snapshot>,
-    ) -> Result<(), Fault> {
-        self.check_visibility(&snapshot, during.end)?;
-        let started = during.start;
-        let state = self
-            .settling
-            .handle(during, self.reconnects, &snapshot.observation());
-        snapshot.may_hold_delays = self.settling.may_hold_delays(started);
-        let warnings = self.warnings.update(&self.queue, &snapshot, &self.role);
-        self.steps.extend(warnings.into_iter().map(Step::Warn));
-        if matches!(self.role, Role::Wait(_)) {
-            self.round_started = started;
-        }
-        match (state, &self.role) {
-            (JobState::Unfinished, Role::Wait(_)) => {
-                self.steps.push_back(Step::Ask(Question::Backlog));
-            }
-            (JobState::Unfinished, Role::Watcher { .. }) => self.end_round(None),
-            (JobState::Settling { until }, _) => {
-                self.guesses_delays = true;
-                self.end_round(Some(until));
-            }
-            (JobState::Finished, role) => {
-                if let &Role::Watcher { id: watcher, .. } = role {
-                    let dead = snapshot.dead.exact();
-                    let verdict = Request::Finished { watcher, dead };
-                    self.steps.push_back(Step::Publish(verdict));
-                }
-                self.steps.push_back(Step::End(Ok(snapshot)));
-            }
-        }
-        Ok(())
-    }
-
-    /// Fails if no amount of waiting would reveal the end of the job.
-    fn check_visibility(&mut self, snapshot: &Snapshot, now: Instant) -> Result<(), Fault> {
-        match &self.role {
-            Role::Wait(OnUnknown::KeepWaiting) if snapshot.observation().has_blind_spot() => {
-                check_permissions(snapshot, "; or use --management or --ignore-unknown")
-            }
-            Role::Wait(_) => Ok(()),
-            Role::Watcher { worker: own, .. } => {
-                check_permissions(snapshot, "")?;
-                let is_unasked =
-                    snapshot.alarm.is_some() || snapshot.observation().is_request_stuck();
-                if is_unasked || snapshot.workers.iter().any(|worker| worker.id == *own) {
-                    self.limited_since = None;
-                    return Ok(());
-                }
-                let cause = "this worker cannot reply, probably because of a broker limit";
-                self.wait_for_limit(cause, now)
-            }
-        }
-    }
-
-    /// `worker wait` has retried for `--retry-for` already. A watcher tries again in the next round,
-    /// since its worker reports an outage, and declares a deleted queue again.
-    fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
-        let may_pass = fault.is_transient() || fault.kind == Kind::Queue;
-        if matches!(self.role, Role::Wait(_)) || !may_pass {
-            return Err(fault);
-        }
-        if fault.is_limit() {
-            self.wait_for_limit(&fault.to_string(), now)?;
-        }
-        self.reconnects += u64::from(!fault.is_unavailable());
+    fn start_round(&mut self, now: Instant) {
         self.round_started = now;
-        self.end_round(None);
+        if let Some(depth) = self.settling.due(now).filter(|_| !self.is_worker_busy) {
+            self.look(depth);
+        } else if is_due(self.latest.announcement, WATCH_INTERVAL, now) {
+            self.announce(Stage::Announce);
+        } else {
+            self.count();
+        }
+    }
+
+    fn count(&mut self) {
+        let plan = Plan {
+            workers: Workers::Omitted,
+            scope: Scope::Known,
+            reads_senders: false,
+        };
+        self.ask(Stage::Count, Question::Observe(plan));
+    }
+
+    fn announce(&mut self, stage: Stage) {
+        let Role::Watcher { id: watcher, .. } = self.role else {
+            return self.count();
+        };
+        self.latest.announcement = Some(self.round_started);
+        let workers = self.workers;
+        let timeout = BUSY_REPLY_TIMEOUT + BUSY_REPLY_TIME_PER_WORKER * workers.into();
+        let question = Question::Announce {
+            watcher,
+            workers,
+            timeout: (stage == Stage::AskBusy).then_some(timeout),
+        };
+        self.ask(stage, question);
+    }
+
+    fn look(&mut self, depth: Depth) {
+        let surveyed = Workers::Surveyed(REPLY_TIMEOUT);
+        let (workers, scope) = match depth {
+            Depth::Survey => (surveyed, Scope::Known),
+            Depth::Search => (Workers::AsBefore, Scope::Guessed),
+            Depth::Confirmation => (surveyed, Scope::Listed),
+            Depth::LateConfirmation => (surveyed, Scope::Guessed),
+        };
+        let plan = Plan {
+            workers,
+            scope,
+            reads_senders: self.role.on_unknown() == OnUnknown::KeepWaiting
+                && (scope > Scope::Known || self.settling.awaits_senders()),
+        };
+        self.ask(Stage::Look(depth), Question::Observe(plan));
+    }
+
+    fn ask(&mut self, stage: Stage, question: Question) {
+        self.stage = stage;
+        self.steps.push_back(Step::Ask(question));
+    }
+
+    fn on_announced(&mut self, is_any_busy: bool) {
+        match self.stage {
+            Stage::AskBusy if is_any_busy => self.on_tasks(),
+            Stage::AskBusy => self.look(Depth::Survey),
+            _ => self.count(),
+        }
+    }
+
+    fn on_snapshot(&mut self, during: &Range<Instant>, seen: Box<Snapshot>) -> Result<(), Fault> {
+        self.outages.on_counts(during, &seen);
+        self.settling.on_answer(during.end);
+        if let Some(workers) = seen.roster {
+            self.workers = workers.try_into().unwrap_or(u16::MAX);
+        }
+        if let Stage::Look(depth) = self.stage {
+            return self.judge(during, depth, seen);
+        }
+        let is_queued = seen.remaining() > 0;
+        match self.role {
+            Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
+                self.look(Depth::Survey);
+            }
+            _ if is_queued || self.is_worker_busy => self.on_tasks(),
+            Role::Watcher { .. } if self.workers > SMALL_FLEET && self.settling.is_unfinished() => {
+                self.announce(Stage::AskBusy);
+            }
+            _ => self.look(Depth::Survey),
+        }
         Ok(())
     }
 
-    /// Fails once the end of the job has been invisible for [`LIMIT_TIMEOUT`].
-    fn wait_for_limit(&mut self, cause: &str, now: Instant) -> Result<(), Fault> {
-        if now < *self.limited_since.get_or_insert(now) + LIMIT_TIMEOUT {
-            return Ok(());
-        }
-        let text = format!("--until-done cannot see whether the job is finished: {cause}");
-        Err(Fault::new(Kind::NotAccepted, text))
+    /// Ends a round that has found tasks without a survey.
+    fn on_tasks(&mut self) {
+        self.settling.record_tasks();
+        self.visibility.on_tasks();
+        self.end_round(None);
     }
 
-    /// Sleeps until the next round, or until `due` if that is earlier.
-    fn end_round(&mut self, due: Option<Instant>) {
-        let next = match self.role {
-            Role::Wait(_) => self.round_started + POLL_INTERVAL,
-            Role::Watcher { .. } => self.round_started + WATCH_INTERVAL,
+    fn judge(
+        &mut self,
+        during: &Range<Instant>,
+        depth: Depth,
+        mut seen: Box<Snapshot>,
+    ) -> Result<(), Fault> {
+        let now = during.end;
+        if depth != Depth::Search {
+            self.latest.survey = Some(now);
+            self.outages.on_replies(during, &seen.workers);
+        }
+        self.visibility.on_snapshot(&self.role, &seen, now)?;
+        let held_until = self.outages.held_until(&seen.delays, during.start);
+        let observation = Observation {
+            held_until,
+            reconnected_at: self.role.reconnected_at(&seen, now),
+            ..seen.observation()
         };
-        let until = due.map_or(next, |due| due.min(next));
+        let state = self.settling.handle(during, depth, &observation);
+        // The workers that would lift the doubt may still be reconnecting.
+        seen.may_hold_delays = held_until.is_some() && !self.settling.is_recovering(now);
+        let warnings = self.warnings.update(&self.queue, &seen, &self.role);
+        self.steps.extend(warnings.into_iter().map(Step::Warn));
+        match state {
+            JobState::Unfinished => self.end_round(None),
+            JobState::NeedsSearch => self.look(Depth::Search),
+            JobState::Settling { until } => {
+                let is_held =
+                    seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;
+                if is_held && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now) {
+                    self.latest.hold_notice = Some(now);
+                    self.steps
+                        .push_back(Step::NoteHold(2 * HOLD_NOTICE_INTERVAL));
+                }
+                self.end_round(Some((now, until)));
+            }
+            JobState::Finished => {
+                if let Role::Watcher { id: watcher, .. } = self.role {
+                    let dead = seen.dead.exact();
+                    let verdict = Request::Finished { watcher, dead };
+                    self.steps.push_back(Step::Notify(verdict));
+                }
+                self.steps.push_back(Step::End(Ok(seen)));
+            }
+        }
+        Ok(())
+    }
+
+    /// `worker wait` has retried for `--retry-for` already. A watcher tries again in the next round.
+    fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
+        match self.role {
+            Role::Wait(_) => return Err(fault),
+            // The tasks that are running do not depend on the watcher.
+            Role::Watcher { .. } if self.is_worker_busy => {}
+            Role::Watcher { .. } => self.visibility.on_fault(fault, now)?,
+        }
+        if self.stage == Stage::Announce {
+            self.count();
+        } else {
+            self.settling.record_tasks();
+            self.round_started = now;
+            self.end_round(None);
+        }
+        Ok(())
+    }
+
+    /// Sleeps until the next round. `settling` is the time now, and when the settle time ends. If that
+    /// is soon, no round comes between.
+    fn end_round(&mut self, settling: Option<(Instant, Instant)>) {
+        let interval = match self.role {
+            Role::Watcher { .. } if self.workers > SMALL_FLEET => WATCH_INTERVAL,
+            _ => POLL_INTERVAL,
+        };
+        let until = match settling {
+            Some((now, until)) if until <= now + WATCH_INTERVAL => until,
+            _ => self.round_started + interval,
+        };
         self.steps.push_back(Step::Sleep { until });
     }
 }
 
-/// Fails if a permission is missing.
-fn check_permissions(snapshot: &Snapshot, remedy: &str) -> Result<(), Fault> {
-    let mut faults = snapshot.survey_fault.iter().chain(snapshot.delays.fault());
-    let Some(fault) = faults.find(|fault| fault.kind == Kind::Refused) else {
-        return Ok(());
-    };
-    let text = format!("cannot see all tasks: {fault}{remedy}");
-    Err(Fault::new(Kind::Refused, text))
+fn is_due(latest: Option<Instant>, interval: Duration, now: Instant) -> bool {
+    latest.is_none_or(|at| now >= at + interval)
 }
+
+#[cfg(test)]
+mod tests;

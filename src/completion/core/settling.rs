@@ -6,8 +6,8 @@
 //! - From a delay queue to the work queue. The broker takes milliseconds for that.
 //! - From the dead-letter queue to the work queue. The number of dead letters then differs.
 //!
-//! So the observations must stay empty for a while, with the same workers and counters. A task that
-//! leaves a worker is never missed: the worker reports it until the broker has confirmed its copy.
+//! So a survey must find nothing, then a search of all queues, and after the settle time both again,
+//! with the same workers and counters. A task that leaves a worker is never missed: the worker reports it until the broker has confirmed its copy.
 //!
 //! A cluster node that is down hides more: the tasks that were delivered through it, until the broker
 //! requeues them, and its classic queues. The decision waits until the former must be back. It also
@@ -19,8 +19,8 @@
 //! counts (`amqp/count.rs`).
 
 use crate::amqp::ELECTION_TIME;
-use crate::completion::held_delays::{HOLD_TIME, HeldDelays};
 use crate::control::{LostNode, WorkerStatus};
+use crate::history::SENDER_TIMEOUT;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -31,9 +31,14 @@ const SETTLE_TIME: Duration = Duration::from_millis(500);
 /// How long a queue with delay queues must stay idle.
 const SETTLE_TIME_WITH_DELAYS: Duration = Duration::from_millis(1500);
 
-/// How long a queue must stay idle if the management API is used, whose counts lag by up to 5 s,
-/// or if the connection was lost, since the broker may still be recovering its queues.
-const LONG_SETTLE_TIME: Duration = Duration::from_millis(7500);
+/// How long a queue must stay idle if the management API is used, whose counts lag by up to 5 s.
+const SETTLE_TIME_WITH_STATS: Duration = Duration::from_millis(7500);
+
+/// How long after a reconnect the broker may still be recovering its queues.
+const RECOVERY_TIME: Duration = Duration::from_millis(7500);
+
+/// After a longer wait than this, or one for hidden tasks, the confirmation searches for delay queues again.
+const MAX_SEARCH_AGE: Duration = Duration::from_secs(7);
 
 /// How long to wait for a client that reads the dead letters, and may be replaying them. Another
 /// program may consume them for ever.
@@ -61,13 +66,16 @@ pub struct Observation<'a> {
     pub lost_node: Option<LostNode>,
     /// Tasks in the delay queues that were found.
     pub delayed: u64,
-    pub has_delay_queues: bool,
+    /// How many delay queues were found.
+    pub delay_queues: usize,
     /// There may be further delay queues.
     pub misses_delay_queues: bool,
     /// Tasks that are ready in the work queue.
     pub ready: u64,
     /// The work queue has reported no consumers, as it also does while it has no leader.
     pub has_no_consumers: bool,
+    /// So it has although a worker had one just before. That worker may have left meanwhile.
+    pub may_lack_leader: bool,
     /// The work queue or a delay queue could not be counted.
     pub has_unknown_count: bool,
     /// The number of dead letters, if it is known.
@@ -76,6 +84,14 @@ pub struct Observation<'a> {
     pub has_dead_reader: bool,
     /// Unacknowledged deliveries to all consumers, if the management API is used.
     pub unacknowledged: Option<u64>,
+    /// A sender that records a history has not reached the end of its input.
+    pub has_senders: bool,
+    /// The history could not be read.
+    pub misses_senders: bool,
+    /// Until when a restarted broker may hold back delayed tasks.
+    pub held_until: Option<Instant>,
+    /// When the watcher's worker has reconnected.
+    pub reconnected_at: Option<Instant>,
 }
 
 impl Observation<'_> {
@@ -95,16 +111,17 @@ impl Observation<'_> {
         self.ready > 0
             || self.delayed > 0
             || self.has_unknown_count
+            || self.has_senders
             || self.unacknowledged.is_some_and(|count| count > 0)
             || self.workers.iter().any(WorkerStatus::holds_tasks)
     }
 
-    fn settle_time(&self, reconnects: u64) -> Duration {
+    fn settle_time(&self) -> Duration {
         if self.has_dead_reader {
             DEAD_READER_TIMEOUT
-        } else if self.unacknowledged.is_some() || reconnects > 0 {
-            LONG_SETTLE_TIME
-        } else if self.has_delay_queues {
+        } else if self.unacknowledged.is_some() {
+            SETTLE_TIME_WITH_STATS
+        } else if self.delay_queues > 0 {
             SETTLE_TIME_WITH_DELAYS
         } else if self.has_no_consumers {
             ELECTION_TIME
@@ -114,12 +131,27 @@ impl Observation<'_> {
     }
 }
 
+/// How much an observation covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// The workers, and the queues that are known to exist.
+    Survey,
+    /// All queues and the senders, after the last survey.
+    Search,
+    /// The workers, the senders, and the queues that the search has found or may have missed.
+    Confirmation,
+    /// Like a confirmation, with a new search.
+    LateConfirmation,
+}
+
 /// What follows from the observations so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobState {
     /// Tasks are left, or may be.
     Unfinished,
-    /// No task was seen. An observation that starts at `until` or later can confirm that.
+    /// No task was seen, but not every queue was looked for.
+    NeedsSearch,
+    /// No task was found. A confirmation that starts at `until` or later can end the wait.
     Settling {
         until: Instant,
     },
@@ -129,22 +161,55 @@ pub enum JobState {
 /// The state machine.
 pub struct Settling {
     on_unknown: OnUnknown,
-    /// The counters of the consecutive observations without any task, and when they have settled.
-    idle: Option<(Counters, Instant)>,
+    idle: Option<Idle>,
     /// For numbers of a lost node's consumers, since when every observation has shown at least that
     /// many. A worker whose reply is late counts among them, but only for that observation.
     lost_since: BTreeMap<u64, Instant>,
-    /// From this observer's own outages, and from what workers have reported.
-    held_delays: HeldDelays,
+    /// The connection was lost, and nothing has been observed since.
+    is_disconnected: bool,
+    reconnected_at: Option<Instant>,
+    has_senders: bool,
+    /// Since when the history has been unreadable.
+    misses_senders_since: Option<Instant>,
+}
+
+/// Consecutive observations without any task, of which the first was a search.
+struct Idle {
+    counters: Counters,
+    searched_at: Instant,
+    settled_at: Instant,
+    /// `settled_at`, or when hidden tasks must be back.
+    until: Instant,
+    /// The previous observation has shown no consumers.
+    had_no_consumers: bool,
 }
 
 /// What must not change while the queue settles.
-#[derive(PartialEq, Eq)]
 struct Counters {
     /// The delivery counters by worker ID. Workers that never had a task may come and go.
     deliveries: BTreeMap<String, u64>,
+    delay_queues: usize,
     dead: Option<u64>,
-    reconnects: u64,
+}
+
+impl Counters {
+    fn of(seen: &Observation) -> Self {
+        let workers = seen.workers.iter().filter(|worker| worker.deliveries > 0);
+        Self {
+            deliveries: workers
+                .map(|worker| (worker.id.clone(), worker.deliveries))
+                .collect(),
+            delay_queues: seen.delay_queues,
+            dead: seen.dead,
+        }
+    }
+
+    /// Whether nothing has changed since `earlier`, except that workers may have left.
+    fn follow(&self, earlier: &Self) -> bool {
+        let is_same = |(id, count)| earlier.deliveries.get(id) == Some(count);
+        self.deliveries.iter().all(is_same)
+            && (self.delay_queues, self.dead) == (earlier.delay_queues, earlier.dead)
+    }
 }
 
 impl Settling {
@@ -153,13 +218,36 @@ impl Settling {
             on_unknown,
             idle: None,
             lost_since: BTreeMap::new(),
-            held_delays: HeldDelays::default(),
+            is_disconnected: false,
+            reconnected_at: None,
+            has_senders: false,
+            misses_senders_since: None,
         }
     }
 
-    /// Whether the last observation showed no task.
-    pub fn is_settling(&self) -> bool {
-        self.idle.is_some()
+    pub fn is_unfinished(&self) -> bool {
+        self.idle.is_none()
+    }
+
+    /// Whether the senders were the reason to wait, so that every survey must read them again.
+    pub fn awaits_senders(&self) -> bool {
+        self.has_senders || self.misses_senders_since.is_some()
+    }
+
+    pub fn is_recovering(&self, now: Instant) -> bool {
+        self.reconnected_at
+            .is_some_and(|at| now < at + RECOVERY_TIME)
+    }
+
+    /// The confirmation that is due.
+    pub fn due(&self, now: Instant) -> Option<Depth> {
+        let idle = self.idle.as_ref().filter(|idle| idle.until <= now)?;
+        let is_usual = idle.until <= idle.settled_at.min(idle.searched_at + MAX_SEARCH_AGE);
+        Some(if is_usual {
+            Depth::Confirmation
+        } else {
+            Depth::LateConfirmation
+        })
     }
 
     /// Applies the knowledge that tasks are left, which needed no whole observation. Meanwhile a lost
@@ -169,67 +257,82 @@ impl Settling {
         self.lost_since.clear();
     }
 
-    /// Applies the knowledge that this observer has just reconnected after an outage.
-    pub fn record_outage(&mut self, now: Instant) {
-        self.held_delays.extend(now, HOLD_TIME);
+    pub fn on_connection_lost(&mut self) {
+        self.idle = None;
+        self.is_disconnected = true;
     }
 
-    /// Applies what `worker` has just reported of an outage. It may exit before the next observation.
-    pub fn record_outage_of(&mut self, worker: &WorkerStatus, now: Instant) {
-        let remaining = Duration::from_millis(worker.delays_held_ms);
-        self.held_delays.extend(now, remaining);
+    /// Records that the broker has answered a question.
+    pub fn on_answer(&mut self, now: Instant) {
+        if std::mem::take(&mut self.is_disconnected) {
+            self.reconnected_at = Some(now);
+        }
     }
 
-    /// Whether the broker may be holding back the tasks of any delay queue.
-    pub fn may_hold_delays(&self, now: Instant) -> bool {
-        !self.held_delays.remaining(now).is_zero()
-    }
-
-    /// Applies an observation that was made `during` this time, by an observer that has lost its
-    /// connection `reconnects` times so far.
+    /// Applies an observation that was made `during` this time.
     pub fn handle(
         &mut self,
-        during: Range<Instant>,
-        reconnects: u64,
+        during: &Range<Instant>,
+        depth: Depth,
         seen: &Observation,
     ) -> JobState {
-        let hidden_until = self
-            .hidden_until(seen.lost_node, during.end)
-            .max(self.held_until(&during, seen));
-        let is_blind = self.on_unknown == OnUnknown::KeepWaiting && seen.has_blind_spot();
-        if is_blind || seen.may_have_tasks() {
+        let now = during.end;
+        if depth != Depth::Search {
+            self.reconnected_at = self.reconnected_at.max(seen.reconnected_at);
+        }
+        let waits_for_unknown = self.on_unknown == OnUnknown::KeepWaiting;
+        let hidden_until = [
+            self.hidden_until(seen.lost_node, now),
+            // The management API counts the tasks that are held back.
+            seen.held_until
+                .filter(|_| waits_for_unknown && seen.unacknowledged.is_none()),
+            self.senders_hidden_until(seen, now),
+            self.reconnected_at.map(|at| at + RECOVERY_TIME),
+        ];
+        if (waits_for_unknown && seen.has_blind_spot()) || seen.may_have_tasks() {
             self.idle = None;
             return JobState::Unfinished;
         }
-        let workers = seen.workers.iter().filter(|worker| worker.deliveries > 0);
-        let counters = Counters {
-            deliveries: workers
-                .map(|worker| (worker.id.clone(), worker.deliveries))
-                .collect(),
-            dead: seen.dead,
-            reconnects,
+        let counters = Counters::of(seen);
+        self.idle.take_if(|idle| !counters.follow(&idle.counters));
+        let idle = match &mut self.idle {
+            Some(idle) => {
+                // A worker that has left may have passed on a task. If no worker and no consumer is
+                // left to take that, the counts show it.
+                let has_left = counters.deliveries.len() < idle.counters.deliveries.len();
+                let is_deserted =
+                    idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
+                if seen.may_lack_leader || (has_left && !is_deserted) {
+                    idle.settled_at = idle.settled_at.max(now + seen.settle_time());
+                }
+                (idle.counters, idle.had_no_consumers) = (counters, seen.has_no_consumers);
+                idle
+            }
+            None if depth == Depth::Search => self.idle.insert(Idle {
+                counters,
+                searched_at: now,
+                settled_at: now + seen.settle_time(),
+                until: now,
+                had_no_consumers: seen.has_no_consumers,
+            }),
+            None => return JobState::NeedsSearch,
         };
-        self.idle.take_if(|(earlier, _)| *earlier != counters);
-        let settled_at = during.end + seen.settle_time(reconnects);
-        let &mut (_, until) = self.idle.get_or_insert((counters, settled_at));
-        let until = hidden_until.map_or(until, |hidden| hidden.max(until));
-        if during.start >= until {
+        let hidden_until = hidden_until.into_iter().flatten();
+        idle.until = hidden_until.fold(idle.settled_at, Instant::max);
+        let is_confirmation = matches!(depth, Depth::Confirmation | Depth::LateConfirmation);
+        if is_confirmation && during.start >= idle.until {
             JobState::Finished
         } else {
-            JobState::Settling { until }
+            JobState::Settling { until: idle.until }
         }
     }
 
-    /// Until when delayed tasks may be held back, unless that is to be ignored or the management API
-    /// counts them.
-    fn held_until(&mut self, during: &Range<Instant>, seen: &Observation) -> Option<Instant> {
-        for worker in seen.workers {
-            self.record_outage_of(worker, during.end);
-        }
-        let is_blind = self.on_unknown == OnUnknown::KeepWaiting
-            && seen.has_delay_queues
-            && seen.unacknowledged.is_none();
-        is_blind.then(|| during.start + self.held_delays.remaining(during.start))
+    /// An unreadable history is waited for as long as a silent sender would be.
+    fn senders_hidden_until(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
+        self.has_senders = seen.has_senders;
+        let since = self.misses_senders_since.unwrap_or(now);
+        self.misses_senders_since = seen.misses_senders.then_some(since);
+        Some(self.misses_senders_since? + SENDER_TIMEOUT)
     }
 
     /// Until when a lost node may hide tasks, unless that is to be ignored.

@@ -14,16 +14,26 @@ pub(super) struct Warnings {
     printed: BTreeSet<String>,
     /// The silent consumers and the replying workers of the previous snapshot.
     previous: (u64, usize),
+    /// In the previous snapshot, the work queue seemed to lack a leader.
+    lacked_leader: bool,
 }
 
 impl Warnings {
     /// The new warnings for `now`.
     pub fn update(&mut self, queue: &QueueName, now: &Snapshot, role: &Role) -> Vec<String> {
-        let (on_unknown, hint) = match role {
-            Role::Wait(on_unknown) => (*on_unknown, HINT),
-            Role::Watcher { .. } => (OnUnknown::KeepWaiting, ""),
+        let hint = match role {
+            Role::Wait(_) => HINT,
+            Role::Watcher { .. } => "",
         };
-        let mut warnings = warnings_for(queue, now, on_unknown, hint);
+        let mut warnings = warnings_for(queue, now, role.on_unknown(), hint);
+        // Once, that also happens when workers exit during a survey.
+        if replace(&mut self.lacked_leader, now.may_lack_leader) && now.may_lack_leader {
+            warnings.extend(
+                now.work_fault
+                    .iter()
+                    .map(|fault| format!("{fault}; waiting")),
+            );
+        }
         if warnings.is_empty() {
             self.printed.clear();
         }

@@ -1,22 +1,31 @@
 //! Finds the delay queues of a work queue.
 
+use super::presence::{Presence, Scope};
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind, milliseconds};
-use crate::queues::{Destination, GUESSED_DELAYS, Index, QueueName, inspect_briefly};
+use crate::queues::{Auxiliary, Destination, GUESSED_DELAYS, Index, QueueName, inspect_briefly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How often delays are guessed again. Each wrong guess leaves a line in the broker's log.
+/// How often a repeated search guesses delays. Each wrong guess leaves a line in the broker's log.
 const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The most delays that workers can suggest.
 const MAX_HINTS: usize = 1000;
 
+/// The entry of the index by which `worker wait` shows `worker status` that it waits for delayed tasks
+/// which may be held back. It expires within seconds.
+pub const HOLD_NOTICE: &str = "held";
+
 /// The result of one search.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DelayQueues {
     pub found: BTreeMap<Duration, Declared>,
     pub has_index: bool,
+    /// The delays in the index, in milliseconds.
+    pub listed: BTreeSet<u64>,
+    /// The index has a [`HOLD_NOTICE`].
+    pub has_hold_notice: bool,
     /// Why the index could not be read.
     pub index_fault: Option<Fault>,
     /// Why a queue could not be counted that is known to exist, or that workers are configured to use.
@@ -27,6 +36,11 @@ impl DelayQueues {
     /// Why queues may be missing from the result.
     pub fn fault(&self) -> Option<&Fault> {
         self.count_fault.as_ref().or(self.index_fault.as_ref())
+    }
+
+    /// The delays in the index, if that could be read or is missing.
+    pub fn indexed(&self) -> Option<&BTreeSet<u64>> {
+        self.index_fault.is_none().then_some(&self.listed)
     }
 
     /// Whether the index is on a cluster node that is down.
@@ -50,15 +64,14 @@ pub struct DelayFinder {
     /// Delays that workers are configured with, whose queues may appear at any time.
     hints: BTreeSet<u64>,
     guessed_at: Option<Instant>,
-    /// Whether to try [`round_delays`] if the index is unavailable.
-    sweep: Sweep,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Sweep {
-    NotWanted,
-    Wanted,
-    Done,
+    /// What the index has said last, without counts.
+    index: DelayQueues,
+    /// The number of messages in the index at that time.
+    entries: Option<u32>,
+    presence: Presence,
+    may_sweep: bool,
+    /// [`round_delays`] were tried, because the index was unavailable.
+    has_swept: bool,
 }
 
 impl DelayFinder {
@@ -68,7 +81,11 @@ impl DelayFinder {
             known: BTreeSet::new(),
             hints: retry_delays.iter().copied().map(milliseconds).collect(),
             guessed_at: None,
-            sweep: Sweep::NotWanted,
+            index: DelayQueues::default(),
+            entries: None,
+            presence: Presence::default(),
+            may_sweep: false,
+            has_swept: false,
         }
     }
 
@@ -78,34 +95,52 @@ impl DelayFinder {
         self.hints.extend(delays.iter().take(room));
     }
 
-    /// Makes the next search as thorough as possible, because a decision depends on it.
-    pub fn guess_again(&mut self) {
-        self.guessed_at = None;
-        if self.sweep == Sweep::NotWanted {
-            self.sweep = Sweep::Wanted;
+    /// Makes the next search read the index, because it may use another connection.
+    pub fn forget_index(&mut self) {
+        self.entries = None;
+        self.presence = Presence::default();
+    }
+
+    /// The scope for a command that shows the counts repeatedly.
+    pub fn usual_scope(&self) -> Scope {
+        match self.guessed_at {
+            Some(at) if at.elapsed() < GUESS_INTERVAL => Scope::Listed,
+            _ => Scope::Guessed,
         }
     }
 
     /// Finds the delay queues and counts their tasks.
     pub fn search(&mut self, connection: &mut Connection) -> Result<DelayQueues, Fault> {
-        let mut queues = DelayQueues::default();
-        match Index::Delays.read(connection, &self.work) {
-            Ok(entries) => {
-                queues.has_index = entries.is_some();
-                let entries = entries.into_iter().flatten();
-                self.known
-                    .extend(entries.flat_map(|entry| entry.parse::<u64>()));
-            }
-            Err(fault) => queues.index_fault = Some(fault),
+        self.search_in(connection, self.usual_scope())
+    }
+
+    /// Makes the next search that guesses try [`round_delays`] too, if the index is unavailable. That
+    /// takes too long for display, but a verdict depends on it.
+    pub fn allow_sweep(&mut self) {
+        self.may_sweep = true;
+    }
+
+    pub fn search_in(
+        &mut self,
+        connection: &mut Connection,
+        scope: Scope,
+    ) -> Result<DelayQueues, Fault> {
+        if let Err(fault) = self.read_index(connection, scope) {
+            self.entries = None;
+            self.index.index_fault = Some(fault);
         }
-        let mut candidates = &self.known | &self.hints;
-        let is_guessing = self
-            .guessed_at
-            .is_none_or(|at| at.elapsed() >= GUESS_INTERVAL);
+        let mut queues = self.index.clone();
+        self.known.extend(&queues.listed);
+        let mut candidates = self.known.clone();
+        if scope >= Scope::Listed {
+            candidates.extend(&self.hints);
+        }
+        let is_guessing = scope == Scope::Guessed;
         if is_guessing {
             candidates.extend(GUESSED_DELAYS.map(milliseconds));
         }
-        let is_sweeping = self.sweep == Sweep::Wanted && queues.has_lost_index();
+        let is_sweeping =
+            is_guessing && self.may_sweep && !self.has_swept && queues.has_lost_index();
         if is_sweeping {
             candidates.extend(round_delays());
         }
@@ -133,10 +168,36 @@ impl DelayFinder {
         if is_guessing {
             self.guessed_at = Some(Instant::now());
         }
-        if is_sweeping && queues.count_fault.is_none() {
-            self.sweep = Sweep::Done;
-        }
+        self.has_swept |= is_sweeping && queues.count_fault.is_none();
         Ok(queues)
+    }
+
+    /// Reads the index, unless its length shows that nothing was added.
+    fn read_index(&mut self, connection: &mut Connection, scope: Scope) -> Result<(), Fault> {
+        let name = Auxiliary::DelayIndex.name(&self.work);
+        if !self.presence.is_due(&name, scope) {
+            return Ok(());
+        }
+        let Some(counts) = self.presence.count(connection, &name, Scope::Listed)? else {
+            (self.index, self.entries) = (DelayQueues::default(), None);
+            return Ok(());
+        };
+        let is_unchanged = self.entries == Some(counts.ready) && counts.consumers == 0;
+        if is_unchanged && scope < Scope::Guessed {
+            return Ok(());
+        }
+        let entries = Index::Delays.read_existing(connection, &self.work)?;
+        let texts = entries.iter().flatten();
+        self.index = DelayQueues {
+            has_index: entries.is_some(),
+            listed: texts.clone().flat_map(|entry| entry.parse()).collect(),
+            has_hold_notice: texts.clone().any(|entry| entry == HOLD_NOTICE),
+            ..DelayQueues::default()
+        };
+        // A notice that expires would make room for an entry that nobody sees.
+        let is_stable = counts.consumers == 0 && !self.index.has_hold_notice;
+        self.entries = is_stable.then_some(counts.ready);
+        Ok(())
     }
 }
 

@@ -1,15 +1,22 @@
-//! Finds out what a queue and its workers are doing, for `status` and `wait`.
+//! Finds out what a queue and its workers are doing, for `status`, `wait` and `--until-done`.
+//!
+//! The `observer` combines a survey of the workers with the counts of the `counter` into a `snapshot`.
 
 mod count;
+mod counter;
 mod delays;
 mod observer;
+mod pause;
 mod poll;
+mod presence;
 mod readers;
 mod snapshot;
 
 pub use count::Count;
-pub use delays::{DelayFinder, DelayQueues};
-pub use observer::{JobQueues, Observer, REPLY_TIMEOUT, paused_workers, work_queue};
-pub use poll::Poller;
+pub use counter::{JobQueues, paused_workers, work_queue};
+pub use delays::{DelayFinder, DelayQueues, HOLD_NOTICE};
+pub use observer::{Observer, Plan, REPLY_TIMEOUT, Workers};
+pub use poll::{Disruption, Poller};
+pub use presence::Scope;
 pub use readers::readers;
-pub use snapshot::{QueueStats, Snapshot};
+pub use snapshot::{PauseState, QueueStats, Senders, Snapshot};

@@ -4,12 +4,19 @@ use crate::amqp::connector::Connector;
 use crate::amqp::{Connection, OptionalConnection};
 use crate::base::{Fault, is_interrupted};
 
+/// What has happened to the connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disruption {
+    pub was_lost: bool,
+    /// No node has accepted a connection.
+    pub was_unreachable: bool,
+}
+
 /// A connection that is opened on first use and reopened after a transient error.
 pub struct Poller<'a> {
     connector: &'a Connector,
     connection: OptionalConnection,
-    reconnects: u64,
-    had_outage: bool,
+    disruption: Disruption,
 }
 
 impl<'a> Poller<'a> {
@@ -17,19 +24,13 @@ impl<'a> Poller<'a> {
         Self {
             connector,
             connection: OptionalConnection::default(),
-            reconnects: 0,
-            had_outage: false,
+            disruption: Disruption::default(),
         }
     }
 
-    /// How often the connection has been lost.
-    pub fn reconnects(&self) -> u64 {
-        self.reconnects
-    }
-
-    /// Whether the broker has been unreachable since the last call.
-    pub fn take_outage(&mut self) -> bool {
-        std::mem::take(&mut self.had_outage)
+    /// What has happened since the last call.
+    pub fn take_disruption(&mut self) -> Disruption {
+        std::mem::take(&mut self.disruption)
     }
 
     /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
@@ -49,7 +50,7 @@ impl<'a> Poller<'a> {
                 result => return result,
             }
             self.connection.discard();
-            self.reconnects += 1;
+            self.disruption.was_lost = true;
         }
         let first_step = |mut connection| {
             let observation = observe(&mut connection)?;
@@ -57,7 +58,7 @@ impl<'a> Poller<'a> {
             Ok(observation)
         };
         self.connector.connect_with(None, first_step, |fault| {
-            self.had_outage |= fault.is_outage();
+            self.disruption.was_unreachable |= fault.is_outage();
             warn(&format!("{fault}; retrying"));
         })
     }

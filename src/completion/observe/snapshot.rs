@@ -3,11 +3,11 @@
 use super::count::Count;
 use super::delays::DelayQueues;
 use crate::amqp::Declared;
-use crate::base::{Fault, counted};
+use crate::base::{Fault, Kind, counted};
 use crate::completion::core::Observation;
 use crate::completion::held_delays::HOLD_REASON;
 use crate::control::stream::Pause;
-use crate::control::{LostNode, WorkerStatus};
+use crate::control::{LostNode, Survey, WorkerState, WorkerStatus};
 use crate::queues::{Auxiliary, QueueName};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -29,6 +29,46 @@ pub struct QueueStats {
     pub delayed: Option<u64>,
 }
 
+/// The senders that record a history, and have not reached the end of their input.
+#[derive(Clone, Debug)]
+pub enum Senders {
+    /// Each as `HOST:PID`. There are none if the history is missing, or was not read.
+    Active(Vec<String>),
+    Unknown(Fault),
+}
+
+impl Default for Senders {
+    fn default() -> Self {
+        Self::Active(Vec::new())
+    }
+}
+
+impl Senders {
+    /// Whether more tasks may be coming.
+    pub fn may_send(&self) -> bool {
+        !matches!(self, Self::Active(names) if names.is_empty())
+    }
+
+    /// Who is awaited, in one sentence.
+    pub fn describe(&self) -> Option<String> {
+        Some(match self {
+            Self::Unknown(fault) => {
+                format!("cannot see whether new_task is still sending: {fault}")
+            }
+            Self::Active(names) => match &names[..] {
+                [] => return None,
+                [name] => format!("new_task {name} is still sending"),
+                [first, others @ ..] => {
+                    format!(
+                        "new_task {first} and {} more are still sending",
+                        others.len()
+                    )
+                }
+            },
+        })
+    }
+}
+
 /// The counts are read one after another, so a task that moves may be missed or counted twice.
 /// No text is escaped.
 #[derive(Debug, Default)]
@@ -37,8 +77,10 @@ pub struct Snapshot {
     pub work: Declared,
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
+    /// That is only because its zeros contradict a worker that has a consumer.
+    pub may_lack_leader: bool,
     pub delays: DelayQueues,
-    /// The broker had an outage recently, and may be holding back the tasks of any delay queue.
+    /// The broker may have restarted recently, and be holding back delayed tasks.
     pub may_hold_delays: bool,
     pub dead: Count,
     /// Why a dead-letter queue could not be counted.
@@ -47,6 +89,12 @@ pub struct Snapshot {
     pub has_dead_reader: bool,
     /// The workers that replied, ordered by host and pid.
     pub workers: Vec<WorkerStatus>,
+    /// The workers on the roster, if they were counted.
+    pub roster: Option<u32>,
+    /// The workers that have registered as paused.
+    pub paused: u64,
+    /// The workers that neither consume nor listen.
+    pub unlisted: u64,
     /// Consumers that did not reply.
     pub silent: u64,
     /// Further consumers that did not reply, and probably belonged to this node.
@@ -58,11 +106,44 @@ pub struct Snapshot {
     /// The broker's memory or disk alarm.
     pub alarm: Option<String>,
     pub pause: PauseState,
+    pub senders: Senders,
     /// The counts of the management API, which lag by seconds.
     pub stats: Option<QueueStats>,
 }
 
 impl Snapshot {
+    /// Adds the replies of the workers to the counts of `queue`.
+    pub fn add_survey(&mut self, survey: Result<Survey, Fault>, queue: &QueueName) {
+        match survey {
+            Ok(survey) => {
+                self.workers = survey
+                    .replies
+                    .into_iter()
+                    .map(|reply| reply.status)
+                    .collect();
+                self.silent = survey.silent + self.unlisted;
+                self.lost_node = survey.lost_node;
+                self.has_uncounted_consumers = survey.is_uncounted;
+                self.alarm = survey.alarm;
+            }
+            Err(fault) => self.survey_fault = Some(fault),
+        }
+        // An earlier release that pauses for its host's load consumes only from `Q.paused`.
+        let inactive = self.total(|worker| u64::from(worker.state != WorkerState::Active));
+        self.silent = self.silent.max(self.paused.saturating_sub(inactive));
+        if self.survey_fault.is_some() {
+            self.silent += u64::from(self.work.consumers);
+        }
+        // A quorum queue without a leader reports its zeros promptly.
+        self.may_lack_leader = self.work_fault.is_none()
+            && self.work.is_blank()
+            && self.total(|worker| worker.consumers) > 0;
+        if self.may_lack_leader {
+            let text = format!("queue `{queue}` cannot be counted: it may be electing a leader");
+            self.work_fault = Some(Fault::new(Kind::Unavailable, text));
+        }
+    }
+
     /// The sum of a counter over the workers that replied.
     pub fn total(&self, counter: impl Fn(&WorkerStatus) -> u64) -> u64 {
         self.workers
@@ -133,7 +214,7 @@ impl Snapshot {
             .saturating_add(self.delayed().minimum())
     }
 
-    /// The facts that decide whether the job is finished.
+    /// The facts in this snapshot that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
         // A queue on a lost node may never return, so it is waited for only as long as that node.
         let delayed = self.in_delay_queues();
@@ -150,16 +231,21 @@ impl Snapshot {
             misses_workers: self.misses_workers(),
             lost_node: self.lost_node.or(of_queues),
             delayed: delayed.minimum(),
-            has_delay_queues: !self.delays.found.is_empty(),
+            delay_queues: self.delays.found.len(),
             misses_delay_queues: delayed.exact().is_none() && !has_lost_index,
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
-            has_unknown_count: self.work_fault.is_some()
+            may_lack_leader: self.may_lack_leader,
+            has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
                 || self.has_uncounted_consumers
                 || delay_fault.is_some_and(Fault::is_unavailable),
             dead: self.dead.exact(),
             has_dead_reader: self.has_dead_reader,
             unacknowledged: self.stats.map(|stats| stats.unacknowledged),
+            has_senders: matches!(&self.senders, Senders::Active(names) if !names.is_empty()),
+            misses_senders: matches!(self.senders, Senders::Unknown(_)),
+            held_until: None,
+            reconnected_at: None,
         }
     }
 
@@ -210,6 +296,7 @@ impl Snapshot {
                 Auxiliary::Rate.name(queue)
             ));
         }
+        obstacles.extend(self.senders.describe());
         if self.workers.is_empty() && self.is_complete() && self.remaining() > 0 {
             obstacles.push("no worker is connected".to_owned());
         }

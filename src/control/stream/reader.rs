@@ -95,6 +95,31 @@ pub fn read_from(
     }
 }
 
+/// Passes the body of each message that any stream has received within `period` to `on_message`.
+pub fn read_recent(
+    connection: &mut Connection,
+    name: &str,
+    period: Duration,
+    mut on_message: impl FnMut(&[u8]),
+) -> Result<(), Fault> {
+    let channel = connection.channel()?;
+    let start = format!("{}s", period.as_secs());
+    let mut consumer = channel.consume_stream(connection, name, &start)?;
+    // The channel serves its consumers in turn. So by the time the end is known, the first consumer
+    // has received a message, unless none is recent.
+    let end = end_offset(connection, &channel, name)?;
+    let mut next = receive(&mut consumer, &never::<()>(), Duration::ZERO)?;
+    while let Some(delivery) = next {
+        on_message(&delivery.body);
+        if offset(&delivery) >= end {
+            break;
+        }
+        let received = receive(&mut consumer, &never::<()>(), STREAM_TIMEOUT)?;
+        next = Some(received.ok_or_else(timed_out)?);
+    }
+    Ok(())
+}
+
 /// The offset of the last message, or `None` if the stream is empty.
 fn end_offset(
     connection: &Connection,

@@ -22,6 +22,9 @@ const LONG_SILENCE: Duration = Duration::from_secs(60);
 /// How long reading the pause may keep results waiting.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The round trips of reading the pause, which a distant broker adds to that.
+const PAUSE_ROUND_TRIPS: u32 = 12;
+
 /// Returns when `--wait-timeout` expires, counted from `last`. Fails if it has expired.
 pub fn wait_deadline(
     last: Instant,
@@ -62,7 +65,8 @@ impl Stall {
         connector.options.expected_queue = None;
         let interrupt = connector.options.when_interrupted.clone();
         let queue = queue.clone();
-        let pause = run_with_timeout(PAUSE_TIMEOUT, &interrupt, move || {
+        let timeout = PAUSE_TIMEOUT + connector.options.route.time_for(PAUSE_ROUND_TRIPS);
+        let pause = run_with_timeout(timeout, &interrupt, move || {
             pause_state(OptionalConnection::default().get(&connector)?, &queue)
         });
         match pause {

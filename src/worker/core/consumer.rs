@@ -376,6 +376,7 @@ impl Worker {
             self.exit
                 .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
         }
+        self.exit.on_connection_lost(self.now);
         self.consumer = Consumer::default();
         self.readiness = Readiness::default();
         self.exit.restart_check();

@@ -20,6 +20,12 @@ pub enum Input {
     Connected,
     /// No node has accepted a connection. [`Action::Connect`] keeps trying.
     Unreachable,
+    /// The delays that the index lists just after an outage. Follows [`Input::Connected`].
+    Indexed(Vec<u64>),
+    /// How long the connection took to open. Others will need as long.
+    ConnectTime(Duration),
+    /// A worker has hit a broker limit.
+    LimitReached,
     /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].
     Opened {
         /// The queue may have arguments such as `x-single-active-consumer`.
@@ -156,12 +162,21 @@ pub enum Action {
     CheckPeers,
     /// Wait for a turn under `--rate`.
     RequestPermit,
-    /// Watch for the end of the job, on behalf of all workers with `--until-done`.
-    StartWatching,
+    /// Watch for the end of the job, on behalf of all workers with `--until-done`. This is repeated
+    /// whenever the worker's occupation changes.
+    Watch(Occupation),
     StopWatching,
     Report(Event),
     /// Close the connection and exit.
     Exit(Exit),
+}
+
+/// Whether a watcher's own worker shows that the job is unfinished.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Occupation {
+    /// The worker has tasks, or no connection.
+    Busy,
+    Idle,
 }
 
 /// The channel on which a consumer starts.

@@ -75,8 +75,8 @@ use tasks::{Held, POSTPONED, Stage, Tasks};
 
 pub use exit_status::{CannotRun, ExitStatus, Outcome};
 pub use interface::{
-    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Outgoing, PeerSurvey,
-    PublishOutcome, StopReason, StopSignal, TaskEvent,
+    Action, ConsumeOn, Counts, Event, Exit, HoldCause, Input, Moment, Occupation, Outgoing,
+    PeerSurvey, PublishOutcome, StopReason, StopSignal, TaskEvent,
 };
 pub use job::Job;
 pub use policy::{Disposition, FailurePolicy, OnFailure};
@@ -125,7 +125,7 @@ impl Worker {
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
             ),
-            exit: exit::ExitWatch::new(&settings.exit),
+            exit: exit::ExitWatch::new(&settings.exit, now.instant),
             stop: stop::Stop::default(),
             tally: tally::Tally::default(),
             actions: VecDeque::from([Action::Connect]),
@@ -167,6 +167,9 @@ impl Worker {
                 self.consume(ConsumeOn::New);
             }
             Input::Unreachable => self.exit.on_unreachable(),
+            Input::Indexed(delays) => self.exit.on_index(delays),
+            Input::ConnectTime(time) => self.tasks.set_connect_time(time),
+            Input::LimitReached => self.exit.on_limit(),
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),
             Input::Opened {

@@ -35,7 +35,7 @@ impl Worker {
                 exit::Decision::Count(delay_queues) => self.count_queues(delay_queues),
                 exit::Decision::CancelConsumer => self.cancel_consumer(),
                 exit::Decision::Consume => self.consume(ConsumeOn::Same),
-                exit::Decision::StartWatching => self.act(Action::StartWatching),
+                exit::Decision::Watch(occupation) => self.act(Action::Watch(occupation)),
                 exit::Decision::StopWatching => self.act(Action::StopWatching),
                 exit::Decision::Note(text) => self.report(Event::Note(text)),
                 exit::Decision::Stop(reason) => self.stop(reason),

@@ -23,6 +23,11 @@ impl Worker {
         self.tally.has_consumed
     }
 
+    /// Whether the broker was unreachable so recently that it may hold back delayed tasks.
+    pub fn has_seen_outage(&self) -> bool {
+        self.exit.connections().has_outage(self.now)
+    }
+
     pub fn slots(&self) -> usize {
         self.settings.slots
     }
@@ -108,7 +113,8 @@ impl Worker {
             done,
             failed,
             start_interval: self.settings.start_interval,
-            delays_held_ms: milliseconds(self.exit.delays_held_for(now)),
+            delays_held_ms: milliseconds(self.exit.connections().held_for(now)),
+            connection: self.exit.connections().report(now),
             failures_in_a_row: self.health.failures_in_a_row() as u64,
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,

@@ -345,7 +345,7 @@ impl Worker {
         let deadline = self
             .stop
             .confirm_deadline
-            .get_or_insert(self.now + CONFIRM_TIMEOUT);
+            .get_or_insert(self.now + CONFIRM_TIMEOUT + self.tasks.first_message_time());
         self.now < *deadline
     }
 

@@ -118,9 +118,20 @@ pub(super) struct Tasks {
     stages: [VecDeque<Held>; Stage::COUNT],
     /// Whether each slot has a task. Grows as slots are first used.
     occupied: Vec<bool>,
+    /// How much longer a first message takes than near the broker.
+    first_message_time: Duration,
 }
 
 impl Tasks {
+    /// The publisher connects with its first message, and then declares and publishes.
+    pub fn set_connect_time(&mut self, time: Duration) {
+        self.first_message_time = 3 * time;
+    }
+
+    pub fn first_message_time(&self) -> Duration {
+        self.first_message_time
+    }
+
     /// Appends a task to a stage.
     pub fn put(&mut self, stage: Stage, mut held: Held, now: Instant) {
         if let Some(slot) = held.job.slot.filter(|_| IN_SLOT.contains(&stage)) {
@@ -225,7 +236,11 @@ impl Tasks {
     /// The next timeout of each stage.
     pub fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         TIMEOUTS.iter().filter_map(|&(stage, timeout)| {
-            Some((stage, self.stages[stage as usize].front()?.since + timeout))
+            let deadline = self.stages[stage as usize].front()?.since + timeout;
+            Some(match stage {
+                Copying => (stage, deadline + self.first_message_time),
+                _ => (stage, deadline),
+            })
         })
     }
 }

@@ -208,7 +208,8 @@ fn describe_action(action: &Action) -> Option<String> {
         Action::CheckPeers => "check peers".to_owned(),
         Action::Prepare(slot) => format!("prepare {slot}"),
         Action::RequestPermit => "request permit".to_owned(),
-        Action::StartWatching => "watch".to_owned(),
+        Action::Watch(Occupation::Idle) => "watch".to_owned(),
+        Action::Watch(Occupation::Busy) => "watch while busy".to_owned(),
         Action::StopWatching => "unwatch".to_owned(),
         Action::Report(event) => return describe_event(event),
         Action::Exit(end) => match &end.fault {

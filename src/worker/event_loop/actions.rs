@@ -71,10 +71,7 @@ impl EventLoop<'_> {
             (Action::Publish(outgoing), _) => self.publish(*outgoing),
             (Action::Withdraw(number), _) => self.publishing.withdraw(number),
             (Action::CheckPeers, _) => self.peers.check(),
-            (Action::StartWatching, _) => {
-                let reconnects = self.statistics.counters().reconnects;
-                self.watcher.start(self.config, reconnects);
-            }
+            (Action::Watch(occupation), _) => self.watcher.watch(self.config, occupation),
             (Action::StopWatching, _) => self.watcher.stop(),
             (Action::RequestPermit, _) => {
                 if let Some(limiter) = &self.rate_limiter {

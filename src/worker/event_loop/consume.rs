@@ -6,6 +6,7 @@ use super::actions::Transition;
 use crate::amqp::connector::Connecting;
 use crate::amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use crate::base::{Backoff, Fault};
+use crate::queues::Index;
 use crate::worker::connection::{QueueConnection, Subscription};
 use crate::worker::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
 use crate::worker::fleet::core::Notice;
@@ -100,6 +101,11 @@ impl EventLoop<'_> {
         if let Some(Transition::Exit(exit)) = self.execute_without_consumer() {
             return Ok(exit);
         }
+        let route = &self.config.connector.options.route;
+        self.input(Input::ConnectTime(route.connect_time()));
+        if self.core.has_seen_outage() {
+            self.read_index(connection);
+        }
         let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
         let mut channel = self.open_channel(&mut connection)?;
         self.fleet_threads
@@ -114,6 +120,15 @@ impl EventLoop<'_> {
                     channel = self.open_channel(&mut connection)?;
                 }
             }
+        }
+    }
+
+    /// Records which delay queues exist before this worker can create one. Those that are created
+    /// later hold nothing back from the outage. Without the index, `worker wait` only takes longer.
+    fn read_index(&mut self, connection: &mut Connection) {
+        if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
+            let delays = entries.iter().flatten().flat_map(|entry| entry.parse());
+            self.input(Input::Indexed(delays.collect()));
         }
     }
 

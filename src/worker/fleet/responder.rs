@@ -16,6 +16,9 @@ use std::time::Duration;
 /// Longer than the interval of `worker status --watch`, which thus reuses the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Far from the broker, two surveys are up to this many round trips further apart.
+const IDLE_ROUND_TRIPS: u32 = 20;
+
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A broker limit may refuse the first attempts, until other threads have released their resources.
@@ -53,11 +56,15 @@ impl Responder {
     fn run(mut self, outbound: &Receiver<Outbound>) {
         while let Ok(first) = outbound.recv() {
             self.perform(first);
-            while let Ok(message) = outbound.recv_timeout(IDLE_TIMEOUT) {
+            while let Ok(message) = outbound.recv_timeout(self.idle_timeout()) {
                 self.perform(message);
             }
             self.disconnect();
         }
+    }
+
+    fn idle_timeout(&self) -> Duration {
+        IDLE_TIMEOUT + self.connector.options.route.time_for(IDLE_ROUND_TRIPS)
     }
 
     fn perform(&mut self, message: Outbound) {

@@ -30,6 +30,13 @@ impl Broker {
         };
     }
 
+    /// The consumers that a passive declare would report now.
+    pub fn reported_consumers(&self, name: &str) -> u64 {
+        let queue = self.queues.get(name);
+        let queue = queue.filter(|queue| queue.kind != Kind::Quorum || !self.has_false_zeros());
+        queue.map_or(0, |queue| queue.subscribed() as u64)
+    }
+
     pub fn queue_names(&self) -> impl Iterator<Item = &str> {
         self.queues.keys().map(String::as_str)
     }

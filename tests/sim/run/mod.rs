@@ -62,6 +62,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     crate::fleet::extend(&mut scenario, seed);
     crate::steering::extend(&mut scenario, seed);
     crate::held_delays::replace(&mut scenario, seed);
+    crate::ordinary::replace(&mut scenario, &mut ledger, seed);
     let round_trips = crate::distances::draw(&scenario, seed);
     let mut run = Run::new(scenario, ledger, random, round_trips, sabotage, record);
     run.run_to_end();
@@ -171,7 +172,7 @@ impl Run {
             ScheduleKind::DeadLettersRefused => LATE_REPAIR_AT,
             ScheduleKind::Any if run.scenario.is_fault_free() => Duration::ZERO,
             ScheduleKind::Any => REPAIR_AT,
-            ScheduleKind::BadHost => Duration::ZERO,
+            ScheduleKind::BadHost | ScheduleKind::Ordinary => Duration::ZERO,
         };
         run.plan_resizes();
         run.plan(repair_at, Plan::RepairAll);

@@ -1,21 +1,28 @@
-//! Runs `worker wait` and the watchers of `--until-done` once the senders are done, and checks their
-//! decisions.
+//! Runs `worker wait` and the watchers of `--until-done`, and checks their decisions.
 
 use super::Run;
 use crate::actors::{ProcessState, Sender, Waiter};
 use crate::broker::Time;
 use crate::fault::WORK;
 use crate::held_delays;
+use crate::scenario::ScheduleKind;
 use crate::world::{ActorEvent, Port};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::completion::core::{OnUnknown, Role};
 use work_queue::completion::held_delays::HOLD_TIME;
-use work_queue::worker::core::Input;
+use work_queue::worker::core::{Input, Occupation};
 
-/// How long after the last task and the last fault `worker wait` and `--until-done` must have
-/// returned. This covers a reconnect, the pause between two observations, and the long settle time.
-const DECISION_DEADLINE: Duration = Duration::from_secs(30);
+/// Without faults, `worker wait` and `--until-done` end this long after the last task, plus
+/// [`ROUND_TRIPS`] of the most distant process.
+const ORDINARY_DEADLINE: Duration = Duration::from_secs(5);
+const ROUND_TRIPS: u32 = 40;
+
+/// The model adds up to this much to every round trip.
+const JITTER: Duration = Duration::from_millis(40);
+
+/// Replaces [`ORDINARY_DEADLINE`] after faults, to cover a reconnect and the broker's recovery.
+const DEADLINE_AFTER_FAULTS: Duration = Duration::from_secs(30);
 
 /// The `worker wait` and the watchers of `--until-done` in one run.
 #[derive(Default)]
@@ -28,54 +35,55 @@ pub(super) struct Waiting {
     finished: BTreeSet<usize>,
     /// Since when all faults are repaired and nothing is left to do.
     quiet_since: Option<Time>,
-    /// Added to [`DECISION_DEADLINE`] if the broker may have held back retries during that time.
-    allowance: Duration,
+    /// Some user has been told that the broker may hold back delayed tasks.
+    has_warned_of_hold: bool,
 }
 
 impl Run {
-    /// Starts `worker wait`, and starts or stops each worker's watcher as its core has decided.
+    /// Starts `worker wait` once there is a queue, and starts, informs or stops each worker's watcher as
+    /// its core has decided. All senders record a history.
     pub(super) fn update_waiters(&mut self) {
-        if self.scenario.lost_reply_percent.is_none() || !self.senders.iter().all(Sender::is_done) {
+        let (waiting, world) = (&mut self.waiting, &mut self.world);
+        let has_queue = waiting.wait.is_some() || world.broker.state_of(WORK).is_some();
+        if self.scenario.lost_reply_percent.is_none() || !has_queue {
             return;
         }
-        let (waiting, world) = (&mut self.waiting, &mut self.world);
-        let actor = self.scenario.waiter();
-        waiting.wait.get_or_insert_with(|| {
-            Waiter::start((actor, 0), Role::Wait(OnUnknown::KeepWaiting), world)
-        });
+        world.control.has_active_senders = !self.senders.iter().all(Sender::is_done);
+        let (port, role) = (
+            (self.scenario.waiter(), 0),
+            Role::Wait(OnUnknown::KeepWaiting),
+        );
+        waiting
+            .wait
+            .get_or_insert_with(|| Waiter::start(port, role, world));
         for (index, worker) in self.workers.iter().enumerate() {
             let running = waiting.watchers.get(&index).and_then(|it| it.watcher);
-            if running == worker.watching() {
+            if running != worker.watching().map(|(id, _)| id) {
+                if let Some(mut stopped) = waiting.watchers.remove(&index) {
+                    stopped.disconnect(world);
+                }
+            }
+            let Some((id, occupation)) = worker.watching() else {
                 continue;
-            }
-            if let Some(mut stopped) = waiting.watchers.remove(&index) {
-                stopped.disconnect(world);
-            }
-            if let Some(id) = worker.watching() {
+            };
+            let watcher = waiting.watchers.entry(index).or_insert_with(|| {
                 waiting.watchers_started += 1;
                 let port = (self.scenario.watcher(index), waiting.watchers_started);
-                let role = Role::Watcher {
-                    id,
-                    worker: worker.status(world).id,
-                    reconnects: 0,
-                };
-                waiting
-                    .watchers
-                    .insert(index, Waiter::start(port, role, world));
-            }
+                let worker = worker.status(world).id;
+                Waiter::start(port, Role::Watcher { id, worker }, world)
+            });
+            watcher.set_worker_busy(world, occupation == Occupation::Busy);
         }
     }
 
     pub(super) fn waiter_turn(&mut self, port: Port, event: ActorEvent) {
-        let mut all = self
-            .waiting
-            .wait
-            .iter_mut()
-            .chain(self.waiting.watchers.values_mut());
+        let waiting = &mut self.waiting;
+        let mut all = waiting.wait.iter_mut().chain(waiting.watchers.values_mut());
         let Some(waiter) = all.find(|it| it.port == port && it.verdict.is_none()) else {
             return;
         };
         waiter.handle(&mut self.world, event);
+        waiting.has_warned_of_hold |= waiter.has_warned_of_hold;
         let input = match (waiter.verdict.clone(), waiter.watcher) {
             (None, _) => return,
             (Some(Ok(())), None) => return self.declare_finished(),
@@ -100,6 +108,10 @@ impl Run {
     }
 
     fn declare_finished(&mut self) {
+        if self.world.control.has_active_senders {
+            let text = "a sender is still sending after the job was declared finished";
+            self.ledger.violation(text.to_owned());
+        }
         // The manual says that `wait` cannot see retries that the work queue refuses. Those that a
         // restart holds back are awaited while the workers that saw it are there.
         let mut workers = self.workers.iter();
@@ -121,18 +133,27 @@ impl Run {
             return true;
         };
         let quiet_since = *self.waiting.quiet_since.get_or_insert(self.world.now);
-        let waiting = &mut self.waiting;
-        let mut all = waiting.wait.iter().chain(waiting.watchers.values());
-        if all.any(|waiter| waiter.awaits_held_delays(&self.world)) {
-            waiting.allowance = HOLD_TIME;
-        }
-        let deadline = DECISION_DEADLINE + waiting.allowance;
+        let deadline = self.deadline();
         let is_overdue = self.world.now > quiet_since + deadline;
         if is_overdue {
             let text = format!("`{who}` has not returned {deadline:?} after the last task");
             self.ledger.violation(text);
         }
         is_overdue
+    }
+
+    /// A longer wait needs a cause that was real, and that the user has been told.
+    fn deadline(&self) -> Duration {
+        let farthest = self.world.round_trips.values().max().copied();
+        let distance = (farthest.unwrap_or_default() + JITTER) * ROUND_TRIPS;
+        if self.scenario.schedule_kind == ScheduleKind::Ordinary && self.scenario.faults.is_empty()
+        {
+            ORDINARY_DEADLINE + distance
+        } else if self.waiting.has_warned_of_hold && self.world.has_had_outage {
+            DEADLINE_AFTER_FAULTS + distance + HOLD_TIME
+        } else {
+            DEADLINE_AFTER_FAULTS + distance
+        }
     }
 
     fn still_waiting(&self) -> Option<&'static str> {

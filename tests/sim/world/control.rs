@@ -6,12 +6,13 @@
 use super::{ActorEvent, Port, World};
 use crate::broker::Time;
 use crate::broker::method::ConnectionId;
+use crate::fault::WORK;
 use crate::random::Random;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Pause, Record};
 use work_queue::control::{Request, WorkerStatus};
-use work_queue::queues::Cancelled;
+use work_queue::queues::{Auxiliary, Cancelled};
 use work_queue::worker::fleet::core::{Notice, ReplyAddress};
 
 /// An event of the control plane for an actor.
@@ -41,6 +42,8 @@ pub struct Control {
     /// The clients that receive replies, by the correlation ID of their latest request.
     pub observers: BTreeMap<String, Port>,
     pub lost_reply_percent: u64,
+    /// What the history says.
+    pub has_active_senders: bool,
     /// Whether observers may meet the false zeros of quorum queues.
     pub has_false_zeros: bool,
     /// Whether the control plane takes time. Otherwise it does not change a schedule.
@@ -58,6 +61,7 @@ impl Control {
             listeners: BTreeMap::new(),
             observers: BTreeMap::new(),
             lost_reply_percent: 0,
+            has_active_senders: false,
             has_false_zeros: true,
             has_latency: false,
             random: Random::new(0),
@@ -111,6 +115,14 @@ impl World {
         let way = transit + self.round_trip(port.actor) / 2;
         let at = self.now + way + self.control.latency(CONTROL_LATENCY);
         self.notify(at, port, ActorEvent::Control(Box::new(event)));
+    }
+
+    /// The delays of the existing delay queues, which stand in for the index.
+    pub fn delay_queues(&self) -> BTreeSet<Duration> {
+        let names = self.broker.queue_names();
+        names
+            .filter_map(|name| Auxiliary::delay_of(name, WORK))
+            .collect()
     }
 
     /// The number of workers on the roster, including those whose loss the broker has not noticed.

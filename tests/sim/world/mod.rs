@@ -41,6 +41,10 @@ pub struct World {
     pub fixed_latency: Option<Duration>,
     /// The round trips of the actors that are far from the broker, on top of that latency.
     pub round_trips: BTreeMap<ActorId, Duration>,
+    /// The actors that cannot reach the broker, although it runs, and until when.
+    pub links_down: BTreeMap<ActorId, Time>,
+    /// The broker itself has refused a connection.
+    pub has_had_outage: bool,
     pub dispatch_events: Vec<(Time, ActorId, DispatchEvent)>,
     event_queue: EventQueue,
     wires: BTreeMap<ConnectionId, Wire>,
@@ -61,6 +65,8 @@ impl World {
             sabotage: None,
             fixed_latency: None,
             round_trips: BTreeMap::new(),
+            links_down: BTreeMap::new(),
+            has_had_outage: false,
             dispatch_events: Vec::new(),
             event_queue: EventQueue::default(),
             wires: BTreeMap::new(),
@@ -158,8 +164,16 @@ impl World {
         /// `--connect-timeout`
         const TIMEOUT: Duration = Duration::from_secs(10);
         let at = self.now + after + self.latency() + self.handshake_time(port.actor);
+        if self
+            .links_down
+            .get(&port.actor)
+            .is_some_and(|until| at < *until)
+        {
+            return self.notify(at, port, ActorEvent::CannotConnect);
+        }
         // The attempt is made now, but its result is reported later.
         let Some(id) = self.broker.open() else {
+            self.has_had_outage = true;
             let reported_at = match self.broker.power() {
                 Power::Frozen => at + TIMEOUT,
                 Power::On | Power::Off => at,

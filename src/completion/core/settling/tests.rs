@@ -4,7 +4,6 @@ use super::*;
 struct Script {
     settling: Settling,
     start: Instant,
-    reconnects: u64,
 }
 
 impl Script {
@@ -12,7 +11,6 @@ impl Script {
         Self {
             settling: Settling::new(on_unknown),
             start: Instant::now(),
-            reconnects: 0,
         }
     }
 
@@ -29,7 +27,11 @@ impl Script {
 
     fn see(&mut self, ms: u64, seen: &Observation) -> JobState {
         let during = self.time(ms)..self.time(ms + 100);
-        self.settling.handle(during, self.reconnects, seen)
+        let depth = self.settling.due(during.start).unwrap_or(Depth::Survey);
+        match self.settling.handle(&during, depth, seen) {
+            JobState::NeedsSearch => self.settling.handle(&during, Depth::Search, seen),
+            state => state,
+        }
     }
 
     fn settling(&self, ms: u64) -> JobState {
@@ -55,7 +57,7 @@ fn worker(change: impl FnOnce(&mut WorkerStatus)) -> [WorkerStatus; 1] {
 fn the_settle_time_runs_from_the_end_of_one_observation_to_the_start_of_another() {
     for (seen, settle_time) in [
         (Observation::default(), 500),
-        (seen(|seen| seen.has_delay_queues = true), 1500),
+        (seen(|seen| seen.delay_queues = 1), 1500),
         (seen(|seen| seen.has_no_consumers = true), 1500),
         (seen(|seen| seen.unacknowledged = Some(0)), 7500),
         (seen(|seen| seen.has_dead_reader = true), 10_000),
@@ -77,6 +79,7 @@ fn a_task_in_any_place_restarts_the_wait() {
         seen(|seen| seen.ready = 1),
         seen(|seen| seen.delayed = 1),
         seen(|seen| seen.has_unknown_count = true),
+        seen(|seen| seen.has_senders = true),
         seen(|seen| seen.unacknowledged = Some(1)),
         seen(|seen| seen.workers = &prefetching),
         seen(|seen| seen.workers = &running),
@@ -115,11 +118,29 @@ fn workers_that_never_had_a_task_may_come_and_go() {
 }
 
 #[test]
-fn a_reconnect_restarts_the_wait_and_makes_it_longer() {
+fn zeros_that_contradict_a_worker_postpone_the_end_until_it_has_left() {
+    let workers = &worker(|worker| worker.deliveries = 1);
+    let mut script = Script::after(&seen(|seen| seen.workers = workers));
+    let deserted = seen(|seen| seen.has_no_consumers = true);
+    let contradiction = Observation {
+        workers,
+        may_lack_leader: true,
+        ..deserted
+    };
+    assert_eq!(script.see(1000, &contradiction), script.settling(2600));
+    assert_eq!(script.see(3000, &contradiction), script.settling(4600));
+    assert_eq!(script.see(5000, &deserted), JobState::Finished);
+}
+
+#[test]
+fn a_reconnect_restarts_the_wait_and_leaves_the_broker_time_to_recover() {
     let empty = Observation::default();
     let mut script = Script::after(&empty);
-    script.reconnects = 1;
-    assert_eq!(script.see(1000, &empty), script.settling(8600));
+    script.settling.on_connection_lost();
+    script.settling.on_answer(script.time(1000));
+    assert_eq!(script.see(1000, &empty), script.settling(8500));
+    let due = script.settling.due(script.time(8500));
+    assert_eq!(due, Some(Depth::LateConfirmation));
 }
 
 #[test]
@@ -179,7 +200,8 @@ fn a_late_reply_does_not_restart_the_wait_for_a_lost_node() {
     assert_eq!(script.see(30_000, &two), script.settling(105_100));
     assert_eq!(script.see(31_000, &one), script.settling(75_100));
     assert_eq!(script.see(80_000, &two), script.settling(155_100));
-    assert_eq!(script.see(81_000, &one), JobState::Finished);
+    assert_eq!(script.see(81_000, &one), script.settling(75_100));
+    assert_eq!(script.see(81_100, &one), JobState::Finished);
 }
 
 #[test]
@@ -194,32 +216,23 @@ fn a_node_that_was_not_observed_in_between_may_have_been_lost_again() {
 fn a_lost_node_is_not_awaited_once_it_is_back_or_if_it_is_ignored() {
     let lost = lost_node(1, true);
     let back = Observation::default();
-    assert_eq!(Script::after(&lost).see(1000, &back), JobState::Finished);
+    let mut script = Script::after(&lost);
+    assert_eq!(script.see(1000, &back), script.settling(600));
+    assert_eq!(script.see(1100, &back), JobState::Finished);
     let mut script = Script::new(OnUnknown::Ignore);
     assert_eq!(script.see(0, &lost), script.settling(600));
 }
 
 #[test]
-fn an_outage_postpones_the_end_only_if_there_are_delay_queues() {
-    let with_queues = seen(|seen| seen.has_delay_queues = true);
-    for (idle, until) in [(with_queues, 187_000), (Observation::default(), 10_600)] {
+fn a_hold_postpones_the_end_unless_the_management_api_counts() {
+    for (unacknowledged, until) in [(None, 60_000), (Some(0), 7600)] {
         let mut script = Script::new(OnUnknown::KeepWaiting);
-        script.settling.record_outage(script.time(2000));
-        assert_eq!(script.see(10_000, &idle), script.settling(until));
-        assert_eq!(script.see(until, &idle), JobState::Finished);
+        let held = Observation {
+            held_until: Some(script.time(60_000)),
+            unacknowledged,
+            ..Observation::default()
+        };
+        assert_eq!(script.see(0, &held), script.settling(until));
+        assert_eq!(script.see(until, &held), JobState::Finished);
     }
-}
-
-#[test]
-fn a_hold_outlasts_the_worker_that_reported_it_unless_the_management_api_counts() {
-    let idle = seen(|seen| seen.has_delay_queues = true);
-    let workers = &worker(|worker| worker.delays_held_ms = 60_000);
-    let mut script = Script::after(&Observation { workers, ..idle });
-    assert_eq!(script.see(9000, &idle), script.settling(60_100));
-    let unacknowledged = Some(0);
-    let managed = Observation {
-        unacknowledged,
-        ..idle
-    };
-    assert_eq!(script.see(10_000, &managed), JobState::Finished);
 }

@@ -1,15 +1,17 @@
 //! `--until-done`: elects the worker that watches for the end of the job, and exits on its verdict.
 //!
-//! Watching means asking all workers, so only one idle worker does it. It announces that to the others
-//! every [`WATCH_INTERVAL`]. An idle worker that misses the announcements takes over, after a delay
-//! that follows from its random ID. Of two watchers, the one with the higher ID yields.
+//! Watching means asking all workers, so only one does it. It announces that to the others every
+//! [`WATCH_INTERVAL`]. The first watcher is elected while the job runs, so that it has counted the delay
+//! queues if the broker restarts. Later, an idle worker that misses the announcements takes over. Each
+//! waits for a time that follows from its random ID, and of two watchers the one with the higher ID
+//! yields.
 //!
 //! The election only saves work: the verdict of any watcher is valid.
 
 use super::{Decision, Situation};
 use crate::completion::core::WATCH_INTERVAL;
-use crate::worker::core::StopReason;
 use crate::worker::core::consumer::Phase;
+use crate::worker::core::{Occupation, StopReason};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -33,7 +35,12 @@ const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis
 pub(super) struct Election {
     /// This worker's random ID as a watcher.
     id: u64,
-    is_watching: bool,
+    /// What the watcher's thread has been told, while this worker watches.
+    watching: Option<Occupation>,
+    /// The worker is connected and not stopping.
+    is_working: bool,
+    /// A broker limit leaves no room for a watcher beside running tasks.
+    is_limited: bool,
     idle_since: Option<Instant>,
     /// When the worker first connected.
     joined_at: Option<Instant>,
@@ -59,35 +66,66 @@ impl Election {
         self.dead
     }
 
-    /// Starts or stops watching.
+    /// Starts or stops watching, or informs the watcher.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         if situation.has_consumed {
             self.joined_at.get_or_insert(now);
         }
-        let is_working = situation.phase != Phase::Disconnected && !situation.is_stopping;
-        if !(situation.is_idle && situation.has_consumed && is_working) {
-            self.idle_since = None;
+        self.is_working = situation.has_consumed
+            && situation.phase != Phase::Disconnected
+            && !situation.is_stopping;
+        let is_idle = situation.is_idle && self.is_working;
+        self.idle_since = is_idle.then(|| self.idle_since.unwrap_or(now));
+        if situation.is_stopping || (self.is_limited && !is_idle) {
             return self.stop_watching();
         }
-        self.idle_since.get_or_insert(now);
-        self.takes_over_at().filter(|at| *at <= now)?;
-        self.is_watching = true;
-        Some(Decision::StartWatching)
+        let occupation = match self.idle_at() {
+            Some(at) if at <= now => Occupation::Idle,
+            _ => Occupation::Busy,
+        };
+        let is_elected = self.watching.is_some() || self.takes_over_at()? <= now;
+        (is_elected && self.watching.replace(occupation) != Some(occupation))
+            .then_some(Decision::Watch(occupation))
     }
 
-    /// When this worker takes over, unless it gets a task or hears from a watcher first.
-    pub fn takes_over_at(&self) -> Option<Instant> {
-        if self.is_watching {
-            return None;
+    /// When [`Self::step`] has something to do.
+    pub fn deadline(&self) -> Option<Instant> {
+        match self.watching {
+            None => self.takes_over_at(),
+            Some(Occupation::Busy) => self.idle_at(),
+            Some(Occupation::Idle) => None,
         }
+    }
+
+    fn idle_at(&self) -> Option<Instant> {
+        Some(self.idle_since? + MIN_IDLE_TIME)
+    }
+
+    /// When this worker starts to watch, unless it hears from a watcher first. A busy worker does not
+    /// take over: an alarm stops the announcements, and all workers would.
+    fn takes_over_at(&self) -> Option<Instant> {
         let rank = self.id as f64 / u64::MAX as f64;
-        let idle = (self.idle_since? + MIN_IDLE_TIME).max(self.joined_at? + FIRST_WAIT);
+        let listened = self.joined_at.filter(|_| self.is_working)? + FIRST_WAIT;
         let extra = TIME_PER_WORKER * self.workers.into();
-        let missed = self
-            .announced_at
-            .map(|at| at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank));
-        Some(idle.max(missed.unwrap_or(idle)) + SPREAD.mul_f64(rank))
+        let earliest = match self.announced_at {
+            None if !self.is_limited => listened,
+            None => listened.max(self.idle_at()?),
+            Some(at) => {
+                let missed = at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank);
+                listened.max(missed).max(self.idle_at()?)
+            }
+        };
+        Some(earliest + SPREAD.mul_f64(rank))
+    }
+
+    /// Gives the watcher, who may have evidence from before an outage, the time to reconnect too.
+    pub fn on_connected(&mut self, now: Instant) {
+        self.announced_at = self.announced_at.map(|_| now);
+    }
+
+    pub fn on_limit(&mut self) {
+        self.is_limited = true;
     }
 
     pub fn on_announcement(
@@ -127,6 +165,6 @@ impl Election {
     }
 
     fn stop_watching(&mut self) -> Option<Decision> {
-        std::mem::take(&mut self.is_watching).then_some(Decision::StopWatching)
+        self.watching.take().map(|_| Decision::StopWatching)
     }
 }

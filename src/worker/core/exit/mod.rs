@@ -15,8 +15,8 @@ mod lost_deliveries;
 mod retries;
 
 use super::consumer::Phase;
-use super::{Counts, ExitSettings, StopReason};
-use crate::completion::held_delays::HOLD_REASON;
+use super::{Counts, ExitSettings, Occupation, StopReason};
+use crate::completion::held_delays::{ConnectionLog, HOLD_REASON};
 use crate::task::Task;
 use election::Election;
 use empty::EmptyCheck;
@@ -33,7 +33,7 @@ pub(super) enum Decision {
     CancelConsumer,
     /// Start the consumer again that was cancelled for the final count.
     Consume,
-    StartWatching,
+    Watch(Occupation),
     StopWatching,
     Note(String),
     Stop(StopReason),
@@ -66,18 +66,20 @@ pub(super) struct ExitWatch {
     /// With `--until-done`.
     election: Option<Election>,
     retries: Retries,
+    connections: ConnectionLog,
     lost_deliveries: LostDeliveries,
     decisions: VecDeque<Decision>,
 }
 
 impl ExitWatch {
-    pub fn new(settings: &ExitSettings) -> Self {
+    pub fn new(settings: &ExitSettings, now: Instant) -> Self {
         Self {
             idle_timeout: settings.idle_timeout,
             idle_since: None,
             empty_check: settings.exit_when_empty.then(EmptyCheck::default),
             election: settings.until_done.map(Election::new),
             retries: Retries::default(),
+            connections: ConnectionLog::new(now),
             lost_deliveries: LostDeliveries::default(),
             decisions: VecDeque::new(),
         }
@@ -100,9 +102,8 @@ impl ExitWatch {
         self.election.as_ref()?.dead_letters()
     }
 
-    /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw.
-    pub fn delays_held_for(&self, now: Instant) -> Duration {
-        self.retries.held_for(now)
+    pub fn connections(&self) -> &ConnectionLog {
+        &self.connections
     }
 
     /// Restarts `--idle-timeout`: there was work, or the worker could not have received any.
@@ -132,14 +133,36 @@ impl ExitWatch {
         self.lost_deliveries.add(tasks, now);
     }
 
+    pub fn on_connection_lost(&mut self, now: Instant) {
+        self.connections.on_lost(now);
+    }
+
+    pub fn on_index(&mut self, delays: Vec<u64>) {
+        self.connections.on_index(delays);
+    }
+
+    /// Records that a broker limit leaves no room for optional connections.
+    pub fn on_limit(&mut self) {
+        if let Some(election) = &mut self.election {
+            election.on_limit();
+        }
+    }
+
     /// Records that no node has accepted a connection.
     pub fn on_unreachable(&mut self) {
-        self.retries.on_unreachable();
+        self.connections.on_unreachable();
     }
 
     pub fn on_connected(&mut self, now: Instant) {
-        let may_be_held = self.retries.on_connected(now);
-        if may_be_held && self.empty_check.is_some() {
+        let had_retries = !self.retries.queues().is_empty();
+        if let Some(election) = &mut self.election {
+            election.on_connected(now);
+        }
+        if !self.connections.on_connected(now, had_retries) {
+            return self.retries.on_broker_activity(now);
+        }
+        if had_retries && self.empty_check.is_some() {
+            self.retries.on_outage(now);
             let text = format!("{HOLD_REASON}, so --exit-when-empty stays at least that long");
             self.decisions.push_back(Decision::Note(text));
         }
@@ -223,7 +246,7 @@ impl ExitWatch {
 
     /// When [`Self::check_election`] has something to do.
     pub fn election_deadline(&self) -> Option<Instant> {
-        self.election.as_ref()?.takes_over_at()
+        self.election.as_ref()?.deadline()
     }
 
     fn idle_timeout_at(&self, situation: Situation) -> Option<Instant> {

@@ -1,6 +1,6 @@
 //! Remembers which of this worker's retries may still be on their way back to the work queue.
 
-use crate::completion::held_delays::{HOLD_TIME, HeldDelays};
+use crate::completion::held_delays::HOLD_TIME;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,6 @@ const OVERDUE: Duration = Duration::from_secs(5);
 pub(super) struct Retries {
     /// For each delay queue that this worker used, when its last retry is due.
     due: BTreeMap<String, Instant>,
-    held: HeldDelays,
 }
 
 impl Retries {
@@ -33,10 +32,6 @@ impl Retries {
         self.due.values().any(|due| now < *due + TRANSIT_TIME)
     }
 
-    pub fn held_for(&self, now: Instant) -> Duration {
-        self.held.remaining(now)
-    }
-
     /// Forgets overdue retries. Time alone does not suffice, because an outage may be noticed late.
     pub fn on_broker_activity(&mut self, now: Instant) {
         self.forget_older_than(OVERDUE, now);
@@ -46,21 +41,11 @@ impl Retries {
         self.forget_older_than(TRANSIT_TIME, now);
     }
 
-    pub fn on_unreachable(&mut self) {
-        self.held.on_unreachable();
-    }
-
-    /// After an outage, expects the retries as late as a restarted broker may move them. Returns
-    /// whether there are such retries.
-    pub fn on_connected(&mut self, now: Instant) -> bool {
-        if !self.held.on_connected(now) {
-            self.on_broker_activity(now);
-            return false;
-        }
+    /// Expects the retries as late as a restarted broker may move them.
+    pub fn on_outage(&mut self, now: Instant) {
         for due in self.due.values_mut() {
             *due = (now + HOLD_TIME).max(*due);
         }
-        !self.due.is_empty()
     }
 
     fn forget_older_than(&mut self, age: Duration, now: Instant) {

@@ -11,7 +11,7 @@ const EMPTY: Counts = Counts {
 fn watch(change: impl FnOnce(&mut ExitSettings)) -> ExitWatch {
     let mut settings = settings().exit;
     change(&mut settings);
-    ExitWatch::new(&settings)
+    ExitWatch::new(&settings, at(0))
 }
 
 fn at(ms: u64) -> Instant {
@@ -84,7 +84,7 @@ fn an_elected_worker_stops_on_its_own_verdict() {
     watch.check_election(idle(Phase::Consuming, 0));
     assert_eq!(watch.election_deadline(), Some(at(2500)));
     watch.check_election(idle(Phase::Consuming, 2500));
-    assert_eq!(watch.poll(), Some(Decision::StartWatching));
+    assert_eq!(watch.poll(), Some(Decision::Watch(Occupation::Idle)));
     watch.on_verdict(0, Some(3), idle(Phase::Consuming, 4000));
     assert_eq!(watch.poll(), Some(Decision::StopWatching));
     assert_eq!(watch.poll(), Some(Decision::Stop(StopReason::Done)));

@@ -41,7 +41,7 @@ fn exit_when_empty_waits_for_a_retry_unless_the_broker_was_seen_to_outlast_it() 
     assert_eq!(silent.wait(2.0), ["count somewhere"]);
     silent.wait(60.0);
     assert!(!counts(&outage(&mut silent)));
-    assert_eq!(silent.wait(185.0), [""; 0]);
+    assert_eq!(silent.wait(365.0), [""; 0]);
     assert_eq!(silent.wait(0.3), ["count somewhere"]);
 
     let mut supplied = with_retry(None);
@@ -68,7 +68,7 @@ fn every_outage_is_reported_from_its_start_but_no_failover() {
 
     outage(&mut script);
     script.advance_clock(100.0);
-    assert_eq!(held_for(&script), Duration::from_secs(85));
+    assert_eq!(held_for(&script), Duration::from_secs(265));
     script.disconnect();
     script.on(Input::Unreachable);
     assert_eq!(held_for(&script), HOLD_TIME);

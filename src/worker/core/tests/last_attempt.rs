@@ -122,15 +122,17 @@ fn a_peer_that_completes_nothing_is_waited_for_only_so_long() {
     let awaited = results(ResultsName::unique());
     let collected = results("nightly".parse().unwrap());
     let direct = task_with_reply_to("x");
-    for (mut script, task, seconds) in vec![
-        (successful_worker(BreakerMode::Peers), &plain, Some(30)),
-        (successful_worker(outage), &plain, Some(600)),
-        (successful_worker(outage), &awaited, Some(30)),
-        (worker(BreakerMode::Peers), &plain, None),
-        (worker(BreakerMode::Peers), &collected, None),
-        (worker(BreakerMode::Peers), &awaited, Some(30)),
-        (worker(BreakerMode::Peers), &direct, Some(30)),
+    let (successful, new): (fn(_) -> _, fn(_) -> _) = (successful_worker, worker);
+    for (create, mode, task, seconds) in [
+        (successful, BreakerMode::Peers, &plain, Some(30)),
+        (successful, outage, &plain, Some(600)),
+        (successful, outage, &awaited, Some(30)),
+        (new, BreakerMode::Peers, &plain, None),
+        (new, BreakerMode::Peers, &collected, None),
+        (new, BreakerMode::Peers, &awaited, Some(30)),
+        (new, BreakerMode::Peers, &direct, Some(30)),
     ] {
+        let mut script = create(mode);
         let busy = |_| WorkerStatus {
             running: 1,
             ..peer()

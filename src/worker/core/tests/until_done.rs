@@ -38,11 +38,29 @@ fn a_watcher_exits_on_its_own_verdict() {
 }
 
 #[test]
-fn a_watcher_yields_to_a_lower_id_and_to_a_task() {
+fn a_watcher_yields_to_a_lower_id() {
     let mut script = watcher();
     assert_eq!(script.on(watched(ID + 1)), [""; 0]);
     assert_eq!(script.on(watched(ID - 1)), ["unwatch"]);
-    assert_eq!(watcher().deliver(&task("x")), ["start x in 0", "unwatch"]);
+}
+
+#[test]
+fn a_watcher_keeps_counting_beside_a_task_unless_the_broker_has_a_limit() {
+    let mut script = watcher();
+    let actions = script.deliver(&task("x"));
+    assert_eq!(actions, ["start x in 0", "watch while busy"]);
+    assert_eq!(script.on(Input::LimitReached), ["unwatch"]);
+    assert_eq!(script.wait(60.0), [""; 0]);
+}
+
+#[test]
+fn a_busy_worker_becomes_the_first_watcher_but_does_not_take_over() {
+    for (announcement, expected) in [(None, &["watch while busy"][..]), (Some(watched(7)), &[])] {
+        let mut script = idle_worker();
+        script.deliver(&task("x"));
+        announcement.map(|input| script.on(input));
+        assert_eq!(script.wait(60.0), expected);
+    }
 }
 
 #[test]

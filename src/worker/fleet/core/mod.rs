@@ -134,6 +134,7 @@ impl Fleet {
             return false;
         }
         self.warn(scarcity::warning(resource));
+        self.input(Input::LimitReached);
         self.send(Outbound::Disconnect);
         self.adapt_to(resource);
         if resource != Limit::Connections {

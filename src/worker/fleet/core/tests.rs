@@ -315,6 +315,7 @@ fn scarce_channels_are_released_for_five_minutes() {
     assert_eq!(
         script.request(free.clone())[1..],
         [
+            "LimitReached",
             "Disconnect",
             "StopFollowing",
             "Follow(Polling)",

@@ -30,8 +30,8 @@ impl WorkerActor {
             Action::CheckPeers | Action::RequestPermit | Action::Prepare(_) => {
                 self.requests.push(action);
             }
-            Action::StartWatching => self.is_watching = true,
-            Action::StopWatching => self.is_watching = false,
+            Action::Watch(occupation) => self.watching = Some(occupation),
+            Action::StopWatching => self.watching = None,
             Action::Signal(signal) => {
                 self.is_signalled = true;
                 world

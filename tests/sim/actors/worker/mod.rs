@@ -17,11 +17,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 use steering::Obligations;
 use threads::Threads;
+use work_queue::base::milliseconds;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::QueueType;
 use work_queue::worker::core::{
-    Action, Event, ExitStatus, HoldCause, Input, Moment, OnFailure, Outcome, PrefetchMode,
-    PublishOutcome, TaskEvent, Worker,
+    Action, Event, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome,
+    PrefetchMode, PublishOutcome, TaskEvent, Worker,
 };
 use work_queue::worker::fleet::core::{Fleet, Notice};
 
@@ -81,7 +82,8 @@ pub struct WorkerActor {
     has_permit: bool,
     /// The worker's ID as a watcher, with `--until-done`.
     watcher: Option<u64>,
-    is_watching: bool,
+    watching: Option<Occupation>,
+    started_at: Duration,
     /// When the persistent command of each slot has loaded.
     loaded_at: BTreeMap<usize, Duration>,
 }
@@ -153,7 +155,8 @@ impl WorkerActor {
             requests: Vec::new(),
             has_permit: false,
             watcher,
-            is_watching: false,
+            watching: None,
+            started_at: world.now,
             loaded_at: BTreeMap::new(),
         }
     }
@@ -170,10 +173,11 @@ impl WorkerActor {
         self.port
     }
 
-    /// The worker's ID as a watcher, while it watches for the end of the job.
-    pub fn watching(&self) -> Option<u64> {
+    /// The worker's ID as a watcher and its occupation, while it watches for the end of the job.
+    pub fn watching(&self) -> Option<(u64, Occupation)> {
         self.watcher
-            .filter(|_| self.is_watching && self.state == ProcessState::Running)
+            .zip(self.watching)
+            .filter(|_| self.state == ProcessState::Running)
     }
 
     pub fn take_requests(&mut self) -> Vec<Action> {
@@ -253,6 +257,17 @@ impl WorkerActor {
                 ledger.delivered(&job.task, serial);
                 self.deliveries += 1;
                 self.feed(world, input);
+            }
+            Input::Connected => {
+                self.feed(world, input);
+                self.feed(
+                    world,
+                    Input::ConnectTime(world.handshake_time(self.port.actor)),
+                );
+                if self.core.has_seen_outage() {
+                    let delays = world.delay_queues().into_iter().map(milliseconds);
+                    self.feed(world, Input::Indexed(delays.collect()));
+                }
             }
             Input::Opened { .. } => {
                 self.feed(world, input);

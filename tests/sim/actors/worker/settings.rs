@@ -30,13 +30,7 @@ pub fn settings(
         prefetch: prefetch.map_or(Prefetch::Unlimited, Prefetch::AtMost),
         prefetch_mode: plan.prefetch_mode,
         ack: Ack::After,
-        policy: FailurePolicy {
-            on_failure: plan.on_failure,
-            retries: plan.retries,
-            backoff: plan.backoff,
-            backoff_max: Duration::from_secs(20),
-            fatal_exit: vec![FATAL],
-        },
+        policy: policy(plan),
         max_redeliveries: plan.max_redeliveries,
         exit: ExitSettings {
             exit_when_empty: plan.exit_when_empty,
@@ -76,5 +70,15 @@ pub fn config(plan: &WorkerPlan, queue: &str) -> Config {
         confirm_timeout: None,
         retry_for: None,
         keep_channel: Duration::ZERO,
+    }
+}
+
+pub fn policy(plan: &WorkerPlan) -> FailurePolicy {
+    FailurePolicy {
+        on_failure: plan.on_failure,
+        retries: plan.retries,
+        backoff: plan.backoff,
+        backoff_max: Duration::from_secs(20),
+        fatal_exit: vec![FATAL],
     }
 }

@@ -1,11 +1,13 @@
 //! Drives the fleet's core, and checks that the worker obeys pauses and cancellations.
 
 use super::WorkerActor;
+use super::settings::policy;
 use crate::broker::Time;
 use crate::ledger::{Ledger, key};
 use crate::sabotage::Sabotage;
 use crate::world::{ControlEvent, DispatchEvent, World};
 use std::time::Duration;
+use work_queue::base::milliseconds;
 use work_queue::control::WorkerStatus;
 use work_queue::task::Task;
 use work_queue::worker::core::Input;
@@ -86,10 +88,20 @@ impl WorkerActor {
     }
 
     pub fn status(&self, world: &World) -> WorkerStatus {
+        let uptime_ms = milliseconds(world.now.saturating_sub(self.started_at));
+        let mut status = self.core.status(world.instant());
+        if let (Some(Sabotage::DeniesOutage), Some(connection)) =
+            (world.sabotage, &mut status.connection)
+        {
+            connection.age_ms = uptime_ms;
+        }
+        let delays = policy(&self.plan).retry_delays().into_iter();
         WorkerStatus {
+            uptime_ms,
+            delays_ms: delays.map(milliseconds).collect(),
             consumers: self.core.own_consumers(false) as u64,
             deliveries: self.deliveries,
-            ..self.core.status(world.instant())
+            ..status
         }
     }
 

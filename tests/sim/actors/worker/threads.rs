@@ -11,7 +11,7 @@ use work_queue::worker::fleet::core::{Command, Duty, Notice, Outbound, StreamEve
 /// The longest time between a connection and joining the roster.
 const JOIN_DELAY: Duration = Duration::from_millis(200);
 
-/// The responder closes its connection after this time without a reply.
+/// The responder closes its connection after this time without a reply, and later far from the broker.
 const RESPONDER_IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -90,8 +90,9 @@ impl Threads {
 
     /// Returns how long a reply needs to the broker. The responder may have to connect first.
     fn send_reply(&mut self, world: &World) -> Duration {
+        let idle_timeout = RESPONDER_IDLE_TIMEOUT + 24 * world.round_trip(self.port.actor);
         let sent_at = match self.replied_at {
-            Some(last) if world.now < last + RESPONDER_IDLE_TIMEOUT => last.max(world.now),
+            Some(last) if world.now < last + idle_timeout => last.max(world.now),
             _ => world.now + world.handshake_time(self.port.actor),
         };
         self.replied_at = Some(sent_at);

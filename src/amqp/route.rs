@@ -1,0 +1,45 @@
+//! What the connections of one connector have learned about the way to the broker.
+
+use crate::base::milliseconds;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+/// A connection takes at least one round trip for TCP and three for AMQP.
+const ROUND_TRIPS_TO_CONNECT: u32 = 4;
+
+#[derive(Clone, Debug, Default)]
+pub struct Route(Arc<Measured>);
+
+#[derive(Debug, Default)]
+struct Measured {
+    connect_ms: AtomicU64,
+    lacks_channels: AtomicBool,
+}
+
+impl Route {
+    /// How long the latest connection took to open, with TLS and the login; zero before the first.
+    pub fn connect_time(&self) -> Duration {
+        Duration::from_millis(self.0.connect_ms.load(Ordering::Relaxed))
+    }
+
+    /// What a timeout must allow for work that opens a connection and then takes `round_trips`.
+    pub fn time_for(&self, round_trips: u32) -> Duration {
+        self.connect_time() * (ROUND_TRIPS_TO_CONNECT + round_trips) / ROUND_TRIPS_TO_CONNECT
+    }
+
+    pub(super) fn record_connect_time(&self, time: Duration) {
+        self.0
+            .connect_ms
+            .store(milliseconds(time), Ordering::Relaxed);
+    }
+
+    /// Whether the broker has refused a channel because of a limit.
+    pub(super) fn lacks_channels(&self) -> bool {
+        self.0.lacks_channels.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_channel_limit(&self) {
+        self.0.lacks_channels.store(true, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,143 @@
+//! Counts the work queue and its auxiliary queues. Nothing is published, so no alarm blocks that.
+
+use super::count::Count;
+use super::delays::DelayFinder;
+use super::presence::{Presence, Scope};
+use super::readers::readers;
+use super::snapshot::Snapshot;
+use crate::amqp::{Connection, Declared};
+use crate::base::{Fault, Kind};
+use crate::control::WorkerStatus;
+use crate::queues::{Auxiliary, QueueName, inspect_briefly, inspect_work_queue};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The most dead-letter queues that are counted.
+const MAX_DEAD_LETTER_QUEUES: usize = 32;
+
+/// The queues of a job, as far as the command line names them.
+#[derive(Clone, Debug)]
+pub struct JobQueues {
+    pub work: QueueName,
+    pub dead_letters: QueueName,
+    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    pub retry_delays: Vec<Duration>,
+}
+
+/// Remembers the auxiliary queues that workers have reported, also after those workers exit.
+pub(super) struct Counter {
+    work: QueueName,
+    pub delays: DelayFinder,
+    dead_letter_queues: BTreeSet<String>,
+    presence: Presence,
+}
+
+impl Counter {
+    pub fn new(queues: &JobQueues) -> Self {
+        Self {
+            work: queues.work.clone(),
+            delays: DelayFinder::new(&queues.work, &queues.retry_delays),
+            dead_letter_queues: BTreeSet::from([queues.dead_letters.as_str().to_owned()]),
+            presence: Presence::default(),
+        }
+    }
+
+    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    pub fn remember_queues(&mut self, worker: &WorkerStatus) {
+        self.presence.expect(&Auxiliary::Roster.name(&self.work));
+        self.delays.hint(&worker.delays_ms);
+        let queue = &worker.dead_letter_queue;
+        if queue.parse::<QueueName>().is_ok()
+            && self.dead_letter_queues.len() < MAX_DEAD_LETTER_QUEUES
+        {
+            self.dead_letter_queues.insert(queue.clone());
+        }
+    }
+
+    /// Counts workers, delay queues, work queue and dead letters, in the order in which a failed task
+    /// passes through them. The snapshot has no replies.
+    pub fn count(&mut self, connection: &mut Connection, scope: Scope) -> Result<Snapshot, Fault> {
+        let mut snapshot = Snapshot::default();
+        let mut marks = scope;
+        let roster = Auxiliary::Roster.name(&self.work);
+        if scope == Scope::Known && self.presence.is_due(&roster, scope) {
+            snapshot.roster = self.consumers(connection, &roster, Scope::Listed)?;
+            // Without a roster, only the marks tell paused workers from none.
+            if snapshot.roster.is_none_or(|workers| workers == 0) {
+                marks = Scope::Listed;
+            }
+        }
+        for (mark, count) in [
+            (Auxiliary::Paused, &mut snapshot.paused),
+            (Auxiliary::Unlisted, &mut snapshot.unlisted),
+        ] {
+            let consumers = self.consumers(connection, &mark.name(&self.work), marks)?;
+            *count = consumers.unwrap_or(0).into();
+        }
+        snapshot.delays = self.delays.search_in(connection, scope)?;
+        match work_queue(connection, &self.work) {
+            Ok(work) => snapshot.work = work,
+            Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
+            Err(fault) => return Err(fault),
+        }
+        self.count_dead(connection, scope, &mut snapshot)?;
+        Ok(snapshot)
+    }
+
+    /// The consumers of a queue that counts workers, as far as permissions and nodes allow.
+    fn consumers(
+        &mut self,
+        connection: &Connection,
+        queue: &str,
+        scope: Scope,
+    ) -> Result<Option<u32>, Fault> {
+        match self.presence.count(connection, queue, scope) {
+            Ok(found) => Ok(Some(found.unwrap_or_default().consumers)),
+            Err(_) if connection.is_alive() => Ok(None),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    fn count_dead(
+        &mut self,
+        connection: &Connection,
+        scope: Scope,
+        snapshot: &mut Snapshot,
+    ) -> Result<(), Fault> {
+        let mut total = 0;
+        for queue in &self.dead_letter_queues {
+            match self.presence.count(connection, queue, scope) {
+                Ok(found) => {
+                    let counts = found.unwrap_or_default();
+                    total += u64::from(counts.ready);
+                    snapshot.has_dead_reader |= readers(connection, queue, counts) > 0;
+                }
+                Err(fault) if !connection.is_alive() => return Err(fault),
+                Err(fault) => snapshot.dead_fault = Some(fault),
+            }
+        }
+        snapshot.dead = if snapshot.dead_fault.is_none() && !snapshot.has_dead_reader {
+            Count::Exactly(total)
+        } else {
+            Count::AtLeast(total)
+        };
+        Ok(())
+    }
+}
+
+/// The counts of the work queue, which must exist.
+pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+    inspect_work_queue(connection, name)?.ok_or_else(|| {
+        let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
+        Fault::new(Kind::Queue, text)
+    })
+}
+
+/// The number of workers that have registered as paused, as far as permissions and nodes allow.
+pub fn paused_workers(connection: &Connection, work: &QueueName) -> Result<u32, Fault> {
+    match inspect_briefly(connection, &Auxiliary::Paused.name(work)) {
+        Ok(found) => Ok(found.unwrap_or_default().consumers),
+        Err(_) if connection.is_alive() => Ok(0),
+        Err(fault) => Err(fault),
+    }
+}

@@ -1,0 +1,321 @@
+//! One request to all workers, and the collection of their replies by direct reply-to.
+
+use super::headcount::{Headcount, LostNode, Replied, Routing};
+use super::message::{Reply, Request};
+use super::status::WorkerStatus;
+use super::timeouts::{Awaited, Distance};
+use crate::amqp::{
+    AckMode, Channel, Confirms, ConfirmsEvent, Connection, ConsumeOptions, DIRECT_REPLY_TO,
+    Prefetch, Properties, PublishEvent,
+};
+use crate::base::{Fault, Kind, WhenInterrupted};
+use crate::queues::{Auxiliary, QueueName};
+use crossbeam_channel::never;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+/// After this long without a reply the request is repeated, for workers that have only just started.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(200);
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long the broker may take to confirm a request. While a worker's queue is on a node that is
+/// frozen or switched off, RabbitMQ 4.3 routes a channel's first request only when its attempt to
+/// reach that node has failed, after up to seven seconds (`net_setuptime`).
+pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a hurried client waits for the confirm, unless a node is known not to respond.
+const HURRIED_CONFIRM_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Workers beyond this number count as silent.
+const MAX_REPLIES: usize = 10_000;
+
+/// Bounds a broadcast to a fleet whose workers keep arriving, as under a supervisor after a stop.
+const MAX_DURATION: Duration = Duration::from_secs(30);
+
+/// Bounds a broadcast to a fleet whose workers keep leaving.
+const MAX_ROUNDS: u32 = 5;
+
+/// Which replies are awaited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Replies {
+    All,
+    /// Not every worker replies to the request, and one reply is enough.
+    First,
+}
+
+/// How a broadcast waits.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    pub replies: Replies,
+    /// The timeout for a consumer near the broker.
+    pub timeout: Duration,
+    pub distance: Distance,
+    pub is_hurried: bool,
+}
+
+pub(super) enum BroadcastOutcome {
+    Finished,
+    Alarm(String),
+}
+
+/// The replies that can be compared with the current [`Headcount`].
+struct Round {
+    number: u32,
+    /// The correlation ID. A worker replies once per ID, however often the request is repeated.
+    id: String,
+    worker_ids: BTreeSet<String>,
+    replied: Replied,
+}
+
+impl Round {
+    fn new(number: u32) -> Self {
+        Self {
+            number,
+            id: uuid::Uuid::now_v7().to_string(),
+            worker_ids: BTreeSet::new(),
+            replied: Replied::default(),
+        }
+    }
+}
+
+/// One request and the replies to it so far.
+pub(super) struct Broadcast<'a> {
+    queue: &'a QueueName,
+    round: Round,
+    body: Vec<u8>,
+    timing: Timing,
+    started: Instant,
+    was_confirmed: bool,
+    /// When the last reply or the first confirm arrived or, before that, when the broadcast began.
+    last_reply: Instant,
+    interrupt: &'a WhenInterrupted,
+    pub headcount: Headcount,
+    /// The first reply of each worker, by worker ID.
+    pub replies: BTreeMap<String, Reply>,
+}
+
+impl<'a> Broadcast<'a> {
+    pub fn new(
+        queue: &'a QueueName,
+        request: &Request,
+        timing: Timing,
+        headcount: Headcount,
+        interrupt: &'a WhenInterrupted,
+    ) -> Self {
+        Self {
+            queue,
+            round: Round::new(1),
+            body: request.encode(),
+            timing,
+            started: Instant::now(),
+            was_confirmed: false,
+            last_reply: Instant::now(),
+            interrupt,
+            headcount,
+            replies: BTreeMap::new(),
+        }
+    }
+
+    pub fn run(&mut self, connection: &mut Connection) -> Result<BroadcastOutcome, Fault> {
+        loop {
+            match self.run_on_new_channel(connection) {
+                // No worker has declared the exchange yet.
+                Err(fault) if fault.reply().is_some_and(|reply| reply.code == 404) => {}
+                result => return result,
+            }
+            self.headcount.set_routing(Routing::Nowhere);
+            if self.missing() == 0 || self.has_timed_out() {
+                return Ok(BroadcastOutcome::Finished);
+            }
+            let _ = self.interrupt.recv_timeout(REPEAT_INTERVAL);
+            self.headcount.update(connection, self.queue)?;
+        }
+    }
+
+    fn run_on_new_channel(
+        &mut self,
+        connection: &mut Connection,
+    ) -> Result<BroadcastOutcome, Fault> {
+        let channel = connection.channel()?;
+        let mut options = ConsumeOptions::new(Prefetch::Unlimited);
+        options.ack_mode = AckMode::Automatic;
+        let consumer = channel.consume(connection, DIRECT_REPLY_TO, options)?;
+        let mut confirms = channel.confirms(connection)?;
+        confirms.receive_replies_from(&consumer);
+        loop {
+            self.publish(&channel)?;
+            let confirm_timeout = self.confirm_timeout(connection);
+            if let Some(ending) = self.collect(&mut confirms, confirm_timeout)? {
+                if matches!(ending, BroadcastOutcome::Alarm(_)) {
+                    self.headcount.set_routing(Routing::Nowhere);
+                    // A blocked connection can neither cancel its consumer nor close its channel.
+                    connection.abort();
+                }
+                return Ok(ending);
+            }
+            self.recount(connection)?;
+            if self.is_complete() || self.has_timed_out() {
+                if self.headcount.routing() == Routing::Unconfirmed {
+                    // Closing the channel would wait for the frozen node too.
+                    connection.abort();
+                }
+                return Ok(BroadcastOutcome::Finished);
+            }
+        }
+    }
+
+    fn confirm_timeout(&self, connection: &Connection) -> Duration {
+        match self.headcount.routing() {
+            // A repeated request is routed at once, and only its nack is late.
+            Routing::Nacked => self.repeat_interval(),
+            _ if !self.timing.is_hurried => CONFIRM_TIMEOUT,
+            _ if connection.has_stalls() => self.timeout(),
+            _ => HURRIED_CONFIRM_TIMEOUT,
+        }
+    }
+
+    /// Counts again, since workers may have exited or stopped consuming.
+    ///
+    /// A worker that left after its reply would cancel out a silent one, even if that reply is still
+    /// in transit. If the counts have fallen, all workers must therefore reply again. Every request
+    /// is idempotent.
+    fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
+        if self.round.number == MAX_ROUNDS {
+            return Ok(());
+        }
+        let missing_before = self.missing();
+        self.headcount.update(connection, self.queue)?;
+        if self.missing() < missing_before {
+            self.round = Round::new(self.round.number + 1);
+            self.last_reply = Instant::now();
+        }
+        Ok(())
+    }
+
+    fn publish(&self, channel: &Channel) -> Result<(), Fault> {
+        let properties = Properties::default()
+            .with_correlation_id(self.round.id.clone())
+            .with_reply_to(DIRECT_REPLY_TO.to_owned());
+        let exchange = Auxiliary::ControlExchange.name(self.queue);
+        channel
+            .burst(PUBLISH_TIMEOUT)
+            .publish_through(&exchange, "", properties, &self.body)
+    }
+
+    /// Receives the confirm and replies. Returns `None` when replies are missing and none arrives.
+    fn collect(
+        &mut self,
+        confirms: &mut Confirms<'_>,
+        confirm_timeout: Duration,
+    ) -> Result<Option<BroadcastOutcome>, Fault> {
+        if self.headcount.routing() != Routing::Nacked {
+            self.headcount.set_routing(Routing::Unconfirmed);
+        }
+        let mut deadline = Instant::now() + confirm_timeout;
+        while !self.is_complete() {
+            match confirms.wait(&never::<()>(), self.interrupt, deadline) {
+                ConfirmsEvent::Reply(delivery) => {
+                    let Some(reply) = Reply::decode(&delivery.body) else {
+                        continue;
+                    };
+                    if delivery.properties.correlation_id() == Some(&self.round.id) {
+                        self.count_reply(&reply.status);
+                    }
+                    if self.accept(reply).is_break() {
+                        break;
+                    }
+                    if self.timing.is_hurried || self.headcount.routing() != Routing::Unconfirmed {
+                        deadline = self.last_reply + self.repeat_interval();
+                    }
+                }
+                ConfirmsEvent::Event(PublishEvent::Settled { confirm, .. }) => {
+                    if !std::mem::replace(&mut self.was_confirmed, true) {
+                        // The workers get their whole time, however late the request was routed.
+                        self.last_reply = Instant::now();
+                    }
+                    self.headcount.on_confirm(confirm);
+                    deadline = Instant::now() + self.repeat_interval();
+                }
+                ConfirmsEvent::Event(PublishEvent::Blocked(reason)) => {
+                    return Ok(Some(BroadcastOutcome::Alarm(reason)));
+                }
+                ConfirmsEvent::Event(PublishEvent::Returned { .. }) => {
+                    self.headcount.set_routing(Routing::Nowhere);
+                }
+                ConfirmsEvent::Event(_) | ConfirmsEvent::Inbox(_) => {}
+                ConfirmsEvent::Timeout => return Ok(None),
+                ConfirmsEvent::Cancelled => return Err(Fault::interrupted()),
+                ConfirmsEvent::Closed | ConfirmsEvent::ConsumerCancelled => {
+                    let lost = || Fault::new(Kind::Lost, "the connection to the broker was lost");
+                    return Err(confirms.take_cause().unwrap_or_else(lost));
+                }
+            }
+        }
+        Ok(Some(BroadcastOutcome::Finished))
+    }
+
+    fn count_reply(&mut self, worker: &WorkerStatus) {
+        if self.round.worker_ids.insert(worker.id.clone()) {
+            self.last_reply = Instant::now();
+            self.round.replied.workers += 1;
+            self.round.replied.consumers += worker.consumers;
+        }
+    }
+
+    fn accept(&mut self, reply: Reply) -> ControlFlow<()> {
+        if self.replies.len() >= MAX_REPLIES {
+            return ControlFlow::Break(());
+        }
+        if self.replies.contains_key(&reply.status.id) {
+            return ControlFlow::Continue(());
+        }
+        self.last_reply = Instant::now();
+        self.replies.insert(reply.status.id.clone(), reply);
+        match self.timing.replies {
+            Replies::All => ControlFlow::Continue(()),
+            Replies::First => ControlFlow::Break(()),
+        }
+    }
+
+    pub fn lost_node(&self) -> Option<LostNode> {
+        self.headcount.lost_node(self.round.replied)
+    }
+
+    pub fn missing(&self) -> u64 {
+        self.headcount.missing(self.round.replied)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.headcount.routing() != Routing::Unconfirmed
+            && self.headcount.is_complete(self.round.replied)
+    }
+
+    /// A distant worker that has to connect first is not hurried by a repeated request.
+    fn repeat_interval(&self) -> Duration {
+        let Distance {
+            round_trip,
+            connect_time,
+        } = self.timing.distance;
+        REPEAT_INTERVAL + (connect_time + 2 * round_trip).min(8 * round_trip)
+    }
+
+    fn timeout(&self) -> Duration {
+        let Timing {
+            replies,
+            timeout,
+            distance,
+            ..
+        } = self.timing;
+        let awaited = match replies {
+            Replies::All => self.headcount.awaited(self.round.replied),
+            Replies::First => Awaited::Consumer,
+        };
+        distance.reply_timeout(timeout, awaited)
+    }
+
+    fn has_timed_out(&self) -> bool {
+        self.last_reply.elapsed() >= self.timeout() || self.started.elapsed() >= MAX_DURATION
+    }
+}

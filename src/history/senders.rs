@@ -1,0 +1,37 @@
+//! Finds the senders that are still sending. Each writes a message every few seconds until its input
+//! ends, so only the end of the history must be read, and the broker's clock says what is recent.
+
+use super::record::Header;
+use crate::amqp::Connection;
+use crate::base::Fault;
+use crate::control::stream::read_recent;
+use crate::queues::{Auxiliary, QueueName, inspect_briefly};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A sender without a message for this long is taken for dead.
+pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Further senders are not named, since anyone who may send tasks can write to the history.
+const MAX_SENDERS: usize = 10_000;
+
+/// Each such sender as `HOST:PID`, not escaped. Without a history there are none.
+pub fn active_senders(connection: &mut Connection, work: &QueueName) -> Result<Vec<String>, Fault> {
+    let stream = Auxiliary::History.name(work);
+    if inspect_briefly(connection, &stream)?.is_none() {
+        return Ok(Vec::new());
+    }
+    let mut active = BTreeMap::new();
+    read_recent(connection, &stream, SENDER_TIMEOUT, |message| {
+        let first_line = message.split(|byte| *byte == b'\n').next();
+        let header = first_line.and_then(Header::decode);
+        match header.filter(|header| header.batch.is_some()) {
+            Some(header) if header.last => drop(active.remove(&header.writer)),
+            Some(header) if active.len() < MAX_SENDERS => {
+                active.insert(header.writer, format!("{}:{}", header.host, header.pid));
+            }
+            _ => {}
+        }
+    })?;
+    Ok(active.into_values().collect())
+}

@@ -1,0 +1,152 @@
+//! Sends a request to the workers and collects their replies, with the real timeouts.
+
+use crate::broker::Time;
+use crate::fault::WORK;
+use crate::world::{ActorEvent, ControlEvent, Port, World};
+use std::time::Duration;
+use work_queue::control::{Awaited, Distance, Reply, Request, Survey};
+
+/// The client counts the work queue and the roster, and starts a consumer, before it publishes.
+const ROUND_TRIPS_BEFORE: u32 = 3;
+
+pub struct Surveying {
+    port: Port,
+    /// The correlation ID.
+    id: String,
+    state: State,
+    /// The timeout near the broker; `None` if no reply is expected.
+    timeout: Option<Duration>,
+    is_one_enough: bool,
+    consumers: u64,
+    listeners: u64,
+    survey: Option<Survey>,
+}
+
+enum State {
+    Idle,
+    Preparing {
+        until: Time,
+        request: Request,
+    },
+    Collecting {
+        last_reply: Time,
+    },
+    /// Cancelling the consumer, or waiting for the confirm.
+    Closing {
+        until: Time,
+    },
+}
+
+impl Surveying {
+    pub fn new(port: Port) -> Self {
+        Self {
+            port,
+            id: String::new(),
+            state: State::Idle,
+            timeout: None,
+            is_one_enough: false,
+            consumers: 0,
+            listeners: 0,
+            survey: None,
+        }
+    }
+
+    pub fn is_pending(&self) -> bool {
+        !matches!(self.state, State::Idle)
+    }
+
+    pub fn take(&mut self) -> Option<Survey> {
+        self.survey.take()
+    }
+
+    pub fn abandon(&mut self, world: &mut World) {
+        world.control.observers.remove(&self.id);
+        (self.state, self.survey) = (State::Idle, None);
+    }
+
+    pub fn start(&mut self, world: &mut World, request: Request, timeout: Option<Duration>) {
+        // An announcement without replies follows only the poll for the stream.
+        let round_trips = timeout.map_or(1, |_| ROUND_TRIPS_BEFORE);
+        let until = world.now + world.round_trip(self.port.actor) * round_trips;
+        self.timeout = timeout;
+        self.is_one_enough = request != Request::Status;
+        self.survey = Some(Survey::default());
+        self.state = State::Preparing { until, request };
+        world.notify(until, self.port, ActorEvent::Wake);
+    }
+
+    pub fn on_time(&mut self, world: &mut World) {
+        match &self.state {
+            State::Preparing { until, request } if *until <= world.now => {
+                self.id = match self.timeout {
+                    Some(_) => format!("request of {} at {:?}", self.port.actor, world.now),
+                    None => String::new(),
+                };
+                self.listeners = world.roster();
+                self.consumers = world.broker.reported_consumers(WORK);
+                let is_blocked = !world.broker.accepts_messages();
+                self.survey.as_mut().unwrap().alarm = is_blocked.then(String::new);
+                world.broadcast(Some(self.port), request, &self.id);
+                if self.timeout.is_none() {
+                    return self.close(world);
+                }
+                world.control.observers.insert(self.id.clone(), self.port);
+                // The time for replies starts with the broker's confirm.
+                let last_reply = world.now + world.round_trip(self.port.actor);
+                self.state = State::Collecting { last_reply };
+                self.check(world, last_reply);
+            }
+            &State::Collecting { last_reply } => self.check(world, last_reply),
+            State::Closing { until } if *until <= world.now => self.state = State::Idle,
+            _ => {}
+        }
+    }
+
+    pub fn on_reply(&mut self, world: &mut World, event: ControlEvent) {
+        let (ControlEvent::Reply(id, status), State::Collecting { .. }) = (event, &self.state)
+        else {
+            return;
+        };
+        if id == self.id {
+            self.survey.as_mut().unwrap().replies.push(Reply {
+                status: *status,
+                ..Reply::default()
+            });
+            let last_reply = world.now;
+            self.state = State::Collecting { last_reply };
+            self.check(world, last_reply);
+        }
+    }
+
+    /// Ends the collection if it is complete or overdue.
+    fn check(&mut self, world: &mut World, last_reply: Time) {
+        // The client counts again while it waits, since workers may leave.
+        self.listeners = self.listeners.min(world.roster());
+        let survey = self.survey.as_mut().unwrap();
+        let consumers = survey.workers().map(|worker| worker.consumers).sum();
+        let workers = self.listeners.saturating_sub(survey.replies.len() as u64);
+        survey.silent = workers.max(self.consumers.saturating_sub(consumers));
+        let awaited = match workers {
+            1.. if !self.is_one_enough => Awaited::Worker,
+            _ => Awaited::Consumer,
+        };
+        let distance = Distance {
+            round_trip: world.round_trip(self.port.actor),
+            connect_time: world.handshake_time(self.port.actor),
+        };
+        let deadline = last_reply + distance.reply_timeout(self.timeout.unwrap(), awaited);
+        let has_enough = self.is_one_enough && !survey.replies.is_empty();
+        if survey.silent == 0 || has_enough || deadline <= world.now {
+            self.close(world);
+        } else {
+            world.notify(deadline, self.port, ActorEvent::Wake);
+        }
+    }
+
+    fn close(&mut self, world: &mut World) {
+        world.control.observers.remove(&self.id);
+        let until = world.now + world.round_trip(self.port.actor);
+        self.state = State::Closing { until };
+        world.notify(until, self.port, ActorEvent::Wake);
+    }
+}
