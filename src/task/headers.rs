@@ -33,6 +33,8 @@ pub const STARTED_AT: &str = "task-started-at";
 pub const LOG: &str = "task-log";
 /// A generated ID that identifies a task in the history, if the user chose the task's own ID.
 pub const KEY: &str = "task-key";
+/// Marks the body as terminated lines or NUL-terminated records. The value is the N of `new_task -n`.
+pub const GROUP: &str = "task-group";
 /// The work queue of a dead letter.
 pub const QUEUE: &str = "task-queue";
 

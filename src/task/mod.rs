@@ -2,6 +2,7 @@
 
 mod body;
 mod display;
+mod group;
 pub mod headers;
 mod message;
 mod template;

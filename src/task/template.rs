@@ -5,6 +5,7 @@ use super::message::Task;
 use super::user_header::{Header, ShortString};
 use crate::amqp::Properties;
 use std::cell::Cell;
+use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::{Builder, Uuid};
 
@@ -21,6 +22,8 @@ pub struct TaskOptions {
     pub id: Option<ShortString>,
     /// Whether a task with a given ID also gets a generated one, for the history.
     pub has_key: bool,
+    /// The most records in one body, if the bodies are groups.
+    pub group: Option<NonZeroU32>,
     /// The content type.
     pub content_type: Option<ShortString>,
 }
@@ -50,6 +53,9 @@ impl Template {
         }
         if let Some(content_type) = &options.content_type {
             properties = properties.with_content_type(content_type.0.clone());
+        }
+        if let Some(size) = options.group {
+            properties = properties.with_header(headers::GROUP, size.to_string());
         }
         for header in &options.headers {
             properties = properties.with_header(&header.name, header.value.clone());

@@ -140,6 +140,7 @@ impl NewTaskArgs {
             headers,
             id: self.id.clone(),
             has_key: send.records_history,
+            group: self.group,
             content_type: self.content_type.clone(),
         }
     }

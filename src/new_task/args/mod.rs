@@ -51,7 +51,8 @@ pub struct NewTaskArgs {
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///
-    /// Groups are for commands that read stdin, not for placeholders or `worker --lines`.
+    /// Groups are for commands that read stdin. Only a group of one line can fill a placeholder, or
+    /// a line of `worker --lines`.
     ///
     /// Each line ends with a newline, or with NUL under --null. A group ends early at 8 MiB, and when a
     /// pipe has been silent for a second. Counts, results and the job log refer to groups. Resend the

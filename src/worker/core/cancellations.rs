@@ -58,10 +58,11 @@ impl CancelledTasks {
 
     /// A task without a timestamp never matches, since it may have been sent afterwards.
     fn by_body(&self, task: &Task) -> Option<u64> {
-        if task.body.len() > self.longest_body {
+        if task.item().len() > self.longest_body {
             return None;
         }
-        let at = *self.bodies.get(&task.body[..])?;
+        let spellings = [&task.body[..], task.item()].map(|body| self.bodies.get(body));
+        let at = *spellings.into_iter().flatten().max()?;
         (task.properties.timestamp()? <= at).then_some(at)
     }
 }

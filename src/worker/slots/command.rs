@@ -104,8 +104,8 @@ impl TaskCommand {
         self.arguments.split_quoted_csv(body)
     }
 
-    pub(super) fn takes_group_as_line(&self, body: &[u8]) -> bool {
-        self.arguments.take_group_as_line(body)
+    pub(super) fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
+        self.arguments.terminator_warning(body)
     }
 
     /// An argument that would have received a part of `body`, had the user given another option.
@@ -121,7 +121,7 @@ impl TaskCommand {
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
         let words = match job {
-            Some(job) => self.words(&job.task.body, job.task.number()),
+            Some(job) => self.words(job.task.item(), job.task.number()),
             None => self.words(b"", None),
         };
         let words = words.map_err(io::Error::other)?;

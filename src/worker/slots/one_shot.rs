@@ -29,9 +29,6 @@ const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
-const GROUP_IN_PLACEHOLDER: &str = "a task has several lines, but a placeholder takes them as one \
-    value, so the command may miss some; read the groups of `new_task -n` from stdin, as with xargs";
-
 /// Runs every job that the slot receives or takes from the ready queue.
 pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
@@ -40,11 +37,11 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
         let Request::Run(job) = request else { continue };
         let mut next = Some(job);
         while let Some(job) = next {
-            if slot.command().splits_quoted_csv(&job.task.body) {
+            if slot.command().splits_quoted_csv(job.task.item()) {
                 slot.warn_once(QUOTED_CSV);
             }
-            if slot.command().takes_group_as_line(&job.task.body) {
-                slot.warn_always_once(GROUP_IN_PLACEHOLDER);
+            if let Some(warning) = slot.command().terminator_warning(job.task.item()) {
+                slot.warn_always_once(warning);
             }
             let run = run(slot, &job, &mut buffer, read_delay);
             let is_large = run
@@ -121,7 +118,7 @@ fn run(
     if unread < written {
         slot.record_stdin_read();
     } else if written > 0 && !command.has_body_in_arguments() {
-        check_command_line(slot, body, &run.outcome)?;
+        check_command_line(slot, job.task.item(), &run.outcome)?;
         run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
     }
     Ok(run)

@@ -23,7 +23,7 @@ const HAS_NUL: &str = "the body contains a NUL byte, which ends a task with -0";
 pub(super) fn encode(protocol: Protocol, task: &Task) -> Result<(Vec<u8>, Decoder), String> {
     let mut decoder = Decoder::new(protocol);
     let request = match protocol {
-        Protocol::Lines { terminator } if memchr(terminator, &task.body).is_some() => {
+        Protocol::Lines { terminator } if memchr(terminator, task.item()).is_some() => {
             let reason = if terminator == b'\n' {
                 HAS_NEWLINE
             } else {
@@ -31,7 +31,7 @@ pub(super) fn encode(protocol: Protocol, task: &Task) -> Result<(Vec<u8>, Decode
             };
             return Err(reason.to_owned());
         }
-        Protocol::Lines { terminator } => [&task.body[..], &[terminator]].concat(),
+        Protocol::Lines { terminator } => [task.item(), &[terminator]].concat(),
         Protocol::JsonLines => {
             decoder.id = Uuid::now_v7().to_string();
             json::request(&decoder.id, task).map_err(|error| error.to_string())?

@@ -9,6 +9,11 @@ use std::ffi::{CString, OsString};
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 const NO_NUMBER: &str = "the task does not say its number, for {#}";
 
+const SEVERAL_LINES: &str = "a task has several lines, but a placeholder takes them as one value, so \
+    the command may miss some; read the groups of `new_task -n` from stdin, as with xargs";
+const FINAL_NEWLINE: &str = "a task ends with a newline, which a placeholder passes on as part of \
+    the value; `new_task --file` sends lines without it, unlike --body-file";
+
 /// The parsed arguments of a command.
 pub struct Arguments {
     templates: Vec<Vec<Segment>>,
@@ -66,12 +71,18 @@ impl Arguments {
         from_quote.any(|column| column.ends_with(b"\""))
     }
 
-    /// Whether `body` consists of several terminated lines, and fills a placeholder meant for one.
+    /// A warning if `body` consists of terminated lines, and fills a placeholder meant for one value.
     /// A field is exempt, because one JSON document may span lines.
-    pub fn take_group_as_line(&self, body: &[u8]) -> bool {
+    pub fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         let mut segments = self.templates.iter().flatten();
-        segments.any(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..)))
-            && matches!(body, [rest @ .., end @ (b'\n' | b'\0')] if rest.contains(end))
+        if !segments.any(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
+            return None;
+        }
+        match body {
+            [rest @ .., end @ (b'\n' | b'\0')] if rest.contains(end) => Some(SEVERAL_LINES),
+            [.., b'\n'] => Some(FINAL_NEWLINE),
+            _ => None,
+        }
     }
 
     /// The columns of `body`. There are none without a separator.

@@ -132,6 +132,50 @@ fn a_group_in_a_placeholder_causes_one_warning() {
     }
 }
 
+/// Runs the waiting tasks with `--quiet`. `line` is split at spaces.
+fn drain(admin: &Admin, line: &str) -> Ended {
+    let mut worker = env::on("worker", &env::shared().url, &admin.queue);
+    worker.args(["--quiet", "--exit-when-empty", "--fail"]);
+    worker.args(line.split(' '));
+    env::spawn(worker).ended().expect(0)
+}
+
+#[test]
+fn a_group_of_one_is_its_item_except_on_stdin() {
+    let admin = Admin::new(env::shared(), "group-of-one");
+    for (list, options, line, output) in [
+        ("a.x\r\nb", "-n1", "-- echo {} {.}", "a.x a\nb b\n"),
+        ("a,1\n", "-n9", "--colsep=, -- echo <{2}>", "<1>\n"),
+        ("a\nb\0", "-0n1", "-I@ -- echo <@>", "<a\nb>\n"),
+        ("{\"a\":1}", "-0n1", "--fields -- echo <{a}>", "<1>\n"),
+        ("a\nb\n", "-n1", "--lines -- sed -u s/$/!/", "a!\nb!\n"),
+        ("a\0", "-0n1", "--lines -0 -- sed -uz s/$/!\\n/", "a!\n"),
+        ("a", "-n1", "--stdin -- env A={} wc -c", "2\n"),
+    ] {
+        send(&admin.queue, list, &[options]).expect(0);
+        let ended = drain(&admin, line);
+        assert_eq!([&ended.stdout, &ended.stderr], [output, ""], "{ended}");
+    }
+}
+
+#[test]
+fn any_other_body_keeps_its_newline_with_a_warning() {
+    let admin = Admin::new(env::shared(), "final-newline");
+    env::new_task(env::shared(), &admin.queue, &["a\n"]).expect(0);
+    let ended = drain(&admin, "-- echo <{}>").says("ends with a newline");
+    assert_eq!(ended.stdout, "<a\n>\n");
+}
+
+#[test]
+fn a_group_of_one_is_cancelled_by_its_item() {
+    let admin = Admin::new(env::shared(), "cancelled-group");
+    send(&admin.queue, "a\nb\n", &["-n1"]).expect(0);
+    let mut cancel = env::on("worker", &env::shared().url, &admin.queue);
+    cancel.args(["cancel", "--body", "a"]);
+    env::spawn(cancel).ended().expect(0);
+    assert_eq!(drain(&admin, "-- echo {}").stdout, "b\n");
+}
+
 #[test]
 fn options_for_single_lines_are_refused() {
     for line in [

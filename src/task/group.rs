@@ -1,0 +1,19 @@
+//! The groups of `new_task -n`, whose bodies are terminated lines.
+
+use super::headers;
+use super::message::Task;
+
+impl Task {
+    /// The body as a single value: a group of one item loses its terminator. Any other body is
+    /// unchanged, because its final newline may be data.
+    pub fn item(&self) -> &[u8] {
+        match &self.body[..] {
+            [item @ .., end @ (b'\n' | b'\0')]
+                if self.properties.header(headers::GROUP).is_some() && !item.contains(end) =>
+            {
+                item
+            }
+            body => body,
+        }
+    }
+}
