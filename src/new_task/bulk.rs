@@ -61,6 +61,8 @@ fn send_list(
     drop(group_guard);
     let outcome = save_unsent(outcome, &mut parts, &signals);
     parts.warn_about_input();
+    // After an early stop, the list was not read to its end.
+    parts.reporter.skipped_empty(parts.pending.take_empty());
     *counts = parts.recorder.counts();
     counts.failed += parts.pending.too_large();
     if let held @ 1.. = parts.pending.held() {
@@ -92,8 +94,10 @@ fn open<'a>(
     when_interrupted: &WhenInterrupted,
     report: &'a mut Report,
 ) -> Result<(Components<'a>, Option<GroupGuard>), Fault> {
-    let (source, group) = (files.source.clone(), files.group);
-    let list = interruptible(when_interrupted, move || TaskList::open(&source, group))?;
+    let (source, group, empty) = (files.source.clone(), files.group, files.empty);
+    let list = interruptible(when_interrupted, move || {
+        TaskList::open(&source, group, empty)
+    })?;
     let open_sent_log = |path| SentLog::open(path, when_interrupted, report);
     let (sent_log, sent) = files
         .skip_sent

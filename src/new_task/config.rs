@@ -1,7 +1,7 @@
 //! The settings of a run, independent of the command-line parser.
 
 use super::halt::Halt;
-use super::input::ListSource;
+use super::input::{EmptyRecords, ListSource};
 use super::reporter::ReporterConfig;
 use super::results::PrinterConfig;
 use crate::amqp::connector::Connector;
@@ -46,6 +46,7 @@ pub struct BulkConfig {
     pub source: ListSource,
     /// The most records in one task, if records are grouped.
     pub group: Option<NonZeroU32>,
+    pub empty: EmptyRecords,
     pub unsent: Option<PathBuf>,
     pub skip_sent: Option<PathBuf>,
     pub metrics_file: Option<PathBuf>,

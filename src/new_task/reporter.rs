@@ -20,8 +20,18 @@ pub struct ReporterConfig {
     pub queue: WorkQueue,
     /// Whether `--wait` was given, which reserves stdout for the tasks' output.
     pub waits: bool,
+    pub positions: Positions,
     pub output_dir: Option<PathBuf>,
     pub joblog: Option<PathBuf>,
+}
+
+/// Whether groups or results go by the positions in the list, which a skipped empty line shifts.
+#[derive(Clone, Copy, Debug)]
+pub enum Positions {
+    Unused,
+    /// A later `--collect` decides.
+    MayBeUsed,
+    Used,
 }
 
 /// The totals of a bulk send.
@@ -92,6 +102,22 @@ impl<'a> Reporter<'a> {
                 .event("sent", || Some(line), || task_fields(task));
             self.report.flush();
         }
+    }
+
+    /// Warns about `count` skipped empty records, if that matters.
+    pub fn skipped_empty(&self, count: u64) {
+        let warn = match self.config.positions {
+            _ if count == 0 => return,
+            Positions::Unused => return,
+            Positions::MayBeUsed => Self::warn,
+            Positions::Used => Self::warn_always,
+        };
+        let lines = counted(count, "empty line");
+        let text = format!(
+            "skipped {lines}, so groups and results may not line up with the list; --keep-empty \
+             sends empty lines too"
+        );
+        warn(self, &text);
     }
 
     /// Reports a task that will not be confirmed.

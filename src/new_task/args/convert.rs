@@ -6,9 +6,9 @@ use crate::base::{Fault, WhenInterrupted};
 use crate::new_task::config::{
     BodySource, BulkConfig, Config, Mode, ResultMode, ResultsConfig, SendConfig,
 };
-use crate::new_task::input::{CsvOptions, ListSource, Quotes};
+use crate::new_task::input::{CsvOptions, EmptyRecords, ListSource, Quotes};
 use crate::new_task::joblog::{LogMode, Resend};
-use crate::new_task::reporter::ReporterConfig;
+use crate::new_task::reporter::{Positions, ReporterConfig};
 use crate::new_task::results::{PrinterConfig, ResultFormat};
 use crate::new_task::{hints, option_files};
 use crate::output::LogFormat;
@@ -79,6 +79,7 @@ impl NewTaskArgs {
             reporter: ReporterConfig {
                 queue: self.common.work_queue(),
                 waits: self.wait,
+                positions: self.positions(),
                 output_dir: self.output_dir.clone(),
                 joblog: self.joblog.clone(),
             },
@@ -97,6 +98,11 @@ impl NewTaskArgs {
             return Mode::Bulk(BulkConfig {
                 source,
                 group: self.group,
+                empty: if self.keep_empty {
+                    EmptyRecords::Keep
+                } else {
+                    EmptyRecords::Skip
+                },
                 unsent: self.unsent.clone(),
                 skip_sent: self.skip_sent.clone(),
                 metrics_file: self.metrics_file.clone(),
@@ -106,6 +112,16 @@ impl NewTaskArgs {
             Some(path) => BodySource::File(path.clone()),
             None => BodySource::Words(self.words.clone()),
         })
+    }
+
+    fn positions(&self) -> Positions {
+        if self.group.is_some() || self.keep_order || self.output_dir.is_some() {
+            Positions::Used
+        } else if self.results.is_some() {
+            Positions::MayBeUsed
+        } else {
+            Positions::Unused
+        }
     }
 
     fn list_source(&self) -> Option<ListSource> {

@@ -40,8 +40,8 @@ pub struct NewTaskArgs {
 
     /// Send each line of FILE as a task; `-` is stdin
     ///
-    /// Empty lines are skipped. A carriage return before the newline is dropped. Lines of stdin are
-    /// sent as they arrive.
+    /// Empty lines are skipped without --keep-empty. A carriage return before the newline is dropped.
+    /// Lines of stdin are sent as they arrive.
     #[arg(short, long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["words", "body_file", "id"], group = "list", help_heading = "Bulk")]
     file: Option<PathBuf>,
 
@@ -59,6 +59,10 @@ pub struct NewTaskArgs {
     /// --unsent file with the same option.
     #[arg(value_parser = positive::<NonZeroU32>, short = 'n', long, value_name = "N", requires = "list", conflicts_with_all = ["words", "body_file", "csv", "collect", "skip_sent", "tag"], help_heading = "Bulk")]
     group: Option<NonZeroU32>,
+
+    /// Also send the empty lines, words or rows of a list, so that the others keep their positions
+    #[arg(long, requires = "list", conflicts_with_all = ["words", "body_file", "collect"], help_heading = "Bulk")]
+    keep_empty: bool,
 
     /// Send each row of a CSV file as a JSON object; `-` is stdin
     ///

@@ -1,6 +1,6 @@
 //! Splits a list into lines, or into NUL-terminated records.
 
-use super::record::{Chunk, READ_SIZE, Record, too_large};
+use super::record::{Chunk, EmptyRecords, READ_SIZE, Record, too_large};
 use crate::base::strip_bom;
 use crate::new_task::bounded_line::{self, LineEnd, MAX_LINE};
 use memchr::{memchr, memchr2};
@@ -19,9 +19,10 @@ pub struct LineReader<R> {
     input: BufReader<R>,
     /// The byte that ends a record: newline or NUL. A carriage return before a newline is dropped.
     separator: u8,
+    empty: EmptyRecords,
     /// The maximum length of a record in bytes.
     max: usize,
-    /// The number of non-empty records so far.
+    /// The number of records so far, without those that were skipped as empty.
     count: u64,
     consecutive_nuls: u32,
     /// Whether the input is positioned inside an oversized record.
@@ -32,10 +33,11 @@ pub struct LineReader<R> {
 }
 
 impl<R: Read> LineReader<R> {
-    pub fn new(input: R, separator: u8) -> Self {
+    pub fn new(input: R, separator: u8, empty: EmptyRecords) -> Self {
         Self {
             input: BufReader::with_capacity(READ_SIZE, input),
             separator,
+            empty,
             max: MAX_LINE,
             count: 0,
             consecutive_nuls: 0,
@@ -58,10 +60,15 @@ impl<R: Read> LineReader<R> {
             match end {
                 LineEnd::Separator => {
                     body.pop();
-                    self.push(&mut chunk, body)?;
+                    let (body, end) = self.clean(&mut chunk, body)?;
+                    self.push(&mut chunk, body, end)?;
                 }
                 LineEnd::EndOfInput => {
-                    self.push(&mut chunk, body)?;
+                    let (body, end) = self.clean(&mut chunk, body)?;
+                    // Only a terminator makes an empty record.
+                    if !body.is_empty() {
+                        self.push(&mut chunk, body, end)?;
+                    }
                     return Ok((chunk != Chunk::default()).then_some(chunk));
                 }
                 LineEnd::TooLong => {
@@ -95,7 +102,12 @@ impl<R: Read> LineReader<R> {
         Ok(skipped as u64)
     }
 
-    fn push(&mut self, chunk: &mut Chunk, mut body: Vec<u8>) -> io::Result<()> {
+    /// Removes a line's byte order mark and carriage return. Returns the body and its terminator.
+    fn clean(
+        &mut self,
+        chunk: &mut Chunk,
+        mut body: Vec<u8>,
+    ) -> io::Result<(Vec<u8>, &'static [u8])> {
         let mut end: &'static [u8] = b"\0";
         if self.separator == b'\n' {
             end = b"\n";
@@ -118,10 +130,11 @@ impl<R: Read> LineReader<R> {
                 self.check_line_endings(&body, chunk);
             }
         }
+        Ok((body, end))
+    }
+
+    fn push(&mut self, chunk: &mut Chunk, body: Vec<u8>, end: &'static [u8]) -> io::Result<()> {
         if !body.is_empty() {
-            self.count += 1;
-            let number = self.count;
-            chunk.records.push_back(Record { number, body, end });
             self.consecutive_nuls = 0;
         } else if self.separator == b'\0' {
             self.consecutive_nuls += 1;
@@ -129,6 +142,13 @@ impl<R: Read> LineReader<R> {
                 let text = format!("it has more than {MAX_CONSECUTIVE_NULS} NUL bytes in a row");
                 return Err(io::Error::other(text));
             }
+        }
+        if body.is_empty() && self.empty == EmptyRecords::Skip {
+            chunk.empty += 1;
+        } else {
+            self.count += 1;
+            let number = self.count;
+            chunk.records.push_back(Record { number, body, end });
         }
         Ok(())
     }

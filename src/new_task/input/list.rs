@@ -4,7 +4,7 @@ use super::csv::{self, CsvOptions, CsvReader};
 use super::file::{self, read_error};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::Chunk;
+use super::record::{Chunk, EmptyRecords};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::new_task::joblog::{LoggedTasks, list_mismatch};
 use crate::new_task::sent_log::SentBodies;
@@ -79,9 +79,14 @@ pub struct TaskList {
 
 impl TaskList {
     /// Opens a list. Blocks on a named pipe, and while a regular CSV file is validated.
-    pub fn open(source: &ListSource, group: Option<NonZeroU32>) -> Result<Self, Fault> {
+    pub fn open(
+        source: &ListSource,
+        group: Option<NonZeroU32>,
+        empty: EmptyRecords,
+    ) -> Result<Self, Fault> {
         let path = source.path().to_owned();
-        let (mut reader, size) = open_reader(source).map_err(|error| read_error(&path, error))?;
+        let (mut reader, size) =
+            open_reader(source, empty).map_err(|error| read_error(&path, error))?;
         let (guard, stop) = GroupGuard::new();
         if let Some(group) = group {
             reader = Box::new(Groups::start(reader, group, (size == 0).then_some(stop))?);
@@ -172,7 +177,7 @@ impl TaskList {
 }
 
 /// Returns the reader for `source`, and the input's size in bytes or 0.
-fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
+fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, u64)> {
     match source {
         ListSource::Lines { path, separator } => {
             let file = open_list_file(path)?;
@@ -182,7 +187,7 @@ fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
             } else {
                 0
             };
-            Ok((line_reader(file, *separator), size))
+            Ok((line_reader(file, *separator, empty), size))
         }
         ListSource::Words { words, separator } => {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -190,9 +195,10 @@ fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
                 let text = format!("`{}` has several lines; add --null", escape(word));
                 return Err(io::Error::other(Fault::new(Kind::Config, text)));
             }
-            let text = words.join(separator);
+            let mut text = words.join(separator);
+            text.push(*separator);
             let size = text.len() as u64;
-            Ok((line_reader(Cursor::new(text), *separator), size))
+            Ok((line_reader(Cursor::new(text), *separator, empty), size))
         }
         ListSource::Csv { path, options } => {
             let file = open_list_file(path)?;
@@ -201,7 +207,7 @@ fn open_reader(source: &ListSource) -> io::Result<(Reader, u64)> {
             } else {
                 0
             };
-            Ok((csv_reader(file, options.clone()), size))
+            Ok((csv_reader(file, options.clone(), empty), size))
         }
     }
 }
@@ -214,17 +220,17 @@ fn open_list_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn line_reader(input: impl Read + Send + 'static, separator: u8) -> Reader {
-    let mut reader = LineReader::new(input, separator);
+fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRecords) -> Reader {
+    let mut reader = LineReader::new(input, separator, empty);
     Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
 }
 
 /// Creates a reader of CSV rows. Reading the header may block, so it waits for the first chunk.
-fn csv_reader(file: File, options: CsvOptions) -> Reader {
+fn csv_reader(file: File, options: CsvOptions, empty: EmptyRecords) -> Reader {
     let opened = iter::once_with(move || CsvReader::open(file, &options));
-    Box::new(opened.flat_map(|opened| -> Reader {
+    Box::new(opened.flat_map(move |opened| -> Reader {
         match opened {
-            Ok(reader) => Box::new(reader),
+            Ok(reader) => Box::new(reader.with_empty_rows(empty)),
             Err(error) => Box::new(iter::once(Err(error))),
         }
     }))

@@ -14,4 +14,4 @@ pub use file::read_body;
 pub use groups::GroupGuard;
 pub use list::{ListSource, Selection, TaskList};
 pub use pending::{Pending, PendingTask};
-pub use record::{Chunk, Record};
+pub use record::{Chunk, EmptyRecords, Record};

@@ -83,6 +83,7 @@ impl Pending {
                 self.received.bytes += chunk.bytes;
                 self.received.too_large += chunk.too_large;
                 self.received.skipped += chunk.skipped;
+                self.received.empty += chunk.empty;
                 self.received.total = chunk.total;
                 self.received.held = chunk.held;
                 self.received.warnings.extend(chunk.warnings);
@@ -148,6 +149,16 @@ impl Pending {
 
     pub fn take_corrections(&mut self) -> Vec<&'static str> {
         std::mem::take(&mut self.received.corrections)
+    }
+
+    /// Whether the reader has delivered its last chunk.
+    pub fn is_read(&self) -> bool {
+        self.chunks.is_none()
+    }
+
+    /// The number of empty records that were skipped since the last call.
+    pub fn take_empty(&mut self) -> u64 {
+        std::mem::take(&mut self.received.empty)
     }
 
     /// The batch ID, unless the user chose the task's ID.

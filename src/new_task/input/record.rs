@@ -9,11 +9,19 @@ pub const READ_SIZE: usize = 32 * 1024;
 /// One entry of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The position in the list, from 1. Empty records do not count.
+    /// The position in the list, from 1. Empty records count only if they are kept.
     pub number: u64,
     pub body: Vec<u8>,
     /// The terminator to write to the `--unsent` file. An unterminated last record gets one too.
     pub end: &'static [u8],
+}
+
+/// What happens to the empty lines, records or rows of a list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EmptyRecords {
+    #[default]
+    Skip,
+    Keep,
 }
 
 /// Records that were read together.
@@ -28,6 +36,8 @@ pub struct Chunk {
     pub too_large: u64,
     /// The number of records dropped by `--resume` or `--skip-sent`.
     pub skipped: u64,
+    /// The number of empty records that were skipped.
+    pub empty: u64,
     /// The number of lines that wait in an incomplete group after this chunk.
     pub held: u32,
     /// Signs that wrong tasks are sent, or some not at all. They are printed even with `--quiet`.

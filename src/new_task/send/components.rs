@@ -24,5 +24,8 @@ impl Components<'_> {
         for text in self.pending.take_warnings() {
             self.reporter.warn_always(&text);
         }
+        if self.pending.is_read() {
+            self.reporter.skipped_empty(self.pending.take_empty());
+        }
     }
 }

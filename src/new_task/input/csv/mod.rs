@@ -15,7 +15,7 @@ mod tests;
 pub use layout::CsvOptions;
 pub use rows::Quotes;
 
-use super::record::{Chunk, READ_SIZE, Record};
+use super::record::{Chunk, EmptyRecords, READ_SIZE, Record};
 use header::Header;
 use rows::{QUOTES_ADVICE, Row, Rows};
 use std::fs::File;
@@ -35,6 +35,7 @@ pub struct CsvReader {
     rows: Rows<Box<dyn Read + Send>>,
     header: Header,
     separator: u8,
+    empty: EmptyRecords,
     /// The current row, whose buffers are reused.
     row: Row,
     /// The number of records so far.
@@ -66,6 +67,7 @@ impl CsvReader {
             rows,
             header,
             separator: layout.separator,
+            empty: EmptyRecords::Skip,
             row: Row::default(),
             count: 0,
             first_surplus: None,
@@ -74,6 +76,11 @@ impl CsvReader {
             error: None,
             is_finished: false,
         })
+    }
+
+    /// Chooses what happens to the empty rows below the header.
+    pub fn with_empty_rows(self, empty: EmptyRecords) -> Self {
+        Self { empty, ..self }
     }
 
     /// Reads and checks one row. Returns `false` at the end of the input.
@@ -89,9 +96,13 @@ impl CsvReader {
     fn fill(&mut self, chunk: &mut Chunk) -> io::Result<()> {
         let mut size = 0;
         while self.read_row()? {
-            if !self.row.is_blank() {
+            if self.row.is_blank() && self.empty == EmptyRecords::Skip {
+                chunk.empty += 1;
+            } else {
                 self.count += 1;
-                self.warn_if_suspicious();
+                if !self.row.is_blank() {
+                    self.warn_if_suspicious();
+                }
                 let body = self.header.encode(&self.row)?;
                 size += body.len();
                 chunk.records.push_back(Record {

@@ -15,7 +15,7 @@ impl Read for Trickle<'_> {
 }
 
 fn read(input: &[u8], separator: u8, step: usize) -> (Vec<Record>, u64) {
-    let mut records = LineReader::new(Trickle(input, step), separator);
+    let mut records = LineReader::new(Trickle(input, step), separator, EmptyRecords::Skip);
     let mut all = Vec::new();
     let mut bytes = 0;
     while let Some(chunk) = records.next_chunk().unwrap() {
@@ -50,7 +50,8 @@ fn a_record_that_no_broker_takes_is_passed_over_without_being_kept() {
     let long = "x".repeat(1 << 20);
     let input = format!("ok\n{long}\nnext\nyyyyyyyyyyy\nlast");
     for step in [1000, 1 << 21] {
-        let mut records = LineReader::new(Trickle(input.as_bytes(), step), b'\n');
+        let mut records =
+            LineReader::new(Trickle(input.as_bytes(), step), b'\n', EmptyRecords::Skip);
         records.max = 10;
         let mut all = Chunk::default();
         while let Some(chunk) = records.next_chunk().unwrap() {

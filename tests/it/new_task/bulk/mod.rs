@@ -3,6 +3,9 @@
 /// `new_task --csv`.
 mod csv;
 
+/// Empty lines, words and rows.
+mod empty;
+
 /// Faults during a bulk send.
 mod faults;
 
