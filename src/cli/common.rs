@@ -147,11 +147,19 @@ impl Common {
         }
     }
 
-    /// Whether to record a history. Other values of the variable are no error, because a script may
-    /// use that name for a purpose of its own.
+    /// Whether to record a history.
     pub fn records_history(&self) -> bool {
-        let value = std::env::var("TASK_HISTORY").unwrap_or_default();
-        self.history || ["1", "true", "yes"].contains(&value.as_str())
+        self.history || history_variable() == Some(true)
+    }
+
+    /// Warns if `TASK_HISTORY` has an unknown value. That is no error, because a script may use the
+    /// name for a purpose of its own.
+    pub fn check_history_variable(&self, report: &Report) {
+        if !self.history && history_variable().is_none() {
+            report.warn_always(
+                "TASK_HISTORY has an unknown value, so no history is recorded; set it to 1 or 0",
+            );
+        }
     }
 
     /// The credential files that are read, each with the name of its option.
@@ -283,6 +291,16 @@ impl Common {
             (false, _) => Verbosity::Verbose,
         };
         Report::new(self.log_format, verbosity, self.color, secrets)
+    }
+}
+
+/// The meaning of `TASK_HISTORY`, or `None` if its value is unknown.
+fn history_variable() -> Option<bool> {
+    let value = std::env::var_os("TASK_HISTORY").unwrap_or_default();
+    match value.to_str()?.trim().to_ascii_lowercase().as_str() {
+        "1" | "true" | "yes" | "on" => Some(true),
+        "" | "0" | "false" | "no" | "off" => Some(false),
+        _ => None,
     }
 }
 

@@ -36,9 +36,7 @@ use config::Mode;
 /// Sends one task or a list, or collects results.
 pub fn run(args: &NewTaskArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     args.check_files()?;
-    for warning in args.warnings() {
-        report.warn(&warning);
-    }
+    args.warn(report);
     let config = args.config();
     let connection_name = format!("new_task {}", report.worker_id());
     let connector = |when_interrupted| args.connector(connection_name.clone(), when_interrupted);

@@ -34,6 +34,7 @@ pub fn run(
         .work
         .config(&args.common, connector, command.as_ref(), report.host())?;
     warn_about_ack_mode(config.core.ack, report);
+    args.common.check_history_variable(report);
 
     let logs = args.command.log_dir.as_deref();
     let logs = logs

@@ -11,7 +11,7 @@ use crate::new_task::joblog::{LogMode, Resend};
 use crate::new_task::reporter::{Positions, ReporterConfig};
 use crate::new_task::results::{PrinterConfig, ResultFormat};
 use crate::new_task::{hints, option_files};
-use crate::output::LogFormat;
+use crate::output::{LogFormat, Report};
 use crate::queues::Destination;
 use crate::task::{TaskOptions, trace_headers};
 
@@ -33,18 +33,22 @@ impl NewTaskArgs {
         option_files::check_distinct(&read, &written)
     }
 
-    /// Warnings about options that are valid but probably surprising.
-    pub(in crate::new_task) fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(hints::for_each(&self.each));
+    /// Warns about options that are valid but probably surprising.
+    pub(in crate::new_task) fn warn(&self, report: &Report) {
+        if self.collect.is_none() {
+            self.common.check_history_variable(report);
+        }
+        if let Some(warning) = hints::for_each(&self.each) {
+            report.warn(&warning);
+        }
         let wants_results = self.wait || self.results.is_some();
         if self.ttl.is_some() && wants_results && self.wait_timeout.is_none() {
             let option = if self.wait { "--wait" } else { "--collect" };
-            warnings.push(format!(
+            report.warn(&format!(
                 "a task that expires (--ttl) has no result, so {option} would wait for ever; use \
                  {option} with --wait-timeout"
             ));
         }
-        warnings
     }
 
     pub(in crate::new_task) fn connector(

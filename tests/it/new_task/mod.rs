@@ -15,6 +15,9 @@ mod encodings;
 /// Stopping early with `--halt`, and limiting outstanding tasks with `--ahead`.
 mod halt;
 
+/// The spellings of `TASK_HISTORY`.
+mod history_variable;
+
 /// Ctrl+C and SIGTERM while one task is sent.
 mod interrupts;
 
