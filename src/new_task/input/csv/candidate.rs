@@ -129,6 +129,23 @@ impl Candidate {
         (has_names && has_numbers).then_some(first.line)
     }
 
+    /// Whether the first row has only words, one of them above a column of numbers or paths.
+    pub fn starts_with_words(&self) -> bool {
+        let [first, rest @ ..] = &self.table[..] else {
+            return false;
+        };
+        let is_above_data = |column: usize| {
+            let is_data = |cell: &Cell| cell.is_number() || *cell == Cell::Path;
+            first.cells[column] == Cell::Text
+                && rest
+                    .iter()
+                    .all(|row| row.cells.get(column).is_some_and(is_data))
+        };
+        !rest.is_empty()
+            && first.values().all(|cell| cell == Cell::Text)
+            && (0..first.cells.len()).any(is_above_data)
+    }
+
     /// Whether the rows above the header are a title. They could also be the start of a
     /// single-column table in which a value contains the separator, or has a remark beside it.
     fn has_evident_title(&self) -> bool {

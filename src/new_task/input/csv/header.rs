@@ -118,6 +118,37 @@ impl Header {
         row.fields.iter().take(self.names.len()).eq(&self.names)
     }
 
+    /// Whether `row` has the names, in any letter case.
+    pub fn is_echoed_by(&self, row: &Row) -> bool {
+        let mut pairs = self.names.iter().zip(&row.fields);
+        !self.is_longer_than(row) && pairs.all(|(name, value)| name.eq_ignore_ascii_case(value))
+    }
+
+    /// Whether the names come from `--csv-columns`, and most are in `row`, in any order or spelling.
+    pub fn is_found_in(&self, row: &Row) -> bool {
+        let letters = |text: &str| {
+            text.to_lowercase()
+                .replace(|c: char| !c.is_alphanumeric(), "")
+        };
+        let values: HashSet<String> = row.values().map(letters).collect();
+        let found = self
+            .names
+            .iter()
+            .filter(|name| values.contains(&letters(name)));
+        self.line.is_none() && 2 * found.count() > self.names.len()
+    }
+
+    /// What to check if the rows have a surplus field, as the end of a warning.
+    pub fn surplus_advice(&self) -> String {
+        let names = task::line(Vec::from_iter(&self.names).join(", ").as_bytes());
+        let header = self.line.map(|line| format!("--csv-header {line} "));
+        format!(
+            "; check the names ({names}). If the rows only end with a separator, ignore this, or \
+             name that empty column too with {}--csv-columns NAMES",
+            header.unwrap_or_default()
+        )
+    }
+
     /// Whether `row` ends before the last named column.
     pub fn is_longer_than(&self, row: &Row) -> bool {
         let mut missing = self.names.iter().skip(row.fields.len());

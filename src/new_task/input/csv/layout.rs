@@ -29,6 +29,8 @@ pub struct Layout {
     pub first_line: u64,
     /// What speaks against the header, as the end of a sentence that names it.
     pub header_doubt: Option<String>,
+    /// Whether a file that should have no header starts with words above a column of numbers.
+    pub starts_with_words: bool,
     pub warnings: Vec<String>,
 }
 
@@ -43,6 +45,7 @@ pub fn detect(
         separator: options.separator.unwrap_or(SEPARATORS[0]),
         first_line: options.header_line.unwrap_or(1),
         header_doubt: None,
+        starts_with_words: false,
         warnings: Vec::new(),
     };
     if options.separator.is_some() && !seeks_header {
@@ -88,6 +91,8 @@ pub fn detect(
             .extend(table.names_above_numbers().map(|line| {
                 format!("line {line} could be the header, but is sent as a task (--csv-header)")
             }));
+    } else if options.header_line.is_none() {
+        layout.starts_with_words = table.starts_with_words();
     }
     Ok(layout)
 }

@@ -21,6 +21,8 @@ use rows::{QUOTES_ADVICE, Row, Rows};
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
 
+const REPEATS_HEADER: &str = "repeats the header, but is sent as a task";
+
 /// Checks every row of a regular file, then rewinds it. Returns its size as UTF-8.
 pub fn validate(mut file: &File, options: &CsvOptions) -> io::Result<u64> {
     let start = file.stream_position()?;
@@ -42,6 +44,8 @@ pub struct CsvReader {
     count: u64,
     /// The number of empty fields after the last column in the first row.
     first_surplus: Option<usize>,
+    /// See [`layout::Layout::starts_with_words`].
+    starts_with_words: bool,
     warnings: Vec<String>,
     /// The kinds of suspicious rows that have been warned about.
     reported: Vec<&'static str>,
@@ -71,6 +75,7 @@ impl CsvReader {
             row: Row::default(),
             count: 0,
             first_surplus: None,
+            starts_with_words: layout.starts_with_words,
             warnings,
             reported: Vec::new(),
             error: None,
@@ -132,8 +137,30 @@ impl CsvReader {
         !b",;".contains(&self.separator) && self.row.values().any(is_merged)
     }
 
+    /// Warns if the first row does not fit the names: it is wider, or is a header itself.
+    fn check_first_row(&mut self) {
+        let line = self.row.line;
+        if self.header.surplus(&self.row) > 0 && !self.row.is_spaced {
+            self.warnings.push(format!(
+                "line {line} has more fields than there are names, so a missing name may shift the \
+                 values{}",
+                self.header.surplus_advice()
+            ));
+        }
+        if self.starts_with_words || self.header.is_found_in(&self.row) {
+            self.reported.push(REPEATS_HEADER);
+            self.warnings.push(format!(
+                "line {line} looks like a header, but is sent as a task; to replace it with the \
+                 names of --csv-columns, add --csv-header {line}"
+            ));
+        }
+    }
+
     /// Warns, once per kind, about a well-formed row that may not be data.
     fn warn_if_suspicious(&mut self) {
+        if self.first_surplus.is_none() {
+            self.check_first_row();
+        }
         let first = self
             .row
             .values()
@@ -145,18 +172,20 @@ impl CsvReader {
             value == "-" || value.starts_with(['(', '[']) && value.ends_with([')', ']'])
         };
         let surplus = self.header.surplus(&self.row);
+        let first_surplus = *self.first_surplus.get_or_insert(surplus);
         let mut advice = String::new();
         let doubt = if self.may_have_merged_rows() {
             advice = format!("; {QUOTES_ADVICE}");
             "starts a quoted value that seems to contain further rows, which are sent as one task"
-        } else if surplus != *self.first_surplus.get_or_insert(surplus) {
+        } else if surplus != first_surplus {
             "and the first row differ in their number of fields; does a value contain the separator?"
         } else if surplus > 0 && self.row.is_spaced {
-            "has more fields than the header; if a value contains the separator, quote it"
+            "has more fields than the header; quote a value that contains the separator, or add \
+             a name that is missing"
         } else if self.header.is_longer_than(&self.row) {
             "has fewer fields than the header; missing values are sent as empty"
-        } else if self.header.is_repeated_by(&self.row) {
-            "repeats the header, but is sent as a task"
+        } else if self.header.is_echoed_by(&self.row) {
+            REPEATS_HEADER
         } else if ["total", "totals", "subtotal", "grand total"]
             .iter()
             .any(is_total)

@@ -266,7 +266,7 @@ fn default_exports_are_read_without_a_warning() {
         ),
         (",clip\n0,a\n1,b\n", r#"{"column1":"0","clip":"a"}"#),
         (",column1\n0,a\n1,b\n", r#"{"column1_":"0","column1":"a"}"#),
-        ("clip;fps\na;25;\nb;30;\n", r#"{"clip":"a","fps":"25"}"#),
+        ("clip;fps;\na;25;\nb;30;\n", r#"{"clip":"a","fps":"25"}"#),
         ("clip,fps\na,NA\nb,30\n", r#"{"clip":"a","fps":"NA"}"#),
         (
             "town,1990,2000\nUlm,5,6\nGap,7,8\n",
@@ -442,4 +442,41 @@ fn a_replaced_header_is_found_like_any_other() {
     assert!(parsed.warnings.contains("line 2 is replaced"), "{parsed:?}");
     let error = parse_with("a,b\n1,2\n", Some(9), &["x", "y"]).unwrap_err();
     assert!(error.contains("ends before its header"), "{error}");
+}
+
+#[test]
+fn rows_that_are_wider_than_the_names_are_sent_with_one_warning() {
+    let text = "clip;fps\na;25;\nb;30;\nTotal;55;\n";
+    for (header_line, columns) in [(None, &[][..]), (Some(1), &[]), (Some(1), &["clip", "fps"])] {
+        let Parsed { bodies, warnings } = parse_with(text, header_line, columns).unwrap();
+        assert_eq!(bodies[0], r#"{"clip":"a","fps":"25"}"#);
+        assert_eq!(warnings.matches("may shift").count(), 1, "{warnings}");
+        assert!(
+            warnings.contains("--csv-header 1 --csv-columns"),
+            "{warnings}"
+        );
+        assert!(warnings.contains("totals"), "{warnings}");
+    }
+    let advised = parse_with("a;b\n1;2;\n", Some(1), &["a", "b", "c"]).unwrap();
+    assert_eq!(advised.warnings, "");
+}
+
+#[test]
+fn a_header_that_is_sent_as_a_task_causes_one_warning() {
+    let names = ["file_name", "width"];
+    for (text, warning) in [
+        ("File_Name,Width\na,x\n", "line 1 looks like a header"),
+        ("\nWIDTH;File name\nx;a\n", "add --csv-header 2"),
+        ("Datei,Breite\na,640\nb,800\n", "line 1 looks like a header"),
+        ("a,1\nFile_Name,Width\nb,2\n", "line 2 repeats the header"),
+        ("a.jpg,auto\nb.jpg,800\n", ""),
+        ("cat,width\ndog,height\n", ""),
+    ] {
+        let warnings = parse_with(text, None, &names).unwrap().warnings;
+        assert!(warnings.contains(warning), "{text:?}: {warnings}");
+        let count = warnings.matches("line ").count();
+        assert_eq!(count, usize::from(!warning.is_empty()), "{warnings}");
+    }
+    let advised = parse_with("File,Width\na,1\n", Some(1), &names).unwrap();
+    assert_eq!((advised.bodies.len(), &*advised.warnings), (1, ""));
 }
