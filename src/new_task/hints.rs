@@ -24,6 +24,15 @@ pub fn for_each(words: &[OsString]) -> Option<String> {
     })
 }
 
+/// The warning for an `--output-dir` that seems to contain a placeholder.
+pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
+    let name = directory.to_string_lossy();
+    name.split_once('{')?.1.contains('}').then_some(
+        "--output-dir takes no placeholders, so all results go to a directory with exactly that \
+         name; --joblog lists the body for each file's number",
+    )
+}
+
 /// The warning for the words of a single task.
 pub fn for_message(words: &[OsString]) -> Option<String> {
     const STDIN_HINT: &str =

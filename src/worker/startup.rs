@@ -37,6 +37,9 @@ pub fn run(
     args.common.check_history_variable(report);
 
     let logs = args.command.log_dir.as_deref();
+    if let Some(hint) = logs.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
+        report.warn_always(hint);
+    }
     let logs = logs
         .map(|path| LogDir::open(path, outbox.clone()))
         .transpose()?;

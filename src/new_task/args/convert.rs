@@ -41,6 +41,9 @@ impl NewTaskArgs {
         if let Some(warning) = hints::for_each(&self.each) {
             report.warn(&warning);
         }
+        if let Some(warning) = self.output_dir.as_deref().and_then(hints::for_output_dir) {
+            report.warn_always(warning);
+        }
         let wants_results = self.wait || self.results.is_some();
         if self.ttl.is_some() && wants_results && self.wait_timeout.is_none() {
             let option = if self.wait { "--wait" } else { "--collect" };

@@ -4,7 +4,7 @@ use super::config::{CommandConfig, Mode, Protocol, TimeLimits};
 use super::environment::Environment;
 use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
-use super::template::{Arguments, Suspects, Syntax, Unfilled};
+use super::template::{Arguments, Suspects, Unfilled, log_dir_hint};
 use crate::base::{Fault, Kind, escape};
 use crate::worker::core::{CannotRun, ExitStatus, Job};
 use rustix::io::Errno;
@@ -37,10 +37,7 @@ impl TaskCommand {
         let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
-        let syntax = match &config.mode {
-            Mode::OneShot { syntax, .. } => syntax,
-            Mode::Persistent(_) => &Syntax::Literal,
-        };
+        let syntax = config.mode.syntax();
         Ok(Self {
             path: c_string(find_program(&config.program)?.as_os_str()),
             name: c_string(&config.program),
@@ -79,6 +76,11 @@ impl TaskCommand {
         let mut words = self.arguments.expand(body, number)?;
         words.insert(0, self.name.clone());
         Ok(words)
+    }
+
+    /// The warning for a `--log-dir` that seems to contain a placeholder.
+    pub fn log_dir_hint(&self, directory: &Path) -> Option<&'static str> {
+        log_dir_hint(directory, self.mode.syntax())
     }
 
     pub(super) fn protocol(&self) -> Option<Protocol> {

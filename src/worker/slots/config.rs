@@ -27,6 +27,15 @@ pub enum Mode {
     Persistent(Protocol),
 }
 
+impl Mode {
+    pub(super) fn syntax(&self) -> &Syntax {
+        match self {
+            Self::OneShot { syntax, .. } => syntax,
+            Self::Persistent(_) => &Syntax::Literal,
+        }
+    }
+}
+
 /// The format of a persistent command's requests and replies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {

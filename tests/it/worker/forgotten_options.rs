@@ -70,3 +70,21 @@ fn braces_that_are_meant_do_not_stop_the_worker() {
         admin.delete_queue(&format!("{}.dead", admin.queue));
     }
 }
+
+#[test]
+fn a_placeholder_in_the_name_of_a_directory_causes_a_warning() {
+    let admin = Admin::new(env::shared(), "braced-directory");
+    let parent = tempfile::tempdir().unwrap();
+    let path = |name| format!("{}/{name}", parent.path().display());
+    for (name, warnings) in [("{/.}", 1), ("{name}", 1), ("@@", 1), ("plain", 0)] {
+        let arguments = ["--quiet", "-I@@", "--log-dir", &path(name), "--", "true"];
+        let ended = drain(&admin, &arguments).expect(0);
+        let count = ended.stderr.matches("`worker logs").count();
+        assert_eq!(count, warnings, "{ended}");
+    }
+    let _worker = env::worker(env::shared(), &admin.queue, &["--", "cat"]);
+    let arguments = ["--quiet", "--wait", "--output-dir", &path("{}"), "x"];
+    env::new_task(env::shared(), &admin.queue, &arguments)
+        .expect(0)
+        .says("--output-dir takes no placeholders");
+}

@@ -3,12 +3,16 @@
 use super::parse::{Syntax, braced, column_number};
 use super::path::split_modifier;
 use std::ffi::OsString;
+use std::path::Path;
 
 const SLOT_HINT: &str = "`{%}` is not replaced by the slot number; read $WORKER_SLOT (from 1) in the \
     command, or name a variable with --process-slot-var NAME (from 0)";
 
 const QUOTING_HINT: &str = "an unclosed `{` is passed as it is; quote a field name that contains \
     spaces, as in '{File name}'";
+
+const LOG_DIR_HINT: &str = "--log-dir takes no placeholders, so all logs go to a directory with \
+    exactly that name; to find a task's log by its body, use `worker logs TEXT`";
 
 /// Says what to type instead of `{%}`, `{1}` without `--colsep`, or an unquoted field name.
 pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec<String> {
@@ -33,6 +37,13 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
         hints.push(QUOTING_HINT.to_owned());
     }
     hints
+}
+
+/// The warning for a `--log-dir` that seems to contain a placeholder.
+pub fn log_dir_hint(directory: &Path, syntax: &Syntax) -> Option<&'static str> {
+    let name = directory.as_os_str().as_encoded_bytes();
+    // With `--fields`, anything in braces is a placeholder.
+    (Syntax::Fields.has_placeholder(name) || syntax.has_placeholder(name)).then_some(LOG_DIR_HINT)
 }
 
 /// Whether an argument ends in `{name`, as when the shell has split `{File name}`.

@@ -13,6 +13,7 @@ mod unfilled;
 
 pub(super) use expand::Arguments;
 pub use hints::literal_placeholder_hints;
+pub(super) use hints::log_dir_hint;
 pub use parse::Syntax;
 pub use shell::{ScriptMistake, script_mistake};
 pub(super) use unfilled::{Suspects, Unfilled};
