@@ -115,6 +115,7 @@ impl CommandArgs {
                     force_stdin: self.stdin,
                 },
             },
+            allows_body_as_code: self.body_as_code,
             limits: TimeLimits {
                 timeout: self.timeout,
                 kill_after: self.kill_after,

@@ -42,7 +42,7 @@ impl TaskCommand {
             path: c_string(find_program(&config.program)?.as_os_str()),
             name: c_string(&config.program),
             arguments: Arguments::parse(&config.arguments, syntax),
-            suspects: Suspects::find(&config.arguments, syntax),
+            suspects: Suspects::find(&config),
             mode: config.mode,
             limits: config.limits,
             environment: Environment::new(env::vars_os(), config.environment),

@@ -10,6 +10,8 @@ pub struct CommandConfig {
     pub program: OsString,
     pub arguments: Vec<OsString>,
     pub mode: Mode,
+    /// Whether a shell's script may contain placeholders.
+    pub allows_body_as_code: bool,
     pub limits: TimeLimits,
     pub environment: EnvironmentConfig,
 }

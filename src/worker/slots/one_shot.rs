@@ -29,6 +29,10 @@ const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
+const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces are passed as they \
+    are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
+    they are meant literally, `-I {}` silences this";
+
 /// Runs every job that the slot receives or takes from the ready queue.
 pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
@@ -146,6 +150,11 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
     if !is_mistake {
         return Ok(());
     }
+    let Some(option) = option else {
+        // A correct script may have skipped its work, as `test -e out || jq '{name}'` does.
+        slot.warn_always_once(BRACES_IN_SCRIPT);
+        return Ok(());
+    };
     let text = format!(
         "the command did not get its task: it did not read stdin, and `{placeholder}` is a \
          placeholder only with {option}; add that option, or `-I {{}}` if the braces are meant \

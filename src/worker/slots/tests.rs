@@ -9,6 +9,23 @@ use crossbeam_channel::Receiver;
 /// Only a failing test waits this long.
 const DEADLINE: Duration = Duration::from_secs(60);
 
+pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig {
+    CommandConfig {
+        program: command[0].into(),
+        arguments: command[1..].iter().map(Into::into).collect(),
+        mode: Mode::OneShot {
+            syntax,
+            force_stdin: false,
+        },
+        allows_body_as_code: false,
+        limits: TimeLimits {
+            timeout: None,
+            kill_after: DEADLINE,
+        },
+        environment: EnvironmentConfig::default(),
+    }
+}
+
 struct Rig {
     slots: Slots,
     inbox: Receiver<Incoming>,
@@ -16,19 +33,7 @@ struct Rig {
 
 impl Rig {
     fn new(count: usize, command: &[&str]) -> Self {
-        let config = CommandConfig {
-            program: command[0].into(),
-            arguments: command[1..].iter().map(Into::into).collect(),
-            mode: Mode::OneShot {
-                syntax: Syntax::Standard,
-                force_stdin: false,
-            },
-            limits: TimeLimits {
-                timeout: None,
-                kill_after: DEADLINE,
-            },
-            environment: EnvironmentConfig::default(),
-        };
+        let config = command_config(command, Syntax::Standard);
         let command = TaskCommand::new(config).unwrap();
         let replies = ReplyPolicy::new(&"q".parse().unwrap(), Vec::new());
         let report = Report::new(LogFormat::Text, Verbosity::Normal, Color::Never, Vec::new());

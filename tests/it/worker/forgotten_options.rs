@@ -24,6 +24,10 @@ fn the_tasks_are_requeued_without_losing_an_attempt() {
         (&["--", "echo", "cards/{name}"][..], "--fields"),
         (&["-j2", "--", "ls", "{name}"], "--fields"),
         (&["--", "echo", "{1}"], "--colsep"),
+        (
+            &["--body-as-code", "--", "sh", "-c", "echo {name}"],
+            "--fields",
+        ),
     ] {
         let admin = queue_with(&ROWS);
         let ended = drain(&admin, arguments)
@@ -68,6 +72,15 @@ fn braces_that_are_meant_do_not_stop_the_worker() {
         let ended = drain(&admin, arguments).expect(0);
         assert_eq!(ended.events("done").len(), done, "{ended}");
         admin.delete_queue(&format!("{}.dead", admin.queue));
+    }
+}
+
+#[test]
+fn a_script_in_which_placeholders_would_be_refused_only_causes_a_warning() {
+    for script in ["true || jq {name}", "true || grep -E 'a{1}'"] {
+        let ended = drain(&queue_with(&ROWS), &["--quiet", "--", "sh", "-c", script]).expect(0);
+        assert_eq!(ended.events("done").len(), 3, "{ended}");
+        assert_eq!(ended.stderr.matches("-I {}").count(), 1, "{ended}");
     }
 }
 

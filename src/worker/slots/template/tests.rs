@@ -205,7 +205,11 @@ fn only_a_forgotten_option_explains_unfilled_braces() {
         ("root@{name}", &Syntax::Standard, Some("--fields")),
         ("MY_TASK_{name}", &Syntax::Standard, Some("--fields")),
         ("{name} ${TASK_ID}", &Syntax::Standard, None),
-        ("{note/.}", &columns, Some("--fields")),
+        ("{note/.}", &columns, Some("--fields instead of --colsep")),
+        ("sh -c {name}", &Syntax::Standard, None),
+        ("sh -c {1}", &Syntax::Standard, None),
+        ("sh -c $1 {name}", &Syntax::Standard, None),
+        ("sh -c $1 sh {name}", &Syntax::Standard, Some("--fields")),
         ("out{1.}.png", &Syntax::Standard, Some("--colsep STR")),
         ("{2}", &Syntax::Standard, Some("--colsep STR")),
         ("{name} {1}", &custom, None),
@@ -221,8 +225,13 @@ fn only_a_forgotten_option_explains_unfilled_braces() {
             None,
         ),
     ] {
-        let arguments: Vec<_> = line.split(' ').map(std::ffi::OsString::from).collect();
-        let unfilled = Suspects::find(&arguments, syntax).unfilled(body);
-        assert_eq!(unfilled.map(|unfilled| unfilled.option), option, "{line}");
+        let words: Vec<_> = ["env"].into_iter().chain(line.split(' ')).collect();
+        let command = crate::worker::slots::tests::command_config(&words, syntax.clone());
+        let unfilled = Suspects::find(&command).unfilled(body);
+        assert_eq!(
+            unfilled.and_then(|unfilled| unfilled.option),
+            option,
+            "{line}"
+        );
     }
 }

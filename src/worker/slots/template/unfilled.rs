@@ -1,20 +1,21 @@
 //! Recognises arguments that were meant as placeholders, in a command that did not get its task.
 //!
-//! A match stops the worker, so braces that other languages explain do not count.
+//! A match may stop the worker, so braces that other languages explain do not count.
 
 use super::fields::Fields;
 use super::hints::braced_texts;
 use super::parse::{Syntax, column_number};
 use super::path::split_modifier;
+use super::shell::{ScriptMistake, script_mistake};
+use crate::worker::slots::config::CommandConfig;
 use memchr::memmem;
-use std::ffi::OsString;
 
 /// The text of a placeholder that the worker passed literally.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unfilled {
     pub placeholder: String,
-    /// The option that would fill it.
-    pub option: &'static str,
+    /// The option that would fill it, unless the worker would refuse the command with that option.
+    pub option: Option<&'static str>,
 }
 
 /// The texts in braces that `--fields` or `--colsep` would fill.
@@ -22,13 +23,16 @@ pub struct Unfilled {
 pub struct Suspects {
     names: Vec<String>,
     column: Option<String>,
+    fields_option: Option<&'static str>,
+    column_option: Option<&'static str>,
 }
 
 impl Suspects {
     /// There are none if a placeholder or a variable such as `$TASK_ID` gives the command its task,
     /// if the user has said how to treat braces, or if `{0}` or `{{` reveals a format string.
-    pub fn find(arguments: &[OsString], syntax: &Syntax) -> Self {
-        let arguments = || arguments.iter().map(|word| word.as_encoded_bytes());
+    pub fn find(command: &CommandConfig) -> Self {
+        let syntax = command.mode.syntax();
+        let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
         let contain =
             |text: &str| arguments().any(|word| memmem::find(word, text.as_bytes()).is_some());
         if !matches!(syntax, Syntax::Standard | Syntax::Columns { .. })
@@ -38,7 +42,18 @@ impl Suspects {
         {
             return Self::default();
         }
-        let mut suspects = Self::default();
+        let fields_option = match syntax {
+            Syntax::Standard => "--fields",
+            _ => "--fields instead of --colsep",
+        };
+        let columns = Syntax::Columns {
+            separator: String::new(),
+        };
+        let mut suspects = Self {
+            fields_option: is_accepted(command, &Syntax::Fields).then_some(fields_option),
+            column_option: is_accepted(command, &columns).then_some("--colsep STR"),
+            ..Self::default()
+        };
         for (before, text) in arguments().flat_map(braced_texts) {
             if is_foreign(before, text) {
                 continue;
@@ -58,14 +73,21 @@ impl Suspects {
         let is_field =
             |name: &&String| Fields::parse(body).is_ok_and(|fields| fields.contains(name));
         let (text, option) = match self.names.iter().find(is_field) {
-            Some(name) => (name, "--fields"),
-            None => (self.column.as_ref()?, "--colsep STR"),
+            Some(name) => (name, self.fields_option),
+            None => (self.column.as_ref()?, self.column_option),
         };
         Some(Unfilled {
             placeholder: format!("{{{text}}}"),
             option,
         })
     }
+}
+
+/// Whether the worker would run `command` with the placeholders of `syntax`.
+fn is_accepted(command: &CommandConfig, syntax: &Syntax) -> bool {
+    let words = [std::slice::from_ref(&command.program), &command.arguments].concat();
+    script_mistake(&words, syntax)
+        .is_none_or(|mistake| mistake == ScriptMistake::RunsTask && command.allows_body_as_code)
 }
 
 /// Whether a name in `argument` begins with `TASK_`.
