@@ -1,7 +1,8 @@
 //! `worker dead drop`: discards dead letters.
 
 use super::letter::{Selection, emit};
-use super::session::{Purpose, Session};
+use super::letters::Purpose;
+use super::session::Session;
 use crate::admin::config::{Config, Consent};
 use crate::base::{Fault, counted};
 use crate::output::Report;

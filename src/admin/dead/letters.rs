@@ -11,12 +11,21 @@ use crate::queues::QueueName;
 use crate::task::headers;
 use std::time::SystemTime;
 
+/// What a command does with the letters that it selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Look,
+    Remove,
+}
+
 /// Which letters a command applies to.
 pub(super) struct Scope<'a> {
     pub queue: &'a QueueName,
     pub work: &'a QueueName,
     pub selection: &'a Selection,
-    /// When the command began, if it removes letters. Later failures are not selected.
+    pub purpose: Purpose,
+    /// When the command began, if it removes letters and had to wait for its turn. Later failures
+    /// are not selected.
     pub failed_before: Option<SystemTime>,
 }
 
@@ -94,7 +103,7 @@ impl<'a> Letters<'a> {
             let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
             self.foreign += u32::from(is_selected && is_foreign);
             kept.extend(
-                (!is_selected || self.scope.failed_before.is_none()).then_some(letter.token),
+                (!is_selected || self.scope.purpose == Purpose::Look).then_some(letter.token),
             );
             selected.extend(is_selected.then_some(letter));
         }
@@ -131,8 +140,9 @@ impl<'a> Letters<'a> {
         let queue = self.scope.queue;
         if self.too_new > 0 {
             let letters = counted(self.too_new.into(), "dead letter");
-            report.note(&format!(
-                "kept {letters} that failed after this command began"
+            report.warn_always(&format!(
+                "kept {letters} that, by the workers' clocks, failed while this command waited for \
+                 its turn"
             ));
         }
         if self.foreign > 0 {

@@ -1,7 +1,8 @@
 //! `worker dead list`: prints each dead letter.
 
 use super::letter::{Copies, Letter, Selection, emit};
-use super::session::{Purpose, Session};
+use super::letters::Purpose;
+use super::session::Session;
 use crate::admin::config::Config;
 use crate::base::{Fault, counted, escape};
 use crate::output::Report;

@@ -1,7 +1,8 @@
 //! Checks for `worker delete` whose letters a queue holds.
 
 use super::letter::Selection;
-use super::session::{Purpose, Session};
+use super::letters::Purpose;
+use super::session::Session;
 use crate::admin::config::Config;
 use crate::amqp::Properties;
 use crate::base::Fault;

@@ -1,8 +1,8 @@
 //! `worker dead replay`: sends dead letters to the work queue again.
 
 use super::letter::{Copies, Letter, Selection, emit};
-use super::letters::Letters;
-use super::session::{Purpose, Session};
+use super::letters::{Letters, Purpose};
+use super::session::Session;
 use crate::admin::config::{Config, interrupted};
 use crate::amqp::AckToken;
 use crate::base::{Fault, Kind, counted, is_interrupted};

@@ -2,7 +2,7 @@
 
 use super::cursor::Cursor;
 use super::letter::Selection;
-use super::letters::{Letters, Scope};
+use super::letters::{Letters, Purpose, Scope};
 use super::readers::readers;
 use crate::admin::config::Config;
 use crate::amqp::connector::{Connector, RetryFor};
@@ -21,11 +21,13 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// before it requeues its last letter.
 const RECOUNT_DELAY: Duration = Duration::from_millis(200);
 
-/// What a command does with the letters that it selects.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Look,
-    Remove,
+/// The start of a command's turn at the letters.
+#[derive(Default)]
+struct Turn<'a> {
+    /// `None` if the queue is empty.
+    cursor: Option<Cursor<'a>>,
+    /// Whether another client was reading the letters first.
+    has_waited: bool,
 }
 
 /// A connection to a dead-letter queue.
@@ -87,15 +89,18 @@ impl<'a> Session<'a> {
         purpose: Purpose,
         report: &Report,
     ) -> Result<Letters<'_>, Fault> {
-        let cursor = match &self.channel {
+        let Turn { cursor, has_waited } = match &self.channel {
             Some(channel) => self.take_turn(channel, report)?,
-            None => None,
+            None => Turn::default(),
         };
         let scope = Scope {
             queue: self.queue,
             work: &self.config.queue.name,
             selection,
-            failed_before: (purpose == Purpose::Remove).then_some(self.began),
+            purpose,
+            // Without a wait, the queue's end separates earlier failures from later ones, whatever
+            // the workers' clocks say.
+            failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
         };
         Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
     }
@@ -123,12 +128,7 @@ impl<'a> Session<'a> {
         ) > 0)
     }
 
-    /// Returns `None` if the queue is empty.
-    fn take_turn<'s>(
-        &'s self,
-        channel: &'s Channel,
-        report: &Report,
-    ) -> Result<Option<Cursor<'s>>, Fault> {
+    fn take_turn<'s>(&'s self, channel: &'s Channel, report: &Report) -> Result<Turn<'s>, Fault> {
         let queue = self.queue.as_str();
         let started = Instant::now();
         let mut has_waited = false;
@@ -138,7 +138,7 @@ impl<'a> Session<'a> {
             let is_free = readers(&self.connection, queue, counts) == 0;
             if is_free && counts.ready == 0 {
                 if std::mem::replace(&mut was_empty, true) {
-                    return Ok(None);
+                    return Ok(Turn::default());
                 }
                 self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
                 continue;
@@ -150,7 +150,10 @@ impl<'a> Session<'a> {
             if let Some(cursor) =
                 cursor.filter(|cursor| cursor.other_consumers() <= counts.consumers)
             {
-                return Ok(Some(cursor));
+                return Ok(Turn {
+                    cursor: Some(cursor),
+                    has_waited,
+                });
             }
             if matches!(self.connector.retry_for, RetryFor::AtMost(limit) if started.elapsed() >= limit)
             {

@@ -2,8 +2,8 @@
 
 use super::cause::Cause;
 use super::letter::{Copies, Letter, Selection, exit_code};
-use super::letters::Letters;
-use super::session::{Purpose, Session};
+use super::letters::{Letters, Purpose};
+use super::session::Session;
 use crate::admin::config::Config;
 use crate::base::{Fault, counted, escape};
 use crate::output::{Fields, Report};
