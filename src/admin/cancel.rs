@@ -49,6 +49,12 @@ pub(super) fn run(
         CancelTarget::Ids(arguments) => {
             let ids = collect_ids(config, arguments)?;
             warn_of_batch_id(&ids, syntax, report);
+            if let Some(entry) = ids.embedded_id() {
+                report.warn_always(&format!(
+                    "`{}` is taken as one ID; give each ID alone, as a line or an argument",
+                    task::line(entry.as_bytes())
+                ));
+            }
             let subject = counted(ids.count as u64, "task ID");
             (
                 subject,
@@ -142,8 +148,9 @@ fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fa
         arguments.retain(|argument| argument != "-");
         ids = interruptible(config.interrupt(), || id_list::read(io::stdin().lock()))?;
     }
-    ids.count += arguments.len();
-    ids.spellings.extend(arguments);
+    for id in &arguments {
+        ids.add_argument(id);
+    }
     Ok(ids)
 }
 

@@ -2,6 +2,7 @@
 
 use crate::base::{Fault, Kind, strip_bom};
 use std::io::{BufRead, Read as _};
+use uuid::Uuid;
 
 /// Every worker keeps all cancelled IDs in memory; whole batches are cancelled by one ID.
 const MAX_LINES: usize = 2_000_000;
@@ -39,6 +40,12 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
         if line.is_empty() {
             return Ok(list);
         }
+        if line.trim_ascii().contains(&b'\r') && !line.contains(&0) {
+            return Err(format!(
+                "line {number} contains a carriage return; if the lines end with CR only, use \
+                 `tr '\\r' '\\n'`"
+            ));
+        }
         if line.len() > MAX_LINE_BYTES {
             return Err(format!(
                 "line {number} is longer than {MAX_LINE_BYTES} bytes"
@@ -58,6 +65,23 @@ fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
 }
 
 impl IdList {
+    /// Adds an argument. `$(cat FILE)` and `xargs` leave the CR of a CRLF at its end.
+    pub fn add_argument(&mut self, id: &str) {
+        self.count += 1;
+        self.spellings.push(id.to_owned());
+        let cleaned = id.strip_suffix('\r').filter(|id| !id.is_empty());
+        self.spellings.extend(cleaned.map(str::to_owned));
+    }
+
+    /// An entry in which a generated ID is only one of several words, as in a row of a table.
+    pub fn embedded_id(&self) -> Option<&str> {
+        self.spellings.iter().map(String::as_str).find(|entry| {
+            let words = entry.split([' ', '\t', ',', ';', '"', '\r']);
+            let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+            words.len() > 1 && words.iter().any(|word| Uuid::try_parse(word).is_ok())
+        })
+    }
+
     fn add(&mut self, line: &str) {
         if line.is_empty() {
             return;
@@ -83,6 +107,38 @@ mod tests {
         let list = read("\u{feff}a\r\n\nb \n\"c\"\n\"\"\n7".as_bytes()).unwrap();
         assert_eq!(list.spellings, ["a", "b ", "b", "\"c\"", "c", "\"\"", "7"]);
         assert_eq!(list.count, 5);
+    }
+
+    #[test]
+    fn lines_that_end_with_cr_are_refused_however_long_the_list() {
+        for count in [2, 5000] {
+            let error = read("id\r".repeat(count).as_bytes()).unwrap_err();
+            assert!(error.to_string().contains("carriage return"), "{error}");
+        }
+        assert_eq!(read(&b"a\r\r\nb\r"[..]).unwrap().spellings, ["a", "b"]);
+    }
+
+    #[test]
+    fn an_argument_may_end_with_cr() {
+        let mut list = IdList::default();
+        list.add_argument("a\r");
+        assert_eq!(list.spellings, ["a\r", "a"]);
+    }
+
+    #[test]
+    fn an_id_among_other_words_is_noticed() {
+        for (line, is_embedded) in [
+            ("ID ID", true),
+            ("a.mov,ID", true),
+            (r#"{"id":"ID"}"#, true),
+            (r#" "ID" "#, false),
+            ("job-ID", false),
+            ("nightly report", false),
+        ] {
+            let text = line.replace("ID", &Uuid::now_v7().to_string());
+            let list = read(text.as_bytes()).unwrap();
+            assert_eq!(list.embedded_id().is_some(), is_embedded, "{line}");
+        }
     }
 
     #[test]
