@@ -41,6 +41,25 @@ impl Password {
         Err(invalid(reason.to_owned()))
     }
 
+    /// What may have slipped into a refused password when it was typed or saved. Reveals no more.
+    pub fn oddity(&self) -> Option<&'static str> {
+        let text = self.0.as_str();
+        let is_blank = |c: char| c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}');
+        let is_quoted = |quote| text.starts_with(quote) && text.ends_with(quote);
+        if text.contains(['\n', '\r']) {
+            Some("contains a line break")
+        } else if text.ends_with(is_blank) {
+            Some("ends with a space or other whitespace")
+        } else if text.starts_with(is_blank) {
+            Some("begins with a space or other whitespace")
+        } else {
+            ['"', '\'']
+                .into_iter()
+                .any(is_quoted)
+                .then_some("is in quotes")
+        }
+    }
+
     /// The plain text. Use it only for authentication.
     pub(crate) fn reveal(&self) -> &str {
         &self.0

@@ -226,10 +226,15 @@ pub fn explain_handshake(endpoint: &Endpoint, reply: Reply) -> Fault {
              the user name that the broker reads from it (`ssl_cert_login_from`) must exist \
              ({reason})"
         ),
-        403 => format!(
-            "the broker at {address} refused the login of user `{user}`: wrong password or no such \
-             user; check --url or AMQP_URL, and --password-file ({reason})"
-        ),
+        403 => {
+            let oddity = endpoint.password.oddity();
+            let hint = oddity.map(|oddity| format!("the password {oddity}, which is sent too; "));
+            format!(
+                "the broker at {address} refused the login of user `{user}`: wrong password or no \
+                 such user; {}check --url or AMQP_URL, and --password-file ({reason})",
+                hint.unwrap_or_default()
+            )
+        }
         _ if reply.detail().starts_with("vhost ") => format!(
             "the broker at {address} has no vhost `{vhost}`; check the path of the URL, or create it \
              with `rabbitmqctl add_vhost` ({reason})"

@@ -120,6 +120,22 @@ fn remote_guest_login_gets_a_hint() {
 }
 
 #[test]
+fn a_refused_password_is_described_but_not_shown() {
+    for (password, hint) in [
+        ("secret%20%20", "ends with a space"),
+        ("secret%C2%A0", "ends with a space"),
+        ("%09secret", "begins with a space"),
+        ("secret%0D", "contains a line break"),
+        ("%22secret%22", "is in quotes"),
+        ("my%20secret", "no such user; check"),
+    ] {
+        let endpoint = Endpoint::parse(&format!("amqp://me:{password}@h")).unwrap();
+        let text = explain_handshake(&endpoint, reply(403, "ACCESS_REFUSED")).to_string();
+        assert!(text.contains(hint) && !text.contains("secret"), "{text}");
+    }
+}
+
+#[test]
 fn classifies_limits() {
     let limit = |detail| reply(530, &format!("NOT_ALLOWED - {detail}")).limit();
     for detail in [
