@@ -72,6 +72,8 @@ pub enum ConnectionEvent<'a> {
     Connected {
         /// The node's `host:port`.
         address: &'a str,
+        /// The broker's version.
+        version: BrokerVersion,
     },
     /// A connection attempt failed and will be repeated.
     Retrying(&'a Fault),

@@ -14,6 +14,7 @@ mod queue_type;
 mod request;
 mod results;
 mod stream;
+mod version;
 mod work_queue;
 
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
@@ -30,4 +31,5 @@ pub use request::{
 };
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
 pub use stream::declare_stream;
+pub use version::version_warning;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

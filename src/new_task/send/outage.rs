@@ -31,6 +31,10 @@ impl Outage {
         self.last_reported = None;
     }
 
+    pub fn has_connected(&self) -> bool {
+        self.has_connected
+    }
+
     pub fn idle(&mut self, now: Instant) {
         self.last_idle = now;
     }

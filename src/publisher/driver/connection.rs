@@ -79,6 +79,7 @@ impl<C: Client> Driver<'_, C> {
         self.version = connection.version();
         self.client.on_connection(ConnectionEvent::Connected {
             address: connection.address(),
+            version: self.version,
         });
         self.core.set_frame_max(connection.frame_max());
         let checks_queue = connection.checks_queue;

@@ -4,7 +4,7 @@ use super::EventLoop;
 use crate::admin::check_may_watch;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
-use crate::queues::{Declare, Destination, inspect};
+use crate::queues::{Declare, Destination, inspect, version_warning};
 use crate::worker::config::Config;
 use crate::worker::core::{Ack, OnFailure};
 use crate::worker::publishing::missing;
@@ -24,6 +24,9 @@ impl EventLoop<'_> {
             may_lack_command,
             ..
         } = self.config;
+        if let Some(warning) = version_warning(connection.version()) {
+            self.reporter.warn_always(&warning);
+        }
         if core.exit.until_done.is_some() {
             check_may_watch(connection, &queue.name)?;
         }

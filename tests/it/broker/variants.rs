@@ -1,10 +1,11 @@
-//! Amazon MQ, LavinMQ and a node without a stream's replica, imitated with a real broker.
+//! Amazon MQ, LavinMQ, an old RabbitMQ and a node without a stream's replica, imitated with a real broker.
 
 use crate::env::fake::short;
 use crate::env::{self, Admin, Ended, Kind, Running, relay, shared};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+const CONNECTION_START: [u8; 4] = [0, 10, 0, 10];
 const CHANNEL_CLOSE: [u8; 4] = [0, 20, 0, 40];
 const BASIC_CONSUME: [u8; 4] = [0, 60, 0, 20];
 
@@ -111,6 +112,33 @@ fn a_conflict_that_lavinmq_does_not_explain_fails_at_once() {
     run(&lavinmq(), &admin, "worker -- true")
         .expect(73)
         .says("unsupported");
+}
+
+/// A broker that reports `version`, padded to the length of its own.
+fn with_version(version: &'static str) -> String {
+    relay(&shared().url, move |mut method| {
+        const FIELD: &[u8] = b"\x07versionS\0\0\0";
+        let at = method.windows(FIELD.len()).position(|bytes| bytes == FIELD);
+        if let Some(at) = at.filter(|_| method.starts_with(&CONNECTION_START)) {
+            let (length, text) = method[at + FIELD.len()..].split_first_mut().unwrap();
+            let length = usize::from(*length);
+            text[..length].copy_from_slice(format!("{version:0<length$}").as_bytes());
+        }
+        method
+    })
+}
+
+#[test]
+fn an_old_rabbitmq_causes_one_warning() {
+    let admin = Admin::new(shared(), "old-broker");
+    for (version, warnings) in [("3.9.", 1), ("3.10.", 0), ("2.4.", 0)] {
+        let url = with_version(version);
+        for line in ["new_task a", "worker --quiet --max-tasks 1 -- cat"] {
+            let ended = run(&url, &admin, line).expect(0);
+            let count = ended.stderr.matches("is too old").count();
+            assert_eq!(count, warnings, "{ended}");
+        }
+    }
 }
 
 /// A node that refuses the consumers of streams until `has_replica` is set.

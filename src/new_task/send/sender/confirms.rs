@@ -5,7 +5,7 @@ use crate::base::Fault;
 use crate::new_task::input::PendingTask;
 use crate::publisher::core::{Core, Notice, PublishOutcome, Scope};
 use crate::publisher::{ConfirmHandler, ConnectionEvent};
-use crate::queues::priority_note;
+use crate::queues::{Destination, priority_note, version_warning};
 
 impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
     fn on_outcome(&mut self, outcome: PublishOutcome<PendingTask>) -> Result<(), Fault> {
@@ -48,7 +48,15 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
     fn on_connection(&mut self, event: ConnectionEvent<'_>) {
         let reporter = &self.parts.reporter;
         match event {
-            ConnectionEvent::Connected { address } => {
+            ConnectionEvent::Connected { address, version } => {
+                match version_warning(version).filter(|_| !self.outage.has_connected()) {
+                    Some(text) if self.config.destination == Destination::Work => {
+                        reporter.warn(&text);
+                    }
+                    // This task has a delay.
+                    Some(text) => reporter.warn_always(&text),
+                    None => {}
+                }
                 self.outage.connected();
                 reporter.connected(address);
             }
