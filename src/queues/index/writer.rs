@@ -1,0 +1,222 @@
+//! Appends to the indexes, prunes them, and deletes them to make room.
+
+use super::{GUESSED_DELAYS, Index, TIMEOUT};
+use crate::amqp::connector::{Connector, RetryFor};
+use crate::amqp::{
+    BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
+    QueueArguments,
+};
+use crate::base::refusal::is_missing;
+use crate::base::{Fault, Kind, Limit, run_with_timeout};
+use crate::queues::auxiliary::Auxiliary;
+use crate::queues::name::QueueName;
+use crate::queues::request::{DeclareMode, DeclareRequest, inspect, inspect_briefly, mismatch};
+use crate::queues::results::{ResultsName, ResultsQueue};
+use crate::queues::work_queue::{Declare, WorkQueue};
+use crossbeam_channel::never;
+use humantime::format_duration;
+use std::time::Duration;
+
+/// Changes the indexes of a work queue. Each change uses a short-lived connection, so that a
+/// refusal, an alarm or a node that is down cannot disturb the connection that carries tasks.
+#[derive(Clone)]
+pub struct IndexWriter {
+    connector: Connector,
+    work: WorkQueue,
+}
+
+impl IndexWriter {
+    pub fn new(connector: &Connector, work: &WorkQueue) -> Self {
+        let mut connector = connector.clone();
+        connector.retry_for = RetryFor::AtMost(Duration::ZERO);
+        connector.options.expected_queue = None;
+        Self {
+            connector,
+            work: work.clone(),
+        }
+    }
+
+    /// Lists new results, if the broker allows it. A new index gets their expiry.
+    pub fn record_results(&self, queue: &ResultsQueue) {
+        let arguments = Auxiliary::ResultsIndex.arguments(&self.work.name);
+        let arguments = arguments.with_milliseconds("x-expires", queue.expires);
+        // Results that are not listed still expire.
+        let _ = self.record(Index::Results, arguments, queue.results.as_str().to_owned());
+    }
+
+    /// Lists a new delay queue. Returns a warning if nobody will find it.
+    fn record_delay(&self, delay: Duration) -> Option<String> {
+        let work = &self.work.name;
+        let arguments = Auxiliary::DelayIndex.arguments(work);
+        let recorded = self.record(Index::Delays, arguments, delay.as_millis().to_string());
+        let fault = recorded
+            .err()
+            .filter(|_| !GUESSED_DELAYS.contains(&delay))?;
+        let index = Auxiliary::DelayIndex.name(work);
+        let cause = match fault.kind {
+            Kind::Interrupted => return None,
+            Kind::Refused => format!("listing them needs the configure permission on `{index}`"),
+            _ => format!("they could not be listed in `{index}`: {fault}"),
+        };
+        Some(format!(
+            "`worker wait`, `status` and `delete` may overlook tasks that are delayed by {}: {cause}",
+            format_duration(delay)
+        ))
+    }
+
+    /// Appends `entry`, and creates the index with `arguments` if it is missing.
+    fn record(&self, index: Index, arguments: QueueArguments, entry: String) -> Result<(), Fault> {
+        self.try_briefly(move |connection, work| {
+            let queue = index.object().name(work);
+            let mut failure = Fault::new(Kind::Queue, "it was deleted");
+            // A collector may delete the index between its declaration and the entry.
+            for _ in 0..2 {
+                match connection.channel()?.declare(&queue, &arguments) {
+                    Ok(_) => {}
+                    // Appending to an existing index needs no permission on it.
+                    Err(fault) if fault.kind == Kind::Refused => failure = fault,
+                    Err(fault)
+                        if mismatch(&fault).is_some() && index.is_own(connection, work)? => {}
+                    Err(fault) => return Err(fault),
+                }
+                let properties = Properties::persistent();
+                if connection.publish(&queue, properties, entry.as_bytes(), TIMEOUT)? {
+                    return Ok(());
+                }
+            }
+            Err(failure)
+        })
+    }
+
+    /// Removes the oldest entries whose results are gone, and with the last one the index.
+    pub fn prune_results(&self) {
+        let _ = self.try_briefly(|connection, work| {
+            let queue = Auxiliary::ResultsIndex.name(work);
+            if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
+                return Ok(());
+            }
+            let channel = connection.channel()?;
+            let options = ConsumeOptions::new(Prefetch::from(1));
+            let mut consumer = channel.consume(connection, &queue, options)?;
+            while let ConsumerEvent::Delivery(entry) = consumer.wait(&never::<()>(), TIMEOUT) {
+                if results_exist(connection, work, &entry.body)? {
+                    break;
+                }
+                // While this entry is held, a new one stays ready and prevents the deletion.
+                if channel.inspect(&queue)?.ready == 0 {
+                    return channel.delete_empty(&queue);
+                }
+                channel.ack_all([entry.token])?;
+            }
+            Ok(())
+        });
+    }
+
+    /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
+    ///
+    /// A delay queue is recorded when it is found missing, before it is created, so that no crash
+    /// leaves it unlisted. A request that `max-queues` refuses is repeated without the indexes.
+    pub fn put(
+        &self,
+        request: &DeclareRequest,
+        channel: Channel,
+        version: BrokerVersion,
+        mut warn: impl FnMut(String),
+    ) -> (Result<(), Fault>, Option<Channel>) {
+        let (mut result, channel) = request.put(channel, version);
+        let fault = result.as_ref().err();
+        let new_delay = fault.and_then(|fault| self.missing_delay(request, fault));
+        if let Some(warning) = new_delay.and_then(|delay| self.record_delay(delay)) {
+            warn(warning);
+        }
+        let is_refused = |fault: &Fault| fault.limit() == Some(Limit::Queues);
+        for index in Index::DELETION_ORDER {
+            if result.as_ref().is_err_and(is_refused) && self.make_room(index, &mut warn) {
+                let _ = self.with_connection(|connection| {
+                    (result, _) = request.put(connection.channel()?, version);
+                    Ok(())
+                });
+            }
+        }
+        (result, channel)
+    }
+
+    /// The delay in the queue's name, if `request` has found a delay queue missing.
+    fn missing_delay(&self, request: &DeclareRequest, fault: &Fault) -> Option<Duration> {
+        let is_missing =
+            request.what == DeclareMode::Passive && is_missing(fault.reply()?, &request.queue);
+        Auxiliary::delay_of(&request.queue, &self.work.name).filter(|_| is_missing)
+    }
+
+    /// Deletes `index` to make room for a queue that the work needs. Returns whether it existed.
+    pub fn make_room(&self, index: Index, warn: impl FnOnce(String)) -> bool {
+        let work = &self.work.name;
+        let queue = index.object().name(work);
+        let mut has_deleted = false;
+        let _ = self.with_connection(|connection| {
+            if inspect_briefly(connection, &queue)?.is_none() || !index.is_own(connection, work)? {
+                return Ok(());
+            }
+            let hides_tasks = index == Index::Delays && may_list_unusual_delays(connection, work);
+            connection.channel()?.delete(&queue)?;
+            has_deleted = true;
+            if hides_tasks {
+                warn(format!(
+                    "`worker wait`, `status` and `delete` may overlook delayed tasks: `{queue}` was \
+                     deleted to make room; raise the broker's `max-queues`"
+                ));
+            }
+            Ok(())
+        });
+        has_deleted
+    }
+
+    /// Waits only briefly for `change`, as the index's node may be down.
+    fn try_briefly(
+        &self,
+        change: impl FnOnce(&mut Connection, &QueueName) -> Result<(), Fault> + Send + 'static,
+    ) -> Result<(), Fault> {
+        let writer = self.clone();
+        let when_interrupted = &self.connector.options.when_interrupted;
+        let changed = run_with_timeout(TIMEOUT, when_interrupted, move || {
+            writer.with_connection(|connection| change(connection, &writer.work.name))
+        });
+        changed.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "its node may be down")))
+    }
+
+    fn with_connection(
+        &self,
+        change: impl FnOnce(&mut Connection) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        if self.work.declare == Declare::No {
+            return Ok(());
+        }
+        let mut connection = self.connector.connect_with(None, Ok, |_| {})?;
+        let changed = change(&mut connection);
+        let _ = connection.close();
+        changed
+    }
+}
+
+/// Whether the index of delays has an entry that nobody would guess, or cannot be read.
+fn may_list_unusual_delays(connection: &mut Connection, work: &QueueName) -> bool {
+    let Ok(entries) = Index::Delays.read(connection, work) else {
+        return true;
+    };
+    let mut delays = entries.iter().flatten().flat_map(|entry| entry.parse());
+    delays.any(|ms| !GUESSED_DELAYS.contains(&Duration::from_millis(ms)))
+}
+
+/// Whether a queue of the results that `entry` names still exists.
+fn results_exist(
+    connection: &mut Connection,
+    work: &QueueName,
+    entry: &[u8],
+) -> Result<bool, Fault> {
+    let name = String::from_utf8_lossy(entry).parse::<ResultsName>();
+    let Some(queue) = name.ok().and_then(|name| name.queue(work)) else {
+        return Ok(false);
+    };
+    Ok(inspect(connection, &queue)?.is_some()
+        || inspect(connection, &Auxiliary::ResultsState.name(&queue))?.is_some())
+}
