@@ -67,8 +67,10 @@ pub enum Auxiliary<'a> {
     Rate,
     /// Lists the delay queues.
     DelayIndex,
-    /// Lists the named results, and expires like the first of them. An index that an earlier release
-    /// created does not expire.
+    /// Lists named results, and expires like the first of them.
+    ExpiringResultsIndex,
+    /// Lists the named results that [`Self::ExpiringResultsIndex`] does not. One that release 0.2.0
+    /// created expires.
     ResultsIndex,
     /// Declared and deleted to flush the declaration of its parent, any new queue, to disk.
     SyncExchange,
@@ -109,7 +111,7 @@ pub enum Permission {
 impl Auxiliary<'_> {
     /// The objects that every work queue has at most once, in the order of deletion. The indexes
     /// come last, so that an interrupted deletion can be repeated.
-    pub const SINGLETONS: [Self; 12] = [
+    pub const SINGLETONS: [Self; 13] = [
         Self::StreamExchange,
         Self::ControlExchange,
         Self::DeadLetters,
@@ -121,6 +123,7 @@ impl Auxiliary<'_> {
         Self::Unlisted,
         Self::Rate,
         Self::DelayIndex,
+        Self::ExpiringResultsIndex,
         Self::ResultsIndex,
     ];
 
@@ -143,6 +146,7 @@ impl Auxiliary<'_> {
             Self::Unlisted => Self::Delay(Duration::ZERO).name(parent),
             Self::Rate => format!("{parent}.rate"),
             Self::DelayIndex => format!("{parent}.index.delays"),
+            Self::ExpiringResultsIndex => format!("{parent}.index.results.expiring"),
             Self::ResultsIndex => format!("{parent}.index.results"),
             Self::SyncExchange => format!("{parent}.sync"),
         }
@@ -171,6 +175,7 @@ impl Auxiliary<'_> {
             | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
+            | Self::ExpiringResultsIndex
             | Self::ResultsIndex => ObjectType::Queue(QueueType::Classic),
         }
     }
@@ -210,7 +215,7 @@ impl Auxiliary<'_> {
                 .with_flag("x-single-active-consumer")
                 .with_number("x-max-length", RATE_TOKENS.into()),
             // A single active consumer makes readers take turns, so that each receives all entries.
-            Self::DelayIndex | Self::ResultsIndex => classic
+            Self::DelayIndex | Self::ExpiringResultsIndex | Self::ResultsIndex => classic
                 .with_flag("x-single-active-consumer")
                 .with_number("x-max-length", MAX_INDEX_ENTRIES)
                 .with_number("x-max-length-bytes", MAX_INDEX_BYTES),
@@ -234,8 +239,9 @@ impl Auxiliary<'_> {
             | Self::StreamExchange
             | Self::ControlExchange
             | Self::Rate
-            | Self::DelayIndex => Lifetime::Permanent,
-            Self::Results(_) | Self::ResultsState | Self::ResultsIndex | Self::Paused => {
+            | Self::DelayIndex
+            | Self::ResultsIndex => Lifetime::Permanent,
+            Self::Results(_) | Self::ResultsState | Self::ExpiringResultsIndex | Self::Paused => {
                 Lifetime::Expiring
             }
             Self::Roster | Self::Unlisted => Lifetime::AutoDelete,
@@ -265,6 +271,7 @@ impl Auxiliary<'_> {
             | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
+            | Self::ExpiringResultsIndex
             | Self::ResultsIndex => &[Configure, Read],
         }
     }

@@ -5,8 +5,10 @@
 //! index: a failed write costs only a warning, and the indexes are deleted when `max-queues` is reached.
 //! Whoever thereby hides delayed tasks from `worker wait` warns.
 //!
-//! The index of results goes with what it lists: it expires as they do, and the collector of the
-//! last results deletes it. Delay queues are permanent, and so is their index.
+//! Delay queues are permanent, and so is their index. An index of results goes with what it lists:
+//! the collector of the last results deletes it, and otherwise it expires as they do. A queue's
+//! expiry cannot be raised, and release a530c8f writes only to an index without one. So a second,
+//! permanent index takes the names from such senders, and those that would outlive the first.
 
 mod writer;
 
@@ -37,29 +39,44 @@ pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(3600),
 ];
 
-/// One of the two indexes of a work queue. They are separate so that the names of results, which
-/// accumulate, never displace a delay.
+/// An index of a work queue. The names of results, which accumulate, are kept apart so that they
+/// never displace a delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Index {
     /// Each entry is a delay in milliseconds.
     Delays,
     /// Each entry is the NAME of `new_task --results NAME`.
+    ExpiringResults,
+    /// Has the same kind of entries.
     Results,
 }
 
 impl Index {
     /// The order in which the indexes give way. Results that are not listed still expire.
-    pub const DELETION_ORDER: [Self; 2] = [Self::Results, Self::Delays];
+    pub const DELETION_ORDER: [Self; 3] = [Self::ExpiringResults, Self::Results, Self::Delays];
+
+    /// The indexes that list results.
+    pub const OF_RESULTS: [Self; 2] = [Self::ExpiringResults, Self::Results];
 
     fn object(self) -> Auxiliary<'static> {
         match self {
             Self::Delays => Auxiliary::DelayIndex,
+            Self::ExpiringResults => Auxiliary::ExpiringResultsIndex,
             Self::Results => Auxiliary::ResultsIndex,
         }
     }
 
     /// Whether the existing queue with the index's name is the index, and not somebody else's.
     pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
+        Ok(self.expiry(connection, work)?.is_some())
+    }
+
+    /// How long the existing index is sure to last unused, or `None` if the queue is somebody else's.
+    fn expiry(
+        self,
+        connection: &mut Connection,
+        work: &QueueName,
+    ) -> Result<Option<Duration>, Fault> {
         let queue = self.object().name(work);
         // The broker's refusal, if the queue has other arguments.
         let mut conflict = |arguments: &QueueArguments| match connection
@@ -72,17 +89,18 @@ impl Index {
         };
         let arguments = self.object().arguments(work);
         let Some(fault) = conflict(&arguments)? else {
-            return Ok(true);
+            return Ok(Some(Duration::MAX));
         };
         let expiry =
-            mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
+            mismatch(&fault).filter(|found| self != Self::Delays && found.argument == "x-expires");
         match expiry.map(|found| found.current.parse()) {
             Some(Ok(expiry)) => {
-                Ok(conflict(&arguments.with_number("x-expires", expiry))?.is_none())
+                let is_own = conflict(&arguments.with_number("x-expires", expiry))?.is_none();
+                Ok(is_own.then_some(Duration::from_millis(expiry.unsigned_abs())))
             }
             // With a long name, the reply is truncated before the value.
-            Some(Err(_)) => Ok(true),
-            None => Ok(false),
+            Some(Err(_)) => Ok(Some(Duration::ZERO)),
+            None => Ok(None),
         }
     }
 

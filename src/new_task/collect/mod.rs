@@ -69,7 +69,11 @@ fn read_journal(
     queue: &ResultsQueue,
     report: &Report,
 ) -> Result<(u32, State), Fault> {
-    let read = |mut connection: Connection| journal::read(&mut connection, queue);
+    let read = |mut connection: Connection| {
+        let found = journal::read(&mut connection, queue)?;
+        queue.renew_index(&connection);
+        Ok(found)
+    };
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
     connector.connect_with(None, read, retrying)
 }

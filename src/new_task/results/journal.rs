@@ -24,6 +24,16 @@ const INTERRUPTED_TIMEOUT: Duration = Duration::from_secs(2);
 /// A journal with more messages than this is compacted into one.
 const COMPACTION_THRESHOLD: usize = 32;
 
+/// What a sender found in the broker.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Found {
+    /// The results queue or its journal was missing.
+    Nothing,
+    Results,
+    /// The results have outlived their work queue, so they belong to an earlier job.
+    Leftovers,
+}
+
 /// Returns the number of ready results and the merged state. The journal is locked meanwhile, and
 /// is consumed in one go so that latency does not multiply.
 ///
@@ -97,18 +107,19 @@ pub fn append(
 }
 
 /// Declares the results queue, its journal and `work` if they are missing, then waits once until
-/// all are durable. Returns whether the results queue and journal already existed.
+/// all are durable.
 fn declare_queues(
     connection: &mut Connection,
     queue: &ResultsQueue,
     work: Option<&WorkQueue>,
     index: Option<&IndexWriter>,
-) -> Result<bool, Fault> {
-    let mut existed = true;
+) -> Result<Found, Fault> {
+    let mut found = Found::Results;
     let mut has_new_quorum_queue = false;
     let must_exist = work.is_some_and(|work| work.declare == Declare::No);
     if let Some(work) = work.filter(|_| !must_exist) {
         if inspect(connection, work.name.as_str())?.is_none() {
+            found = Found::Leftovers;
             let (_, made) = work.open(connection)?;
             has_new_quorum_queue = made.queue_type != Some(QueueType::Classic);
         }
@@ -124,7 +135,7 @@ fn declare_queues(
             );
             return Err(Fault::new(Kind::Queue, text));
         }
-        existed = false;
+        found = Found::Nothing;
         has_new_quorum_queue |= queue.queue_type == QueueType::Quorum;
         let what = match queue.queue_type {
             QueueType::Quorum => DeclareMode::Declare(queue.arguments()),
@@ -142,30 +153,32 @@ fn declare_queues(
     if has_new_quorum_queue {
         thread::sleep(NEW_QUEUE_SYNC_TIME);
     }
-    Ok(existed)
+    Ok(found)
 }
 
-/// Appends an update over a new connection, declaring missing queues first. Returns whether the
-/// results queue and journal already existed.
+/// Appends an update over a new connection, declaring missing queues first.
 pub fn record(
     connector: &Connector,
     queue: &ResultsQueue,
     update: &State,
     work: Option<&WorkQueue>,
     retrying: impl FnMut(&Fault),
-) -> Result<bool, Fault> {
+) -> Result<Found, Fault> {
     let index = work.map(|work| IndexWriter::new(connector, work));
     let record = |mut connection: Connection| {
-        let existed = declare_queues(&mut connection, queue, work, index.as_ref())?;
+        let found = declare_queues(&mut connection, queue, work, index.as_ref())?;
         append(&mut connection, queue, update)?;
+        if found != Found::Nothing {
+            queue.renew_index(&connection);
+        }
         let _ = connection.close();
-        Ok(existed)
+        Ok(found)
     };
-    let existed = connector.connect_with(None, record, retrying)?;
-    if let Some(index) = index.filter(|_| !existed) {
+    let found = connector.connect_with(None, record, retrying)?;
+    if let Some(index) = index.filter(|_| found != Found::Results) {
         index.record_results(queue);
     }
-    Ok(existed)
+    Ok(found)
 }
 
 /// A connector that ignores Ctrl+C, for the final update.
@@ -187,8 +200,8 @@ pub fn for_cleanup(connector: &Connector) -> Connector {
 pub fn close_run(connector: &Connector, queue: &ResultsQueue, sent: &State) -> Result<(), Fault> {
     let name = &queue.results;
     let text = match record(connector, queue, sent, None, |_| {}) {
-        Ok(true) => return Ok(()),
-        Ok(false) => format!(
+        Ok(Found::Results | Found::Leftovers) => return Ok(()),
+        Ok(Found::Nothing) => format!(
             "the tasks are in the queue, but the results `{name}` were deleted or have expired \
              meanwhile; earlier results are lost"
         ),

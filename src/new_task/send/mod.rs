@@ -107,13 +107,19 @@ fn prepare_results(
             let queue = results.queue(work, name)?;
             let awaited = AwaitedResults::new(Some(queue.clone()));
             let retrying = |fault: &Fault| reporter.retrying(fault);
-            journal::record(
+            let found = journal::record(
                 connector,
                 &queue,
                 &awaited.opening_update(),
                 Some(work),
                 retrying,
             )?;
+            if found == journal::Found::Leftovers {
+                reporter.warn_always(&format!(
+                    "the results `{name}` are left from a queue that was deleted, and will be \
+                     collected together with the new ones"
+                ));
+            }
             Ok(awaited)
         }
         ResultMode::Wait if work.declare == Declare::Yes => {

@@ -4,7 +4,6 @@ use super::{GUESSED_DELAYS, Index, TIMEOUT};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
     BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
-    QueueArguments,
 };
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, Limit, run_with_timeout};
@@ -36,19 +35,29 @@ impl IndexWriter {
         }
     }
 
-    /// Lists new results, if the broker allows it. A new index gets their expiry.
+    /// Lists new results in an index that outlasts them, if the broker allows it.
     pub fn record_results(&self, queue: &ResultsQueue) {
-        let arguments = Auxiliary::ResultsIndex.arguments(&self.work.name);
-        let arguments = arguments.with_milliseconds("x-expires", queue.expires);
+        let (name, expires) = (queue.results.as_str().to_owned(), queue.expires);
         // Results that are not listed still expire.
-        let _ = self.record(Index::Results, arguments, queue.results.as_str().to_owned());
+        let _ = self.try_briefly(move |connection, work| {
+            append(
+                connection,
+                work,
+                Index::ExpiringResults,
+                Some(expires),
+                &name,
+            )
+            .or_else(|_| append(connection, work, Index::Results, None, &name))
+        });
     }
 
     /// Lists a new delay queue. Returns a warning if nobody will find it.
     fn record_delay(&self, delay: Duration) -> Option<String> {
         let work = &self.work.name;
-        let arguments = Auxiliary::DelayIndex.arguments(work);
-        let recorded = self.record(Index::Delays, arguments, delay.as_millis().to_string());
+        let entry = delay.as_millis().to_string();
+        let recorded = self.try_briefly(move |connection, work| {
+            append(connection, work, Index::Delays, None, &entry)
+        });
         let fault = recorded
             .err()
             .filter(|_| !GUESSED_DELAYS.contains(&delay))?;
@@ -64,49 +73,12 @@ impl IndexWriter {
         ))
     }
 
-    /// Appends `entry`, and creates the index with `arguments` if it is missing.
-    fn record(&self, index: Index, arguments: QueueArguments, entry: String) -> Result<(), Fault> {
-        self.try_briefly(move |connection, work| {
-            let queue = index.object().name(work);
-            let mut failure = Fault::new(Kind::Queue, "it was deleted");
-            // A collector may delete the index between its declaration and the entry.
-            for _ in 0..2 {
-                match connection.channel()?.declare(&queue, &arguments) {
-                    Ok(_) => {}
-                    // Appending to an existing index needs no permission on it.
-                    Err(fault) if fault.kind == Kind::Refused => failure = fault,
-                    Err(fault)
-                        if mismatch(&fault).is_some() && index.is_own(connection, work)? => {}
-                    Err(fault) => return Err(fault),
-                }
-                let properties = Properties::persistent();
-                if connection.publish(&queue, properties, entry.as_bytes(), TIMEOUT)? {
-                    return Ok(());
-                }
-            }
-            Err(failure)
-        })
-    }
-
-    /// Removes the oldest entries whose results are gone, and with the last one the index.
+    /// Removes the oldest entries whose results are gone, and with the last one their index.
     pub fn prune_results(&self) {
         let _ = self.try_briefly(|connection, work| {
-            let queue = Auxiliary::ResultsIndex.name(work);
-            if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
-                return Ok(());
-            }
-            let channel = connection.channel()?;
-            let options = ConsumeOptions::new(Prefetch::from(1));
-            let mut consumer = channel.consume(connection, &queue, options)?;
-            while let ConsumerEvent::Delivery(entry) = consumer.wait(&never::<()>(), TIMEOUT) {
-                if results_exist(connection, work, &entry.body)? {
-                    break;
-                }
-                // While this entry is held, a new one stays ready and prevents the deletion.
-                if channel.inspect(&queue)?.ready == 0 {
-                    return channel.delete_empty(&queue);
-                }
-                channel.ack_all([entry.token])?;
+            for index in Index::OF_RESULTS {
+                // The user may have permission for only one of them.
+                let _ = prune(connection, work, index);
             }
             Ok(())
         });
@@ -196,6 +168,61 @@ impl IndexWriter {
         let _ = connection.close();
         changed
     }
+}
+
+/// Appends `entry`, and creates the index if it is missing. With `expires`, a new index gets that
+/// expiry, and one with a shorter expiry is not used.
+fn append(
+    connection: &mut Connection,
+    work: &QueueName,
+    index: Index,
+    expires: Option<Duration>,
+    entry: &str,
+) -> Result<(), Fault> {
+    let queue = index.object().name(work);
+    let mut arguments = index.object().arguments(work);
+    if let Some(expires) = expires {
+        arguments = arguments.with_milliseconds("x-expires", expires);
+    }
+    let is_enough = |expiry| expiry >= expires.unwrap_or_default();
+    let mut failure = Fault::new(Kind::Queue, "it was deleted");
+    // A collector may delete the index between its declaration and the entry.
+    for _ in 0..2 {
+        match connection.channel()?.declare(&queue, &arguments) {
+            Ok(_) => {}
+            // Appending to an existing index needs no permission on it.
+            Err(fault) if fault.kind == Kind::Refused => failure = fault,
+            Err(fault)
+                if mismatch(&fault).is_some()
+                    && index.expiry(connection, work)?.is_some_and(is_enough) => {}
+            Err(fault) => return Err(fault),
+        }
+        if connection.publish(&queue, Properties::persistent(), entry.as_bytes(), TIMEOUT)? {
+            return Ok(());
+        }
+    }
+    Err(failure)
+}
+
+fn prune(connection: &mut Connection, work: &QueueName, index: Index) -> Result<(), Fault> {
+    let queue = index.object().name(work);
+    if inspect(connection, &queue)?.is_none() || !index.is_own(connection, work)? {
+        return Ok(());
+    }
+    let channel = connection.channel()?;
+    let options = ConsumeOptions::new(Prefetch::from(1));
+    let mut consumer = channel.consume(connection, &queue, options)?;
+    while let ConsumerEvent::Delivery(entry) = consumer.wait(&never::<()>(), TIMEOUT) {
+        if results_exist(connection, work, &entry.body)? {
+            break;
+        }
+        // While this entry is held, a new one stays ready and prevents the deletion.
+        if channel.inspect(&queue)?.ready == 0 {
+            return channel.delete_empty(&queue);
+        }
+        channel.ack_all([entry.token])?;
+    }
+    Ok(())
 }
 
 /// Whether the index of delays has an entry that nobody would guess, or cannot be read.
