@@ -7,7 +7,7 @@ use crate::base::{Fault, Kind, Limit, escape};
 use crate::control::stream::{Appended, Change, append};
 use crate::control::{Client, Request, Survey, WorkerStatus};
 use crate::output::Report;
-use crate::queues::{Index, IndexWriter};
+use crate::queues::{IndexWriter, OptionalQueue};
 use std::time::Duration;
 
 /// How long a command waits for the next reply while some are missing.
@@ -65,8 +65,8 @@ fn append_making_room(
         result => return result,
     }
     let writer = IndexWriter::new(&config.connector, &config.queue);
-    for index in Index::DELETION_ORDER {
-        writer.make_room(index, |text| report.warn(&text));
+    for optional in OptionalQueue::DELETION_ORDER {
+        writer.make_room(optional, |text| report.warn(&text));
     }
     let request = Request::FreeResources {
         resource: Limit::Queues,

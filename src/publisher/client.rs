@@ -80,7 +80,8 @@ pub enum ConnectionEvent<'a> {
     /// A broker limit refused a connection, channel or queue. Emitted in addition to the usual
     /// notice, so that the client can release optional resources.
     LimitReached(&'a Fault),
-    /// A delay queue is missing from the index. The text is a warning for the user, emitted once.
+    /// The subcommands may overlook a delay queue or a worker. The text is a warning for the user,
+    /// emitted once.
     Unindexed(&'a str),
     /// Declaring the work queue revealed its type.
     QueueDeclared {

@@ -10,8 +10,10 @@
 //! expiry cannot be raised, and release a530c8f writes only to an index without one. So a second,
 //! permanent index takes the names from such senders, and those that would outlive the first.
 
+mod optional;
 mod writer;
 
+pub use optional::OptionalQueue;
 pub use writer::IndexWriter;
 
 use super::auxiliary::Auxiliary;
@@ -52,9 +54,6 @@ pub enum Index {
 }
 
 impl Index {
-    /// The order in which the indexes give way. Results that are not listed still expire.
-    pub const DELETION_ORDER: [Self; 3] = [Self::ExpiringResults, Self::Results, Self::Delays];
-
     /// The indexes that list results.
     pub const OF_RESULTS: [Self; 2] = [Self::ExpiringResults, Self::Results];
 

@@ -21,7 +21,7 @@ pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
-pub use index::{GUESSED_DELAYS, Index, IndexWriter};
+pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
 pub use majority::{inspect_work_queue, verify_zeros};
 pub use name::{DEFAULT_QUEUE, QueueName};

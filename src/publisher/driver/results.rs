@@ -13,7 +13,7 @@ use crate::amqp::{
 use crate::base::{Fault, Kind, Limit, refusal};
 use crate::publisher::core::Input;
 use crate::publisher::{Client, ResultEvent, ResultSink, ResultSource};
-use crate::queues::{Auxiliary, Index, ResultsQueue, consumer_timeout, may_lose_new_queue};
+use crate::queues::{Auxiliary, OptionalQueue, ResultsQueue, consumer_timeout, may_lose_new_queue};
 use std::num::NonZeroU16;
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::thread;
@@ -91,11 +91,11 @@ impl<C: Client> Driver<'_, C> {
     /// Decides how to continue after the results queue could not be declared or consumed.
     fn consumer_failed(&mut self, queue: &ResultsQueue, fault: Fault) -> Result<Exit, Fault> {
         if fault.limit() == Some(Limit::Queues) {
-            // Deleting an optional index may make room for another attempt.
+            // Deleting an optional queue may make room for another attempt.
             let writer = self.index();
             let mut warn = |text: String| self.warn_unindexed(&text);
-            let mut indexes = Index::DELETION_ORDER.into_iter();
-            if !indexes.any(|index| writer.make_room(index, &mut warn)) {
+            let mut optional = OptionalQueue::DELETION_ORDER.into_iter();
+            if !optional.any(|queue| writer.make_room(queue, &mut warn)) {
                 notify_results(self.client, ResultEvent::QueueRefused(fault))?;
             }
             return Ok(Exit::Replaced);

@@ -1,6 +1,6 @@
-//! Appends to the indexes, prunes them, and deletes them to make room.
+//! Appends to the indexes, prunes them, and deletes optional queues to make room.
 
-use super::{GUESSED_DELAYS, Index, TIMEOUT};
+use super::{GUESSED_DELAYS, Index, OptionalQueue, TIMEOUT};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::{
     BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, Properties,
@@ -87,7 +87,7 @@ impl IndexWriter {
     /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
     ///
     /// A delay queue is recorded when it is found missing, before it is created, so that no crash
-    /// leaves it unlisted. A request that `max-queues` refuses is repeated without the indexes.
+    /// leaves it unlisted. A request that `max-queues` refuses is repeated without the optional queues.
     pub fn put(
         &self,
         request: &DeclareRequest,
@@ -101,11 +101,15 @@ impl IndexWriter {
         if let Some(warning) = new_delay.and_then(|delay| self.record_delay(delay)) {
             warn(warning);
         }
-        let is_refused = |fault: &Fault| fault.limit() == Some(Limit::Queues);
-        for index in Index::DELETION_ORDER {
-            if result.as_ref().is_err_and(is_refused) && self.make_room(index, &mut warn) {
-                let _ = self.with_connection(|connection| {
-                    (result, _) = request.put(connection.channel()?, version);
+        for optional in OptionalQueue::DELETION_ORDER {
+            if result
+                .as_ref()
+                .is_err_and(|fault| fault.limit() == Some(Limit::Queues))
+            {
+                // The request follows the deletion directly, or a worker could take the place again.
+                self.delete_with(optional, &mut warn, |channel, queue| {
+                    channel.delete_nowait(queue)?;
+                    (result, _) = request.put(channel, version);
                     Ok(())
                 });
             }
@@ -120,23 +124,34 @@ impl IndexWriter {
         Auxiliary::delay_of(&request.queue, &self.work.name).filter(|_| is_missing)
     }
 
-    /// Deletes `index` to make room for a queue that the work needs. Returns whether it existed.
-    pub fn make_room(&self, index: Index, warn: impl FnOnce(String)) -> bool {
+    /// Deletes `optional` to make room for a queue that the work needs. Returns whether it existed.
+    pub fn make_room(&self, optional: OptionalQueue, warn: impl FnOnce(String)) -> bool {
+        self.delete_with(optional, warn, |channel, queue| {
+            channel.delete(queue).map(drop)
+        })
+    }
+
+    /// Calls `delete` if `optional` exists, and warns about what that hides. Returns whether it succeeded.
+    fn delete_with(
+        &self,
+        optional: OptionalQueue,
+        warn: impl FnOnce(String),
+        delete: impl FnOnce(Channel, &str) -> Result<(), Fault>,
+    ) -> bool {
         let work = &self.work.name;
-        let queue = index.object().name(work);
+        let queue = optional.name(work);
         let mut has_deleted = false;
         let _ = self.with_connection(|connection| {
-            if inspect_briefly(connection, &queue)?.is_none() || !index.is_own(connection, work)? {
+            if inspect_briefly(connection, &queue)?.is_none()
+                || !optional.is_own(connection, work)?
+            {
                 return Ok(());
             }
-            let hides_tasks = index == Index::Delays && may_list_unusual_delays(connection, work);
-            connection.channel()?.delete(&queue)?;
+            let warning = optional.warning(connection, work);
+            delete(connection.channel()?, &queue)?;
             has_deleted = true;
-            if hides_tasks {
-                warn(format!(
-                    "`worker wait`, `status` and `delete` may overlook delayed tasks: `{queue}` was \
-                     deleted to make room; raise the broker's `max-queues`"
-                ));
+            if let Some(warning) = warning {
+                warn(warning);
             }
             Ok(())
         });
@@ -223,15 +238,6 @@ fn prune(connection: &mut Connection, work: &QueueName, index: Index) -> Result<
         channel.ack_all([entry.token])?;
     }
     Ok(())
-}
-
-/// Whether the index of delays has an entry that nobody would guess, or cannot be read.
-fn may_list_unusual_delays(connection: &mut Connection, work: &QueueName) -> bool {
-    let Ok(entries) = Index::Delays.read(connection, work) else {
-        return true;
-    };
-    let mut delays = entries.iter().flatten().flat_map(|entry| entry.parse());
-    delays.any(|ms| !GUESSED_DELAYS.contains(&Duration::from_millis(ms)))
 }
 
 /// Whether a queue of the results that `entry` names still exists.

@@ -1,0 +1,77 @@
+//! The queues that give way when `max-queues` leaves no room for one that the work needs.
+
+use super::{GUESSED_DELAYS, Index};
+use crate::amqp::Connection;
+use crate::base::Fault;
+use crate::queues::auxiliary::Auxiliary;
+use crate::queues::name::QueueName;
+use std::time::Duration;
+
+/// A queue that only helps the subcommands to see the job.
+#[derive(Clone, Copy, Debug)]
+pub enum OptionalQueue {
+    Index(Index),
+    /// [`Auxiliary::Unlisted`]. Its workers receive no requests, so they cannot be asked to release it.
+    Unlisted,
+}
+
+impl OptionalQueue {
+    /// The least missed come first. Results that are not listed still expire, and the usual delays are
+    /// found without an index.
+    pub const DELETION_ORDER: [Self; 4] = [
+        Self::Index(Index::ExpiringResults),
+        Self::Index(Index::Results),
+        Self::Index(Index::Delays),
+        Self::Unlisted,
+    ];
+
+    pub(super) fn name(self, work: &QueueName) -> String {
+        match self {
+            Self::Index(index) => index.object().name(work),
+            Self::Unlisted => Auxiliary::Unlisted.name(work),
+        }
+    }
+
+    /// Whether the existing queue with this name is ours.
+    pub(super) fn is_own(
+        self,
+        connection: &mut Connection,
+        work: &QueueName,
+    ) -> Result<bool, Fault> {
+        match self {
+            Self::Index(index) => index.is_own(connection, work),
+            Self::Unlisted => {
+                let arguments = Auxiliary::Unlisted.arguments(work);
+                let channel = connection.channel()?;
+                Ok(channel
+                    .declare_auto_delete(&self.name(work), &arguments)
+                    .is_ok())
+            }
+        }
+    }
+
+    /// The warning to print after the deletion, if that hides tasks.
+    pub(super) fn warning(self, connection: &mut Connection, work: &QueueName) -> Option<String> {
+        let hidden = match self {
+            Self::Index(Index::Delays) if may_list_unusual_delays(connection, work) => {
+                "delayed tasks"
+            }
+            Self::Index(_) => return None,
+            Self::Unlisted => "a paused or draining worker",
+        };
+        Some(format!(
+            "`worker wait`, `status` and `delete` may overlook {hidden}: `{}` was deleted to make \
+             room; raise the broker's `max-queues`",
+            self.name(work)
+        ))
+    }
+}
+
+/// Whether the index of delays has an entry that nobody would guess, or cannot be read.
+fn may_list_unusual_delays(connection: &mut Connection, work: &QueueName) -> bool {
+    let Ok(entries) = Index::Delays.read(connection, work) else {
+        return true;
+    };
+    let mut delays = entries.iter().flatten().flat_map(|entry| entry.parse());
+    delays.any(|ms| !GUESSED_DELAYS.contains(&Duration::from_millis(ms)))
+}
