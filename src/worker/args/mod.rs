@@ -62,7 +62,7 @@ impl CommandLine for WorkerArgs {
     const COMMON_OPTIONS: &str = "concurrency fields lines json_lines exit_when_empty until_done timeout \
         url queue quiet";
     const FIRST_EXAMPLES: &str = concat!(
-        "  worker -j 4 -- gzip {}                 # the task replaces {}; without {}, it is on stdin\n",
+        "  worker -j 4 -- gzip -kf {}             # the task replaces {}; without {}, it is on stdin\n",
         "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
     );
     const GLOBAL_OPTIONS: &[&str] = &[

@@ -1,14 +1,49 @@
-//! Every recipe in docs/recipes.md, run as it is printed.
+//! Every recipe in docs/recipes.md, run as it is printed and with every task repeated.
 
 use crate::env::{self, Shell, ShellOutput};
 
 const PAGE: &str = include_str!("../../../docs/recipes.md");
 
-/// Runs the recipe's shell block, which must succeed and leave no task waiting.
-fn run(heading: &str) -> (Shell, ShellOutput) {
-    run_in(Shell::new(), heading)
+/// Puts a `worker` on `PATH` whose command runs twice for each task. Only the second run's stdout is
+/// kept, and a persistent command gets each request twice.
+const REPEAT_TASKS: &str = r#"
+mkdir .bin
+cat > .bin/twice <<'END'
+#!/bin/bash -e
+touch "$0.used"
+if [[ $PERSISTENT ]]; then sed -u p | "$@" | sed -un 'n;p'; exit; fi
+cat > "$0.$$"
+"$@" < "$0.$$" > /dev/null
+"$@" < "$0.$$"
+END
+cat > .bin/worker <<'END'
+#!/bin/bash
+PATH=${PATH#*:}
+[[ $* != *--json-lines* ]] || export PERSISTENT=1
+for word; do
+    words+=("$word")
+    if [[ $word == -- && ! $is_wrapped ]]; then words+=("${0%/*}/twice"); is_wrapped=1; fi
+done
+exec worker "${words[@]}"
+END
+chmod +x .bin/*
+PATH=$PWD/.bin:$PATH"#;
+
+/// Runs the recipe's shell block as it is, and at the same time with every task repeated.
+fn run(heading: &str) -> [(Shell, ShellOutput); 2] {
+    std::thread::scope(|scope| {
+        let repeated = scope.spawn(|| {
+            let mut shell = Shell::new();
+            shell.run(REPEAT_TASKS);
+            let (shell, output) = run_in(shell, heading);
+            assert_eq!(shell.read(".bin/twice.used"), "");
+            (shell, output)
+        });
+        [run_in(Shell::new(), heading), repeated.join().unwrap()]
+    })
 }
 
+/// Runs the recipe's shell block, which must succeed and leave no task waiting.
 fn run_in(mut shell: Shell, heading: &str) -> (Shell, ShellOutput) {
     let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
     let (_, block) = section.split_once("```sh\n").unwrap();
@@ -16,6 +51,11 @@ fn run_in(mut shell: Shell, heading: &str) -> (Shell, ShellOutput) {
     let output = shell.run(&format!("(set -eu\n{script})"));
     assert_eq!(output.code, 0, "{output:#?}");
     assert_eq!(shell.admin().ready(), 0);
+    // One recipe shows a task that fails.
+    let dead = shell
+        .admin()
+        .ready_in(&format!("{}.dead", shell.admin().queue));
+    assert_eq!(dead, u32::from(heading == "Atomic output"), "{output:#?}");
     (shell, output)
 }
 
@@ -34,17 +74,18 @@ fn every_recipe_has_a_test() {
 
 #[test]
 fn images_are_converted_on_several_workers() {
-    let (shell, _) = run("Convert files on many machines");
-    for number in 1..=12 {
-        let png = shell.read(&format!("png/{number}.png"));
-        assert!(png.starts_with("\u{fffd}PNG"));
+    for (shell, _) in run("Convert files on many machines") {
+        for number in 1..=12 {
+            let png = shell.read(&format!("png/{number}.png"));
+            assert!(png.starts_with("\u{fffd}PNG"));
+        }
     }
 }
 
 #[test]
 fn tasks_copy_their_files_from_and_to_a_store() {
     env::require_program("rsync");
-    let (local, _) = run("Machines without a shared disk");
+    let [(local, _), (repeated, _)] = run("Machines without a shared disk");
     // Like ssh, this remote shell joins its arguments and has a shell split them again.
     let mut remote = Shell::new();
     remote.run(
@@ -53,7 +94,7 @@ fn tasks_copy_their_files_from_and_to_a_store() {
     );
     let (remote, _) = run_in(remote, "Machines without a shared disk");
     assert_eq!(remote.read("hosts"), "files.example\n".repeat(8));
-    for mut shell in [local, remote] {
+    for mut shell in [local, repeated, remote] {
         let compared = shell.run(
             r#"for n in 1 2 3 4; do zcat "store/out/part $n.gz" | cmp - "store/in/part $n" && echo $n; done"#,
         );
@@ -63,111 +104,125 @@ fn tasks_copy_their_files_from_and_to_a_store() {
 
 #[test]
 fn files_that_fail_are_replayed() {
-    let (shell, output) = run("Fix failures and replay them");
-    for text in [
-        "after 2 attempts",
-        "stderr: sha256sum: pages/4",
-        " [x] Replayed pages/4",
-    ] {
-        assert!(output.stdout.contains(text), "{output:#?}");
+    for (shell, output) in run("Fix failures and replay them") {
+        for text in [
+            "after 2 attempts",
+            "stderr: sha256sum: pages/4",
+            " [x] Replayed pages/4",
+        ] {
+            assert!(output.stdout.contains(text), "{output:#?}");
+        }
+        assert_eq!(shell.read("sums").lines().count(), 4);
     }
-    assert_eq!(shell.read("sums").lines().count(), 4);
 }
 
 #[test]
 fn a_failed_task_leaves_no_output_file() {
-    let (mut shell, _) = run("Atomic output");
-    assert_eq!(shell.read("names.sorted"), "a\nb\n");
-    assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\nsort-file\n");
+    for (mut shell, _) in run("Atomic output") {
+        assert_eq!(shell.read("names.sorted"), "a\nb\n");
+        assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\nsort-file\n");
+    }
 }
 
 #[test]
 fn the_second_stage_gets_the_output_of_the_first() {
-    let (mut shell, _) = run("A two-stage pipeline");
-    delete_queue(&mut shell, "-checksums");
-    let checked = shell.run("sha256sum -c sums | sort");
-    assert_eq!(checked.stdout, "a.txt.gz: OK\nb.txt.gz: OK\n");
+    for (mut shell, _) in run("A two-stage pipeline") {
+        delete_queue(&mut shell, "-checksums");
+        let checked = shell.run("sha256sum -c sums | sort");
+        assert_eq!(checked.stdout, "a.txt.gz: OK\nb.txt.gz: OK\n");
+    }
 }
 
 #[test]
 fn an_urgent_task_overtakes() {
-    let (mut shell, _) = run("Urgent work");
-    delete_queue(&mut shell, "-ranked");
-    assert_eq!(shell.read("order"), "urgent\nroutine-1\nroutine-2\n");
+    for (mut shell, _) in run("Urgent work") {
+        delete_queue(&mut shell, "-ranked");
+        assert_eq!(shell.read("order"), "urgent\nroutine-1\nroutine-2\n");
+    }
 }
 
 #[test]
 fn squares_are_printed_in_order() {
-    let (shell, _) = run("Print results in order");
-    let expected: Vec<String> = (1..=100_u32).map(|n| (n * n).to_string()).collect();
-    assert_eq!(shell.read("squares").lines().collect::<Vec<_>>(), expected);
+    for (shell, _) in run("Print results in order") {
+        let expected: Vec<String> = (1..=100_u32).map(|n| (n * n).to_string()).collect();
+        assert_eq!(shell.read("squares").lines().collect::<Vec<_>>(), expected);
+    }
 }
 
 #[test]
 fn spreadsheet_columns_become_arguments() {
-    let (shell, _) = run("A task for each row of a spreadsheet");
-    let expected = "Smith, J sits at table 4\nOkafor sits at table 7\n";
-    assert_eq!(shell.read("cards"), expected);
+    for (shell, _) in run("A task for each row of a spreadsheet") {
+        let expected = "Smith, J sits at table 4\nOkafor sits at table 7\n";
+        assert_eq!(shell.read("cards"), expected);
+    }
 }
 
 #[test]
 fn json_fields_become_arguments() {
-    let (shell, _) = run("Tasks from JSON");
-    let expected = "convert in/cat.jpg -resize 640 cat.png\n\
+    for (shell, _) in run("Tasks from JSON") {
+        let expected = "convert in/cat.jpg -resize 640 cat.png\n\
                     convert in/dog.jpg -resize 320 dog.png\n";
-    assert_eq!(shell.read("plan"), expected);
+        assert_eq!(shell.read("plan"), expected);
+    }
 }
 
 #[test]
 fn groups_are_imported_and_compressed() {
-    let (mut shell, output) = run("Many lines per task");
-    assert!(output.stderr.contains("stopped: 4 done"), "{output:#?}");
-    let found = shell.run("sqlite3 stock.db 'SELECT count(*), sum(id) FROM items'; ls *.gz");
-    assert_eq!(
-        found.stdout,
-        "2000|2001000\n1.log.gz\n2.log.gz\nday 3.log.gz\n"
-    );
+    for (mut shell, output) in run("Many lines per task") {
+        assert!(output.stderr.contains("stopped: 4 done"), "{output:#?}");
+        let found = shell.run("sqlite3 stock.db 'SELECT count(*), sum(id) FROM items'; ls *.gz");
+        assert_eq!(
+            found.stdout,
+            "2000|2001000\n1.log.gz\n2.log.gz\nday 3.log.gz\n"
+        );
+    }
 }
 
 #[test]
 fn a_sweep_ends_in_a_table() {
-    let (shell, _) = run("A parameter sweep");
-    let expected = "rate,years,balance\n0.01,1,101.00\n0.01,10,110.46\n0.01,30,134.78\n\
+    for (shell, _) in run("A parameter sweep") {
+        let expected = "rate,years,balance\n0.01,1,101.00\n0.01,10,110.46\n0.01,30,134.78\n\
                     0.05,1,105.00\n0.05,10,162.89\n0.05,30,432.19\n";
-    assert_eq!(shell.read("results.csv"), expected);
+        assert_eq!(shell.read("results.csv"), expected);
+    }
 }
 
 #[test]
 fn every_task_gets_a_gpu() {
-    let (mut shell, _) = run("One GPU per slot");
-    let placed = shell.run("grep -cx '[a-d] on GPU [01]' placement");
-    assert_eq!(placed.stdout, "4\n");
+    for (mut shell, _) in run("One GPU per slot") {
+        let placed = shell.run("grep -cx '[a-d] on GPU [01]' placement");
+        assert_eq!(placed.stdout, "4\n");
+    }
 }
 
 #[test]
 fn each_file_is_sent_once() {
-    let (mut shell, _) = run("Send new files from cron");
-    let processed = shell.run("sort processed");
-    assert_eq!(processed.stdout, "in/1.jpg\nin/2.jpg\nin/3.jpg\n");
+    for (mut shell, _) in run("Send new files from cron") {
+        let processed = shell.run("sort processed");
+        assert_eq!(processed.stdout, "in/1.jpg\nin/2.jpg\nin/3.jpg\n");
+    }
 }
 
 #[test]
 fn a_slow_program_starts_once() {
-    let (mut shell, output) = run("A program that is slow to start");
-    assert_eq!(output.stderr.matches("loading the model").count(), 1);
-    let expected = shell.run("seq 1000 | awk '{ print $0, length }'");
-    assert_eq!(shell.run("sort -n lengths").stdout, expected.stdout);
+    for (mut shell, output) in run("A program that is slow to start") {
+        assert_eq!(output.stderr.matches("loading the model").count(), 1);
+        let expected = shell.run("seq 1000 | awk '{ print $0, length }'");
+        assert_eq!(shell.run("sort -n lengths").stdout, expected.stdout);
+    }
 }
 
 #[test]
 fn a_delayed_task_runs() {
-    let (shell, _) = run("Run a task later");
-    assert_eq!(shell.read("reminders"), "remind me");
+    for (shell, _) in run("Run a task later") {
+        assert_eq!(shell.read("reminders"), "remind me");
+    }
 }
 
 #[test]
 fn scripts_can_be_tasks() {
-    let (shell, output) = run("Scripts as tasks");
-    assert!(output.stdout.contains(" has run"), "{output:#?}");
-    assert_ne!(shell.read("today"), "");
+    for (shell, output) in run("Scripts as tasks") {
+        assert!(output.stdout.contains(" has run"), "{output:#?}");
+        assert_ne!(shell.read("today"), "");
+    }
 }
