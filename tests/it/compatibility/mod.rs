@@ -1,8 +1,11 @@
 //! What scripts written for a released version rely on: stdout, exit codes, JSON events, metrics, and the
 //! arguments, stdin and environment of commands.
 //!
-//! The transcripts were recorded with release f87a397. Add to them, but never change a recorded line.
+//! The transcripts were recorded with release f87a397, and hold for a530c8f. Add to them, but never change a recorded line.
 //! `SHELL_BIN_DIR=DIR cargo test --test it compatibility::` replays them with the binaries in DIR.
+
+/// Scripts that worked with release a530c8f, and need more than a transcript.
+mod scripts;
 
 use crate::env::{Shell, replay};
 

@@ -8,6 +8,7 @@ mod ended;
 pub mod fake;
 mod gate;
 mod http;
+pub mod indexes;
 mod lines;
 mod long_way;
 mod proxy;

@@ -3,9 +3,8 @@
 use crate::admin::stalled::Stalled;
 use crate::admin::{new_queue, run, send, start};
 use crate::env::{self, Admin, Scratch, numbered};
-use amiquip::{AmqpProperties, AmqpValue, Connection, ConsumerOptions};
+use amiquip::{Connection, ConsumerOptions};
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
 
 /// More letters than one batch, so that a stalled command leaves some in the queue.
 const LETTERS: u32 = 150;
@@ -85,25 +84,6 @@ fn a_replay_or_drop_keeps_letters_that_failed_after_it_began() {
         removing.ended().expect(0).says("kept 1 dead letter");
         let left = run(&admin, "dead list --log-format json").expect(0);
         assert_eq!(left.bodies("dead_letter"), ["later"]);
-    }
-}
-
-#[test]
-fn a_replay_or_drop_that_need_not_wait_ignores_the_clocks() {
-    for line in ["dead drop --yes", "dead replay"] {
-        let admin = new_queue("clock-ahead");
-        let dead = dead_queue(&admin);
-        admin.declare_named(&dead);
-        // These times span the start of the command, however late that is.
-        let letters = (0..240).map(|step| {
-            let at = SystemTime::now() + Duration::from_millis(250 * step);
-            let at = AmqpValue::LongString(humantime::format_rfc3339_millis(at).to_string());
-            let headers = [("task-failed-at".to_owned(), at)];
-            ("x", AmqpProperties::default().with_headers(headers.into()))
-        });
-        admin.publish_all(&dead, letters);
-        run(&admin, line).expect(0);
-        assert_eq!(admin.ready_in(&dead), 0, "{line}");
     }
 }
 

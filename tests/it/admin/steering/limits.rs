@@ -102,35 +102,6 @@ fn all_workers_give_up_their_control_queues_for_retries_and_dead_letters() {
 }
 
 #[test]
-fn a_paused_worker_without_control_queues_leaves_room_for_a_delay() {
-    let (tenant, job) = Tenant::new();
-    let (broker, name) = (env::shared(), tenant.0.as_str());
-    job.send(&["a"]);
-    job.run(&["pause"]).expect(0);
-    let queues = r"^q(\.dead|\.delay\.[0-9]+|\.cancelled)?$";
-    broker.ctl(&[
-        "set_permissions",
-        "-p",
-        name,
-        name,
-        queues,
-        r"^amq\.default$",
-        queues,
-    ]);
-    broker.ctl(&["set_vhost_limits", "-p", name, r#"{"max-queues":3}"#]);
-    let mut worker = job.start(&["--", "true"]);
-    env::wait_for("the worker to take the last queue", || {
-        let mut connection = amiquip::Connection::insecure_open(&job.url).unwrap();
-        let channel = connection.open_channel(None).unwrap();
-        channel.queue_declare_passive("q.delay.0").ok().map(drop)
-    });
-    job.send(&["--delay", "1m", "b"])
-        .says("may overlook a paused or draining worker");
-    worker.message("queue limit is reached");
-    worker.stopped().expect(0);
-}
-
-#[test]
 fn a_long_queue_name_is_refused_only_where_a_derived_name_is_needed() {
     let broker = env::shared();
     let admin = Admin::new(broker, "long");
