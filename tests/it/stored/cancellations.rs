@@ -6,11 +6,11 @@ use amiquip::{AmqpProperties, AmqpValue, Connection, ExchangeDeclareOptions, Exc
 const BATCH: &str = "84b3c1ceca76";
 const SENT_AT: u64 = 1_798_194_471;
 
-fn text(name: &str, value: &str) -> (String, AmqpValue) {
+pub(super) fn text(name: &str, value: &str) -> (String, AmqpValue) {
     (name.to_owned(), AmqpValue::LongString(value.to_owned()))
 }
 
-fn persistent(timestamp: u64) -> AmqpProperties {
+pub(super) fn persistent(timestamp: u64) -> AmqpProperties {
     AmqpProperties::default()
         .with_delivery_mode(2)
         .with_timestamp(timestamp)
@@ -52,7 +52,12 @@ fn store_cancellations(admin: &Admin) {
     let batch = persistent(SENT_AT + 2).with_headers([text("task-batch", BATCH)].into());
     let records = [("c\0r", persistent(SENT_AT)), ("", batch)];
     admin.publish_all(&name, records.into_iter());
+    announce_stream(admin);
+}
 
+/// Declares the exchange that shows workers that the stream of cancellations exists.
+pub(super) fn announce_stream(admin: &Admin) {
+    let name = format!("{}.cancelled", admin.queue);
     let mut connection = Connection::insecure_open(&env::shared().url).unwrap();
     let channel = connection.open_channel(None).unwrap();
     let durable = ExchangeDeclareOptions {

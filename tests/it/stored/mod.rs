@@ -1,9 +1,12 @@
-//! Data that the releases 38230b5, dd2f41a and f87a397 stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 7be5546 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
 /// Cancellations, batch IDs and replayed tasks, which f87a397 was the first release to store.
 mod cancellations;
+
+/// Groups, histories, indexes, pauses and further headers, as 7be5546 stored them.
+mod release_7be5546;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
@@ -86,7 +89,8 @@ fn results(journal: [&str; 2]) -> Value {
     })
 }
 
-/// Declares and fills `queues`, which maps each name to its arguments and its messages.
+/// Declares and fills `queues`, which maps each name to its arguments and its messages. A message
+/// is its body, ID and headers, and optionally its expiration, correlation ID, reply address and time.
 fn stored(queues: &Value) -> Admin {
     let admin = Admin::new(env::shared(), "stored");
     let named = |text: &str| match text.strip_prefix('Q') {
@@ -98,7 +102,8 @@ fn stored(queues: &Value) -> Admin {
         let values = values.map(|(name, value)| {
             let number = value.as_i64().map(AmqpValue::LongLongInt);
             let text = || AmqpValue::LongString(named(value.as_str().unwrap()));
-            (name.clone(), number.unwrap_or_else(text))
+            let flag = value.as_bool().map(AmqpValue::Boolean);
+            (name.clone(), number.or(flag).unwrap_or_else(text))
         });
         values.collect()
     };
@@ -112,7 +117,8 @@ fn stored(queues: &Value) -> Admin {
                 properties = properties.with_headers(table(&message[2]));
             }
             if let Some(id) = text(1) {
-                properties = properties.with_message_id(id).with_timestamp(1_797_705_966);
+                let sent_at = message[6].as_u64().unwrap_or(1_797_705_966);
+                properties = properties.with_message_id(id).with_timestamp(sent_at);
             }
             if let Some(after) = text(3) {
                 properties = properties.with_expiration(after);
