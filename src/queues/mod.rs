@@ -14,13 +14,14 @@ mod queue_type;
 mod request;
 mod results;
 mod stream;
+mod version;
 mod work_queue;
 
 pub use auxiliary::{Auxiliary, Lifetime, ObjectType, Permission, RATE_TOKENS};
 pub use cancelled::{Cancellation, Cancelled};
 pub use destination::Destination;
 pub use durability::{NEW_QUEUE_SYNC_TIME, make_durable, may_lose_new_queue};
-pub use index::{GUESSED_DELAYS, Index, IndexWriter};
+pub use index::{GUESSED_DELAYS, Index, IndexWriter, OptionalQueue};
 pub use lock::lock;
 pub use majority::{inspect_work_queue, verify_zeros};
 pub use name::{DEFAULT_QUEUE, QueueName};
@@ -30,4 +31,5 @@ pub use request::{
 };
 pub use results::{ReplyPolicy, ResultsName, ResultsQueue, consumer_timeout};
 pub use stream::declare_stream;
+pub use version::version_warning;
 pub use work_queue::{Declare, KnownQueue, WorkQueue, priority_note};

@@ -34,8 +34,12 @@ pub fn run(
         .work
         .config(&args.common, connector, command.as_ref(), report.host())?;
     warn_about_ack_mode(config.core.ack, report);
+    args.common.check_history_variable(report);
 
     let logs = args.command.log_dir.as_deref();
+    if let Some(hint) = logs.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
+        report.warn_always(hint);
+    }
     let logs = logs
         .map(|path| LogDir::open(path, outbox.clone()))
         .transpose()?;

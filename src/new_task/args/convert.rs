@@ -6,12 +6,12 @@ use crate::base::{Fault, WhenInterrupted};
 use crate::new_task::config::{
     BodySource, BulkConfig, Config, Mode, ResultMode, ResultsConfig, SendConfig,
 };
-use crate::new_task::input::{CsvOptions, ListSource, Quotes};
+use crate::new_task::input::{CsvOptions, EmptyRecords, ListSource, Quotes};
 use crate::new_task::joblog::{LogMode, Resend};
-use crate::new_task::reporter::ReporterConfig;
+use crate::new_task::reporter::{Positions, ReporterConfig};
 use crate::new_task::results::{PrinterConfig, ResultFormat};
 use crate::new_task::{hints, option_files};
-use crate::output::LogFormat;
+use crate::output::{LogFormat, Report};
 use crate::queues::Destination;
 use crate::task::{TaskOptions, trace_headers};
 
@@ -33,18 +33,25 @@ impl NewTaskArgs {
         option_files::check_distinct(&read, &written)
     }
 
-    /// Warnings about options that are valid but probably surprising.
-    pub(in crate::new_task) fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::from_iter(hints::for_each(&self.each));
+    /// Warns about options that are valid but probably surprising.
+    pub(in crate::new_task) fn warn(&self, report: &Report) {
+        if self.collect.is_none() {
+            self.common.check_history_variable(report);
+        }
+        if let Some(warning) = hints::for_each(&self.each) {
+            report.warn(&warning);
+        }
+        if let Some(warning) = self.output_dir.as_deref().and_then(hints::for_output_dir) {
+            report.warn_always(warning);
+        }
         let wants_results = self.wait || self.results.is_some();
         if self.ttl.is_some() && wants_results && self.wait_timeout.is_none() {
             let option = if self.wait { "--wait" } else { "--collect" };
-            warnings.push(format!(
+            report.warn(&format!(
                 "a task that expires (--ttl) has no result, so {option} would wait for ever; use \
                  {option} with --wait-timeout"
             ));
         }
-        warnings
     }
 
     pub(in crate::new_task) fn connector(
@@ -79,6 +86,7 @@ impl NewTaskArgs {
             reporter: ReporterConfig {
                 queue: self.common.work_queue(),
                 waits: self.wait,
+                positions: self.positions(),
                 output_dir: self.output_dir.clone(),
                 joblog: self.joblog.clone(),
             },
@@ -97,6 +105,11 @@ impl NewTaskArgs {
             return Mode::Bulk(BulkConfig {
                 source,
                 group: self.group,
+                empty: if self.keep_empty {
+                    EmptyRecords::Keep
+                } else {
+                    EmptyRecords::Skip
+                },
                 unsent: self.unsent.clone(),
                 skip_sent: self.skip_sent.clone(),
                 metrics_file: self.metrics_file.clone(),
@@ -106,6 +119,16 @@ impl NewTaskArgs {
             Some(path) => BodySource::File(path.clone()),
             None => BodySource::Words(self.words.clone()),
         })
+    }
+
+    fn positions(&self) -> Positions {
+        if self.group.is_some() || self.keep_order || self.output_dir.is_some() {
+            Positions::Used
+        } else if self.results.is_some() {
+            Positions::MayBeUsed
+        } else {
+            Positions::Unused
+        }
     }
 
     fn list_source(&self) -> Option<ListSource> {
@@ -140,6 +163,7 @@ impl NewTaskArgs {
             headers,
             id: self.id.clone(),
             has_key: send.records_history,
+            group: self.group,
             content_type: self.content_type.clone(),
         }
     }

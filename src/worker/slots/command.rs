@@ -4,7 +4,7 @@ use super::config::{CommandConfig, Mode, Protocol, TimeLimits};
 use super::environment::Environment;
 use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
-use super::template::{Arguments, Suspects, Syntax, Unfilled};
+use super::template::{Arguments, Suspects, Unfilled, log_dir_hint};
 use crate::base::{Fault, Kind, escape};
 use crate::worker::core::{CannotRun, ExitStatus, Job};
 use rustix::io::Errno;
@@ -37,15 +37,12 @@ impl TaskCommand {
         let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
-        let syntax = match &config.mode {
-            Mode::OneShot { syntax, .. } => syntax,
-            Mode::Persistent(_) => &Syntax::Literal,
-        };
+        let syntax = config.mode.syntax();
         Ok(Self {
             path: c_string(find_program(&config.program)?.as_os_str()),
             name: c_string(&config.program),
             arguments: Arguments::parse(&config.arguments, syntax),
-            suspects: Suspects::find(&config.arguments, syntax),
+            suspects: Suspects::find(&config),
             mode: config.mode,
             limits: config.limits,
             environment: Environment::new(env::vars_os(), config.environment),
@@ -81,6 +78,11 @@ impl TaskCommand {
         Ok(words)
     }
 
+    /// The warning for a `--log-dir` that seems to contain a placeholder.
+    pub fn log_dir_hint(&self, directory: &Path) -> Option<&'static str> {
+        log_dir_hint(directory, self.mode.syntax())
+    }
+
     pub(super) fn protocol(&self) -> Option<Protocol> {
         match self.mode {
             Mode::OneShot { .. } => None,
@@ -104,8 +106,8 @@ impl TaskCommand {
         self.arguments.split_quoted_csv(body)
     }
 
-    pub(super) fn takes_group_as_line(&self, body: &[u8]) -> bool {
-        self.arguments.take_group_as_line(body)
+    pub(super) fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
+        self.arguments.terminator_warning(body)
     }
 
     /// An argument that would have received a part of `body`, had the user given another option.
@@ -121,7 +123,7 @@ impl TaskCommand {
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
         let words = match job {
-            Some(job) => self.words(&job.task.body, job.task.number()),
+            Some(job) => self.words(job.task.item(), job.task.number()),
             None => self.words(b"", None),
         };
         let words = words.map_err(io::Error::other)?;

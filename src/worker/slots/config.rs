@@ -10,6 +10,8 @@ pub struct CommandConfig {
     pub program: OsString,
     pub arguments: Vec<OsString>,
     pub mode: Mode,
+    /// Whether a shell's script may contain placeholders.
+    pub allows_body_as_code: bool,
     pub limits: TimeLimits,
     pub environment: EnvironmentConfig,
 }
@@ -25,6 +27,15 @@ pub enum Mode {
     },
     /// One process per slot, which reads requests and writes replies.
     Persistent(Protocol),
+}
+
+impl Mode {
+    pub(super) fn syntax(&self) -> &Syntax {
+        match self {
+            Self::OneShot { syntax, .. } => syntax,
+            Self::Persistent(_) => &Syntax::Literal,
+        }
+    }
 }
 
 /// The format of a persistent command's requests and replies.

@@ -24,6 +24,10 @@ fn the_tasks_are_requeued_without_losing_an_attempt() {
         (&["--", "echo", "cards/{name}"][..], "--fields"),
         (&["-j2", "--", "ls", "{name}"], "--fields"),
         (&["--", "echo", "{1}"], "--colsep"),
+        (
+            &["--body-as-code", "--", "sh", "-c", "echo {name}"],
+            "--fields",
+        ),
     ] {
         let admin = queue_with(&ROWS);
         let ended = drain(&admin, arguments)
@@ -69,4 +73,31 @@ fn braces_that_are_meant_do_not_stop_the_worker() {
         assert_eq!(ended.events("done").len(), done, "{ended}");
         admin.delete_queue(&format!("{}.dead", admin.queue));
     }
+}
+
+#[test]
+fn a_script_in_which_placeholders_would_be_refused_only_causes_a_warning() {
+    for script in ["true || jq {name}", "true || grep -E 'a{1}'"] {
+        let ended = drain(&queue_with(&ROWS), &["--quiet", "--", "sh", "-c", script]).expect(0);
+        assert_eq!(ended.events("done").len(), 3, "{ended}");
+        assert_eq!(ended.stderr.matches("-I {}").count(), 1, "{ended}");
+    }
+}
+
+#[test]
+fn a_placeholder_in_the_name_of_a_directory_causes_a_warning() {
+    let admin = Admin::new(env::shared(), "braced-directory");
+    let parent = tempfile::tempdir().unwrap();
+    let path = |name| format!("{}/{name}", parent.path().display());
+    for (name, warnings) in [("{/.}", 1), ("{name}", 1), ("@@", 1), ("plain", 0)] {
+        let arguments = ["--quiet", "-I@@", "--log-dir", &path(name), "--", "true"];
+        let ended = drain(&admin, &arguments).expect(0);
+        let count = ended.stderr.matches("`worker logs").count();
+        assert_eq!(count, warnings, "{ended}");
+    }
+    let _worker = env::worker(env::shared(), &admin.queue, &["--", "cat"]);
+    let arguments = ["--quiet", "--wait", "--output-dir", &path("{}"), "x"];
+    env::new_task(env::shared(), &admin.queue, &arguments)
+        .expect(0)
+        .says("--output-dir takes no placeholders");
 }
