@@ -24,7 +24,7 @@ struct Interruption {
     began: Instant,
     ended: Instant,
     was_outage: bool,
-    had_retries: bool,
+    retry_due: Option<Instant>,
 }
 
 /// The connections of one process.
@@ -73,9 +73,9 @@ impl ConnectionLog {
         self.is_unreachable = true;
     }
 
-    /// Records a connection, and returns whether it ends an outage. With `had_retries`, retries of
-    /// this process may have been in a delay queue meanwhile.
-    pub fn on_connected(&mut self, now: Instant, had_retries: bool) -> bool {
+    /// Records a connection, and returns whether it ends an outage. The last pending retry of this
+    /// process is due at `retry_due`.
+    pub fn on_connected(&mut self, now: Instant, retry_due: Option<Instant>) -> bool {
         let was_outage = std::mem::take(&mut self.is_unreachable);
         let earlier = self.recent_outage(now);
         if was_outage || (self.has_connected && earlier.is_none()) {
@@ -84,7 +84,7 @@ impl ConnectionLog {
                 began: earlier.map_or(self.since, |earlier| earlier.began),
                 ended: now,
                 was_outage,
-                had_retries: had_retries || earlier.is_some_and(|earlier| earlier.had_retries),
+                retry_due: retry_due.max(earlier.and_then(|earlier| earlier.retry_due)),
             });
         }
         (self.since, self.is_connected, self.has_connected) = (now, true, true);
@@ -117,7 +117,7 @@ impl ConnectionLog {
                 began_ms_ago: age(latest.began),
                 ended_ms_ago: age(latest.ended),
                 was_outage: latest.was_outage,
-                had_retries: latest.had_retries,
+                retry_due_ms_ago: latest.retry_due.map(age),
             }),
         })
     }

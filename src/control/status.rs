@@ -85,8 +85,9 @@ pub struct InterruptionReport {
     pub ended_ms_ago: u64,
     /// No node has accepted a connection.
     pub was_outage: bool,
-    /// Retries of this worker may have been in a delay queue.
-    pub had_retries: bool,
+    /// When the last retry was due that this worker had published by then, and had not seen again.
+    /// Zero if it is not due yet.
+    pub retry_due_ms_ago: Option<u64>,
 }
 
 /// Whether a worker takes tasks.

@@ -97,6 +97,8 @@ pub struct Completion {
     workers: u16,
     /// The watcher's own worker has tasks, or no connection.
     is_worker_busy: bool,
+    /// The latest counts have shown no waiting or delayed task.
+    was_queue_empty: bool,
     steps: VecDeque<Step>,
 }
 
@@ -114,6 +116,7 @@ impl Completion {
             latest: Latest::default(),
             workers: 0,
             is_worker_busy: false,
+            was_queue_empty: false,
             steps: VecDeque::new(),
         }
     }
@@ -174,13 +177,22 @@ impl Completion {
         }
     }
 
+    /// A survey counts too, so it comes at once if it would follow in any case.
     fn count(&mut self) {
+        if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
+            return self.look(Depth::Survey);
+        }
         let plan = Plan {
             workers: Workers::Omitted,
             scope: Scope::Known,
             reads_senders: false,
         };
         self.ask(Stage::Count, Question::Observe(plan));
+    }
+
+    fn asks_busy_first(&self) -> bool {
+        let is_watcher = matches!(self.role, Role::Watcher { .. });
+        is_watcher && self.workers > SMALL_FLEET && self.settling.is_unfinished()
     }
 
     fn announce(&mut self, stage: Stage) {
@@ -234,18 +246,16 @@ impl Completion {
         if let Some(workers) = seen.roster {
             self.workers = workers.try_into().unwrap_or(u16::MAX);
         }
+        self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
         if let Stage::Look(depth) = self.stage {
             return self.judge(during, depth, seen);
         }
-        let is_queued = seen.remaining() > 0;
         match self.role {
             Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
                 self.look(Depth::Survey);
             }
-            _ if is_queued || self.is_worker_busy => self.on_tasks(),
-            Role::Watcher { .. } if self.workers > SMALL_FLEET && self.settling.is_unfinished() => {
-                self.announce(Stage::AskBusy);
-            }
+            _ if !self.was_queue_empty || self.is_worker_busy => self.on_tasks(),
+            _ if self.asks_busy_first() => self.announce(Stage::AskBusy),
             _ => self.look(Depth::Survey),
         }
         Ok(())

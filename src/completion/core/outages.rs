@@ -20,6 +20,9 @@ use std::time::{Duration, Instant};
 /// A count is "just before" a worker's interruption if they are at most this far apart.
 const MAX_COUNT_AGE: Duration = Duration::from_secs(5);
 
+/// A retry that was due this long before a count had left its delay queue for good.
+const TRANSIT_TIME: Duration = Duration::from_millis(500);
+
 /// The hold time of release 0.2.0, whose workers report only what remains of it.
 const EARLIER_HOLD_TIME: Duration = Duration::from_secs(185);
 
@@ -44,7 +47,7 @@ struct Interruption {
     ended: Instant,
     /// An outage that rule 1 has not refuted.
     may_be_restart: bool,
-    had_retries: bool,
+    retry_due: Option<Instant>,
 }
 
 /// A count of the delay queues.
@@ -92,7 +95,7 @@ impl Outages {
         let now = during.end;
         let is_first = self.own.connected_at().is_none();
         if is_first {
-            self.own.on_connected(now, false);
+            self.own.on_connected(now, None);
             if let Some(delays) = snapshot.delays.indexed() {
                 self.own.on_index(delays.iter().copied().collect());
             }
@@ -202,7 +205,13 @@ impl Outages {
                 .interruption
                 .filter(|it| id != OWN && it.ended > count.at)
             {
-                Some(interruption) if interruption.had_retries => return false,
+                Some(interruption)
+                    if interruption
+                        .retry_due
+                        .is_some_and(|due| due + TRANSIT_TIME > count.at) =>
+                {
+                    return false;
+                }
                 Some(interruption) if is_just_after(interruption.began) => {
                     back += 1;
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
@@ -228,7 +237,7 @@ impl Witness {
                 began: before(during.start, it.began_ms_ago),
                 ended: before(during.end, it.ended_ms_ago),
                 may_be_restart: it.was_outage,
-                had_retries: it.had_retries,
+                retry_due: it.retry_due_ms_ago.map(|ms| before(during.end, ms)),
             }),
         }
     }
@@ -247,7 +256,7 @@ impl Witness {
                 began: before(during.start, worker.uptime_ms),
                 ended: before(during.end, since_end),
                 may_be_restart: true,
-                had_retries: true,
+                retry_due: Some(during.end),
             }),
         }
     }

@@ -102,7 +102,7 @@ fn missing_queues_are_searched_only_when_nothing_else_is_left() {
     script.change = |it| it.workers[0].running = 1;
     assert_eq!(script.round(), ["count", "survey"]);
     script.change = |_| {};
-    assert_eq!(script.round(), ["count", "survey", "search"]);
+    assert_eq!(script.round(), ["survey", "search"]);
     assert_eq!(script.round(), ["confirm", "end"]);
 }
 
@@ -111,9 +111,9 @@ fn a_sender_is_named_and_awaited_unless_that_is_to_be_ignored() {
     let mut script = Script::wait(with_sender);
     let warning = "new_task host:7 is still sending";
     assert_eq!(script.round(), ["count", "survey", "search", warning]);
-    assert_eq!(script.round(), ["count", "survey"]);
+    assert_eq!(script.round(), ["survey"]);
     script.change = |_| {};
-    assert_eq!(script.round(), ["count", "survey", "search"]);
+    assert_eq!(script.round(), ["survey", "search"]);
 
     let mut ignoring = Script::new(Role::Wait(OnUnknown::Ignore), with_sender);
     ignoring.round();
@@ -134,7 +134,7 @@ fn a_watcher_asks_no_worker_while_its_own_is_busy() {
     script.core.set_worker_busy(true);
     assert_eq!(script.round(), ["announce", "count"]);
     script.core.set_worker_busy(false);
-    assert_eq!(script.round(), ["count", "survey", "search"]);
+    assert_eq!(script.round(), ["survey", "search"]);
     assert_eq!(script.round(), ["confirm", "verdict", "end"]);
 }
 

@@ -16,6 +16,7 @@ use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
 use crate::amqp::{AckToken, Prefetch};
 use crate::base::Fault;
 use std::num::NonZeroU16;
+use std::time::Duration;
 use strum::VariantArray as _;
 
 /// How many postponed or slowly settling tasks may be held in addition to the prefetch.
@@ -376,7 +377,11 @@ impl Worker {
             self.exit
                 .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
         }
-        self.exit.on_connection_lost(self.now);
+        let detection_time = match fault.reply() {
+            Some(_) => Duration::ZERO,
+            None => self.settings.loss_detection_time,
+        };
+        self.exit.on_connection_lost(detection_time, self.now);
         self.consumer = Consumer::default();
         self.readiness = Readiness::default();
         self.exit.restart_check();

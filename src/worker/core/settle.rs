@@ -89,7 +89,7 @@ impl Worker {
         match outcome {
             PublishOutcome::Confirmed(queue) => {
                 if let Some(delay) = disposition.delay() {
-                    self.exit.on_retry(queue, self.now + delay);
+                    self.exit.on_retry(queue, &held.job.task, self.now + delay);
                 }
                 self.queue_result(held);
             }

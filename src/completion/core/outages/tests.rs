@@ -114,11 +114,13 @@ fn an_empty_retry_queue_holds_nothing_if_all_workers_are_back_without_retries() 
     assert!(waits_after(99, &counts(1, 1, 2), &workers), "a task");
     assert!(waits_after(90, &counts(1, 0, 2), &workers), "an old count");
     assert!(waits_after(99, &counts(1, 0, 3), &workers), "a lost worker");
-    let retrying = returned("b", |it| {
-        it.interruption.as_mut().unwrap().had_retries = true;
-    });
-    let [first, _] = workers;
-    assert!(waits_after(99, &counts(1, 0, 1), &[first, retrying]));
+    for (due_ms_ago, waits) in [(19_000, true), (22_000, false)] {
+        let retrying = returned("b", |it| {
+            it.interruption.as_mut().unwrap().retry_due_ms_ago = Some(due_ms_ago);
+        });
+        let workers = [workers[0].clone(), retrying];
+        assert_eq!(waits_after(99, &counts(1, 0, 1), &workers), waits);
+    }
 }
 
 #[test]

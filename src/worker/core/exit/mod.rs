@@ -121,11 +121,14 @@ impl ExitWatch {
     pub fn on_delivery(&mut self, task: &Task, redelivered: bool, now: Instant) {
         self.lost_deliveries.on_delivery(task, redelivered);
         self.retries.on_broker_activity(now);
+        if !redelivered {
+            self.retries.on_arrival(task, now);
+        }
     }
 
-    /// Records that the broker has confirmed a copy in `delay_queue`.
-    pub fn on_retry(&mut self, delay_queue: String, due: Instant) {
-        self.retries.expect(delay_queue, due);
+    /// Records that the broker has confirmed a copy of `task` in `delay_queue`.
+    pub fn on_retry(&mut self, delay_queue: String, task: &Task, due: Instant) {
+        self.retries.expect(delay_queue, task, due);
     }
 
     /// Records a connection that was lost with these unsettled tasks, unknown to the broker.
@@ -133,7 +136,11 @@ impl ExitWatch {
         self.lost_deliveries.add(tasks, now);
     }
 
-    pub fn on_connection_lost(&mut self, now: Instant) {
+    /// Records a lost connection. The broker was alive at most `detection_time` earlier.
+    pub fn on_connection_lost(&mut self, detection_time: Duration, now: Instant) {
+        if let Some(alive) = now.checked_sub(detection_time) {
+            self.retries.on_broker_activity(alive);
+        }
         self.connections.on_lost(now);
     }
 
@@ -154,14 +161,14 @@ impl ExitWatch {
     }
 
     pub fn on_connected(&mut self, now: Instant) {
-        let had_retries = !self.retries.queues().is_empty();
+        let retry_due = self.retries.last_due();
         if let Some(election) = &mut self.election {
             election.on_connected(now);
         }
-        if !self.connections.on_connected(now, had_retries) {
+        if !self.connections.on_connected(now, retry_due) {
             return self.retries.on_broker_activity(now);
         }
-        if had_retries && self.empty_check.is_some() {
+        if retry_due.is_some() && self.empty_check.is_some() {
             self.retries.on_outage(now);
             let text = format!("{HOLD_REASON}, so --exit-when-empty stays at least that long");
             self.decisions.push_back(Decision::Note(text));

@@ -1,6 +1,7 @@
 //! Remembers which of this worker's retries may still be on their way back to the work queue.
 
 use crate::completion::held_delays::HOLD_TIME;
+use crate::task::Task;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -10,31 +11,53 @@ const TRANSIT_TIME: Duration = Duration::from_millis(200);
 /// This long after this worker's last retry was due, tasks in its delay queue belong to others.
 const OVERDUE: Duration = Duration::from_secs(5);
 
+/// The time when a retry is due is reckoned from its confirm, so it can arrive this much earlier.
+const MAX_CONFIRM_TIME: Duration = Duration::from_secs(1);
+
+/// For each delay queue that this worker has used, its last retry there.
 #[derive(Debug, Default)]
-pub(super) struct Retries {
-    /// For each delay queue that this worker used, when its last retry is due.
-    due: BTreeMap<String, Instant>,
+pub(super) struct Retries(BTreeMap<String, Retry>);
+
+#[derive(Debug)]
+struct Retry {
+    due: Instant,
+    /// The task's ID, if that is unique.
+    id: Option<String>,
 }
 
 impl Retries {
-    pub fn expect(&mut self, delay_queue: String, due: Instant) {
-        let last = self.due.entry(delay_queue).or_insert(due);
-        *last = due.max(*last);
+    pub fn expect(&mut self, delay_queue: String, task: &Task, due: Instant) {
+        if self.0.get(&delay_queue).is_none_or(|last| last.due <= due) {
+            let id = task.has_generated_id().then(|| task.id().to_owned());
+            self.0.insert(delay_queue, Retry { due, id });
+        }
     }
 
     /// The delay queues that may hold retries of this worker.
     pub fn queues(&self) -> Vec<String> {
-        self.due.keys().cloned().collect()
+        self.0.keys().cloned().collect()
+    }
+
+    pub fn last_due(&self) -> Option<Instant> {
+        self.0.values().map(|retry| retry.due).max()
     }
 
     /// Whether a retry has certainly not reached the work queue yet.
     pub fn is_any_pending(&self, now: Instant) -> bool {
-        self.due.values().any(|due| now < *due + TRANSIT_TIME)
+        self.last_due().is_some_and(|due| now < due + TRANSIT_TIME)
     }
 
-    /// Forgets overdue retries. Time alone does not suffice, because an outage may be noticed late.
-    pub fn on_broker_activity(&mut self, now: Instant) {
-        self.forget_older_than(OVERDUE, now);
+    /// Records a first delivery. A delay queue keeps its order, so with its last retry all are back.
+    pub fn on_arrival(&mut self, task: &Task, now: Instant) {
+        self.0.retain(|_, last| {
+            last.id.as_deref() != Some(task.id()) || now + MAX_CONFIRM_TIME < last.due
+        });
+    }
+
+    /// Forgets the retries that were overdue while the broker was still `alive`. Time alone does not
+    /// suffice, because an outage may be noticed late.
+    pub fn on_broker_activity(&mut self, alive: Instant) {
+        self.forget_older_than(OVERDUE, alive);
     }
 
     pub fn on_delay_queues_empty(&mut self, now: Instant) {
@@ -43,12 +66,14 @@ impl Retries {
 
     /// Expects the retries as late as a restarted broker may move them.
     pub fn on_outage(&mut self, now: Instant) {
-        for due in self.due.values_mut() {
-            *due = (now + HOLD_TIME).max(*due);
+        for retry in self.0.values_mut() {
+            retry.due = (now + HOLD_TIME).max(retry.due);
+            // Later tasks overtake those that are held back.
+            retry.id = None;
         }
     }
 
     fn forget_older_than(&mut self, age: Duration, now: Instant) {
-        self.due.retain(|_, due| now < *due + age);
+        self.0.retain(|_, retry| now < retry.due + age);
     }
 }

@@ -47,11 +47,27 @@ fn count_twice(watch: &mut ExitWatch, others: usize, ms: u64) -> Option<Decision
 #[test]
 fn the_queue_is_counted_only_after_the_own_retries_are_due() {
     let mut watch = watch(|it| it.exit_when_empty = true);
-    watch.on_retry("q.delay.1000".to_owned(), at(1000));
+    watch.on_retry("q.delay.1000".to_owned(), &task("x"), at(1000));
     watch.check_idle(idle(Phase::Consuming, 1000));
     assert_eq!(watch.poll(), None);
     let stop = Decision::Stop(StopReason::Empty);
     assert_eq!(count_twice(&mut watch, 0, 1200), Some(stop));
+}
+
+#[test]
+fn after_an_outage_only_a_retry_that_was_not_seen_again_is_awaited() {
+    for has_arrived in [false, true] {
+        let (mut watch, task) = (watch(|it| it.exit_when_empty = true), task("x"));
+        watch.on_connected(at(0));
+        watch.on_retry("q.delay.1000".to_owned(), &task, at(1000));
+        if has_arrived {
+            watch.on_delivery(&task, false, at(990));
+        }
+        watch.on_connection_lost(Duration::from_secs(60), at(2000));
+        watch.on_unreachable();
+        watch.on_connected(at(9000));
+        assert_eq!(watch.poll().is_none(), has_arrived);
+    }
 }
 
 #[test]
