@@ -48,6 +48,8 @@ pub struct WorkerStatus {
     pub history_records: Option<u64>,
     /// Different tasks that have failed since the last success.
     pub failures_in_a_row: u64,
+    /// While the worker waits out an outage: the time until failures count again.
+    pub outage_left_ms: Option<u64>,
     /// Tasks that were delivered and have not started.
     pub prefetched: u64,
     pub running: u64,

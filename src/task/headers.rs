@@ -43,8 +43,8 @@ pub const DELIVERY_COUNT: &str = "x-delivery-count";
 /// Since RabbitMQ 4.3, this header counts all deliveries and [`DELIVERY_COUNT`] omits requeues.
 pub const ACQUIRED_COUNT: &str = "x-acquired-count";
 
-/// How many workers [`FAILED_ON`] names. The earliest are forgotten.
-const MAX_FAILED_ON: usize = 16;
+/// How many workers and hosts [`FAILED_ON`] names. The earliest are forgotten.
+const MAX_FAILED_ON: usize = 32;
 
 /// Whether a header belongs to the worker or the broker rather than to the user.
 pub fn is_ours(name: &str) -> bool {
@@ -88,33 +88,55 @@ pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
     count(task, DELIVERY_COUNT).max(u64::from(redelivered && !is_counted))
 }
 
-/// A worker's name in [`FAILED_ON`]: the random end of its ID.
-fn short_id(worker_id: &str) -> &str {
-    worker_id.rsplit('-').next().unwrap_or(worker_id)
+/// Where an attempt has failed.
+#[derive(Clone, Copy, Debug)]
+pub enum Place<'a> {
+    /// The worker with this ID.
+    Worker(&'a str),
+    Host(&'a str),
 }
 
-/// Whether an attempt of the task has failed on the worker with this ID.
-pub fn has_failed_on(task: &Task, worker_id: &str) -> bool {
-    let workers = task.properties.header(FAILED_ON).unwrap_or_default();
-    workers.split(' ').any(|id| id == short_id(worker_id))
+impl Place<'_> {
+    /// The word in [`FAILED_ON`]: the random end of a worker's ID, or `@` and a host name.
+    fn word(self) -> String {
+        match self {
+            Self::Worker(id) => id.rsplit('-').next().unwrap_or(id).to_owned(),
+            Self::Host(name) => format!("@{}", name.replace(char::is_whitespace, "_")),
+        }
+    }
 }
 
-/// Records that an attempt has failed on the worker with this ID.
-pub fn with_failure_on(mut task: Task, worker_id: &str) -> Task {
-    if !has_failed_on(&task, worker_id) {
+/// Whether an attempt of the task has failed in this place.
+pub fn has_failed_on(task: &Task, place: Place) -> bool {
+    let places = task.properties.header(FAILED_ON).unwrap_or_default();
+    let word = place.word();
+    places.split(' ').any(|each| each == word)
+}
+
+/// Records that an attempt has failed in this place.
+pub fn with_failure_on(mut task: Task, place: Place) -> Task {
+    if !has_failed_on(&task, place) {
         let earlier = task.properties.header(FAILED_ON).unwrap_or_default();
-        let workers = std::iter::once(short_id(worker_id)).chain(earlier.split_whitespace());
-        let workers: Vec<&str> = workers.take(MAX_FAILED_ON).collect();
-        task.properties = task.properties.with_header(FAILED_ON, workers.join(" "));
+        let word = place.word();
+        let words = std::iter::once(word.as_str()).chain(earlier.split_whitespace());
+        let words: Vec<&str> = words.take(MAX_FAILED_ON).collect();
+        task.properties = task.properties.with_header(FAILED_ON, words.join(" "));
+    }
+    task
+}
+
+/// Removes the headers that count how often and since when a task was deferred.
+pub fn without_deferrals(mut task: Task) -> Task {
+    for name in [DEFERRALS, DEFERRED_AT] {
+        task.properties = task.properties.without_header(name);
     }
     task
 }
 
 /// Removes the headers that decide where the last attempt runs.
 pub fn without_placement(mut task: Task) -> Task {
-    for name in [FAILED_ON, DEFERRALS, DEFERRED_AT] {
-        task.properties = task.properties.without_header(name);
-    }
+    task = without_deferrals(task);
+    task.properties = task.properties.without_header(FAILED_ON);
     task
 }
 

@@ -1,4 +1,4 @@
-//! Schedules with one bad host among healthy workers that stay, and without any other fault.
+//! Schedules with one bad host, which may run several workers, among healthy workers that stay, and without any other fault.
 
 use crate::actors::{Kind, PlannedTask, WorkerPlan};
 use crate::fleet::FleetPlan;
@@ -49,12 +49,14 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
     };
     let bad = WorkerPlan {
         slots: 1 + random.index(4),
-        exit_when_empty: random.chance(20),
+        // Such a worker does not wait for a long task.
+        exit_when_empty: random.chance(20) && longest < seconds(200),
         fleet: bad_host,
         ..healthy.clone()
     };
     scenario.workers = vec![healthy; 1 + random.index(3)];
-    scenario.workers.push(bad);
+    let sharing = Random::new(seed).pick(&[1, 1, 4]).to_owned();
+    scenario.workers.extend(vec![bad; sharing]);
 
     scenario.senders.truncate(1);
     let sender = &mut scenario.senders[0];
@@ -67,6 +69,7 @@ pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {
 fn bad_host(random: &mut Random, breaker: BreakerMode) -> FleetPlan {
     FleetPlan {
         breaker,
+        host: "bad",
         broken: seconds(*random.pick(&[0, 0, 5]))..Duration::MAX,
         // The longest time stands for a command that hangs until `--timeout`.
         fails_after: *random.pick(&[Duration::from_millis(1), seconds(3), seconds(240)]),

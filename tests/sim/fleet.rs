@@ -11,6 +11,7 @@ use work_queue::worker::core::BreakerMode;
 #[derive(Clone, Debug)]
 pub struct FleetPlan {
     pub breaker: BreakerMode,
+    pub host: &'static str,
     /// The commands that start in this period fail.
     pub broken: Range<Duration>,
     /// How long such a command runs.
@@ -29,6 +30,7 @@ impl Default for FleetPlan {
     fn default() -> Self {
         Self {
             breaker: BreakerMode::Off,
+            host: "host",
             broken: Duration::ZERO..Duration::ZERO,
             fails_after: Duration::from_millis(1),
             fails_every: 1,

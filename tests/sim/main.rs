@@ -38,6 +38,9 @@ mod bad_hosts;
 /// Jobs without faults, which must end promptly.
 mod ordinary;
 
+/// Bad tasks on healthy hosts, which must not keep a job from ending.
+mod bad_inputs;
+
 /// Pauses, stops and `worker wait`.
 mod steering;
 

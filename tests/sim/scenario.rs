@@ -45,6 +45,8 @@ pub enum ScheduleKind {
     DeadLettersRefused,
     /// One host fails good tasks, and no other fault occurs. No good task may become a dead letter.
     BadHost,
+    /// Some tasks are bad, and workers start and drain. Only bad tasks may become dead letters.
+    BadInputs,
     /// At most a link is lost for a moment, and all workers have `--until-done`.
     Ordinary,
 }

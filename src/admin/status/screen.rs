@@ -120,6 +120,7 @@ fn bar(percent: Option<usize>, width: usize) -> String {
 
 fn alerts(view: &View) -> Vec<String> {
     let mut alerts = view.snapshot.obstacles(view.queue);
+    alerts.extend(view.snapshot.describe_backoff());
     alerts.extend(view.snapshot.blind_spots());
     alerts.extend(view.snapshot.hidden_dead_letters());
     alerts.extend(not_obeying::warning(&view.snapshot.workers));

@@ -30,8 +30,9 @@ impl View<'_> {
     /// The time that the remaining tasks take at the current throughput. Throughput says nothing
     /// about a paused or blocked queue, or about the last running or delayed tasks.
     pub fn time_left(&self) -> Option<Duration> {
-        let is_halted =
-            self.snapshot.is_paused() == Some(true) || self.snapshot.rate_outage().is_some();
+        let is_halted = self.snapshot.is_paused() == Some(true)
+            || self.snapshot.rate_outage().is_some()
+            || self.snapshot.is_backing_off();
         if matches!(self.snapshot.waiting().exact(), None | Some(0)) || is_halted {
             return None;
         }

@@ -18,7 +18,8 @@
 //! 1. *Count* the queues that are known to exist.
 //! 2. *Survey* the workers. In a large fleet, a watcher first asks only those that have tasks.
 //! 3. *Search* for further delay queues, and for senders that are still sending.
-//! 4. After the settle time, *confirm* all of that.
+//! 4. If there are delay queues, *recount* them towards the end of the settle time.
+//! 5. After the settle time, *confirm* all of that.
 //!
 //! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
 //! if the end cannot be seen, and `warnings` explains why the job is not finished.
@@ -62,6 +63,10 @@ const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
 /// Added to that per worker, since the announcement goes to all. A reply that is missed costs a survey.
 const BUSY_REPLY_TIME_PER_WORKER: Duration = Duration::from_millis(5);
 
+/// How long before the confirmation the delay queues are counted again. If an election has hidden a task
+/// from the search, and it is due during the confirmation, only this count sees it.
+const RECOUNT_LEAD: Duration = Duration::from_millis(250);
+
 /// How often the notice of a hold is renewed. It lasts twice as long.
 const HOLD_NOTICE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -73,6 +78,8 @@ enum Stage {
     Announce,
     AskBusy,
     Look(Depth),
+    /// A count before the confirmation, which is due at this time.
+    Recount(Instant),
 }
 
 /// When the steps that are rationed were last taken.
@@ -182,12 +189,16 @@ impl Completion {
         if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
             return self.look(Depth::Survey);
         }
+        self.count_known(Stage::Count);
+    }
+
+    fn count_known(&mut self, stage: Stage) {
         let plan = Plan {
             workers: Workers::Omitted,
             scope: Scope::Known,
             reads_senders: false,
         };
-        self.ask(Stage::Count, Question::Observe(plan));
+        self.ask(stage, Question::Observe(plan));
     }
 
     fn asks_busy_first(&self) -> bool {
@@ -247,8 +258,16 @@ impl Completion {
             self.workers = workers.try_into().unwrap_or(u16::MAX);
         }
         self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
-        if let Stage::Look(depth) = self.stage {
-            return self.judge(during, depth, seen);
+        match self.stage {
+            Stage::Look(depth) => return self.judge(during, depth, seen),
+            Stage::Recount(until)
+                if self.was_queue_empty && !seen.observation().has_unknown_count =>
+            {
+                self.steps.push_back(Step::Sleep { until });
+                return Ok(());
+            }
+            Stage::Recount(_) => self.settling.record_tasks(),
+            Stage::Count | Stage::Announce | Stage::AskBusy => {}
         }
         match self.role {
             Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
@@ -294,6 +313,15 @@ impl Completion {
         match state {
             JobState::Unfinished => self.end_round(None),
             JobState::NeedsSearch => self.look(Depth::Search),
+            JobState::Settling { until }
+                if depth == Depth::Search
+                    && !seen.delays.found.is_empty()
+                    && until <= now + WATCH_INTERVAL =>
+            {
+                let earlier = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
+                self.steps.push_back(Step::Sleep { until: earlier });
+                self.count_known(Stage::Recount(until));
+            }
             JobState::Settling { until } => {
                 let is_held =
                     seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;

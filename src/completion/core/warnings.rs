@@ -16,6 +16,7 @@ pub(super) struct Warnings {
     previous: (u64, usize),
     /// In the previous snapshot, the work queue seemed to lack a leader.
     lacked_leader: bool,
+    was_backing_off: bool,
 }
 
 impl Warnings {
@@ -44,6 +45,10 @@ impl Warnings {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
             warnings.push(text.to_owned());
+        }
+        // Its time and error differ from one snapshot to the next.
+        if !replace(&mut self.was_backing_off, now.is_backing_off()) {
+            warnings.extend(now.describe_backoff());
         }
         warnings.retain(|warning| self.printed.insert(warning.clone()));
         warnings

@@ -303,6 +303,33 @@ impl Snapshot {
         obstacles
     }
 
+    /// Whether tasks are left, and the circuit breakers of all workers are open.
+    pub fn is_backing_off(&self) -> bool {
+        let mut states = self.workers.iter().map(|worker| worker.state);
+        self.remaining() > 0
+            && !self.workers.is_empty()
+            && states.all(|state| state == WorkerState::BackingOff)
+    }
+
+    /// Why all workers are backing off, and for how long.
+    pub fn describe_backoff(&self) -> Option<String> {
+        let waiting = self.workers.iter().filter(|_| self.is_backing_off());
+        let worker = waiting.max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;
+        let left = worker.outage_left_ms.map(Duration::from_millis);
+        let outlook = match left.and_then(|left| SystemTime::now().checked_add(left)) {
+            Some(at) => format!(
+                "; failures count again at {}; if the inputs are simply bad, restart the workers \
+                 without --circuit-breaker",
+                humantime::format_rfc3339_seconds(at)
+            ),
+            None => String::new(),
+        };
+        Some(format!(
+            "all workers are backing off{outlook}; last error: {}",
+            worker.reason
+        ))
+    }
+
     /// What could not be observed, one sentence each.
     pub fn blind_spots(&self) -> Vec<String> {
         let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();

@@ -1,6 +1,7 @@
 //! Decides whether a task may start. Every start goes through [`Worker::may_start`].
 
-use super::tasks::{STARTABLE, Stage};
+use super::consumer::Phase;
+use super::tasks::{COPYING, IN_SLOT, STARTABLE, Stage};
 use super::{Ack, Action, Event, HoldCause, Worker};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -9,6 +10,10 @@ use std::time::{Duration, Instant};
 /// broker revokes a delivery after 30 minutes, and the task must also run in that time.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
 
+/// How long a task that runs alone waits after the others have left. If it killed the worker before their
+/// acknowledgements had arrived, each released task would exist twice.
+const LONE_TASK_DELAY: Duration = Duration::from_secs(1);
+
 /// Why no task may start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blocker {
@@ -16,6 +21,8 @@ pub(super) enum Blocker {
     Hold(HoldCause),
     MaxTasks,
     CircuitBreaker,
+    /// A task runs alone, or waits until it can.
+    LoneTask,
     RateLimit,
 }
 
@@ -36,6 +43,8 @@ pub(super) struct Admission {
     /// Since when the worker is paused.
     paused_at: Option<Instant>,
     permit: Permit,
+    /// Since when a task that is to run alone is the only one here.
+    vacated_at: Option<Instant>,
 }
 
 impl Admission {
@@ -59,6 +68,9 @@ impl Worker {
         }
         if self.health.blocks_starts() {
             return Err(Blocker::CircuitBreaker);
+        }
+        if self.has_lone_task() && !self.is_vacated() {
+            return Err(Blocker::LoneTask);
         }
         if self.lacks_permit() {
             return Err(Blocker::RateLimit);
@@ -86,6 +98,53 @@ impl Worker {
     /// Whether the worker must stop consuming and leave its prefetched tasks to others.
     pub(super) fn is_suspended(&self) -> bool {
         self.is_paused() || (self.health.is_probing() && self.health.blocks_starts())
+    }
+
+    /// Whether the task that runs, or starts next, must be the only one that the worker holds. If it
+    /// kills the worker, no other task is then redelivered with it.
+    pub(super) fn has_lone_task(&self) -> bool {
+        let firsts = [IN_SLOT, STARTABLE].map(|stages| self.tasks.first(stages));
+        !self.tally.cannot_copy && firsts.into_iter().flatten().any(|held| held.runs_alone)
+    }
+
+    /// Whether one task waits, and no other is here or can arrive.
+    fn holds_one_task(&self) -> bool {
+        self.phase() == Phase::Stopped
+            && self.running() == 0
+            && self.tasks.count(STARTABLE) == 1
+            && !self.tasks.has(COPYING)
+    }
+
+    fn is_vacated(&self) -> bool {
+        let vacated_at = self.admission.vacated_at;
+        self.holds_one_task() && vacated_at.is_some_and(|at| at + LONE_TASK_DELAY <= self.now)
+    }
+
+    /// When the task that is to run alone may start.
+    pub(super) fn lone_task_deadline(&self) -> Option<Instant> {
+        let deadline = self.admission.vacated_at? + LONE_TASK_DELAY;
+        (self.now < deadline).then_some(deadline)
+    }
+
+    /// If a task is to run alone, stops consuming and releases all other waiting tasks.
+    pub(super) fn vacate_if_needed(&mut self) {
+        let vacated_at = self.admission.vacated_at.take();
+        if !self.has_lone_task() {
+            return;
+        }
+        self.cancel_consumer();
+        self.send_acks();
+        let lone = match self.tasks.first(IN_SLOT) {
+            Some(held) if held.runs_alone => None,
+            _ => self.tasks.take_first(STARTABLE),
+        };
+        self.release_prefetched();
+        if let Some(held) = lone {
+            self.tasks.put_back(held);
+        }
+        if self.holds_one_task() {
+            self.admission.vacated_at = vacated_at.or(Some(self.now));
+        }
     }
 
     pub(super) fn on_hold(&mut self, cause: HoldCause, reason: String) {
@@ -153,7 +212,11 @@ impl Worker {
     /// When the first waiting task has waited too long for a permit.
     pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
         let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
-        if self.admission.permit != Permit::Requested || !may_release || self.is_suspended() {
+        if self.admission.permit != Permit::Requested
+            || !may_release
+            || self.is_suspended()
+            || self.has_lone_task()
+        {
             return None;
         }
         Some(self.tasks.first(STARTABLE)?.delivered_at + MAX_PERMIT_WAIT)

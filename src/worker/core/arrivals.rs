@@ -57,9 +57,11 @@ impl Worker {
     }
 
     /// Chooses the stage of a task that may have been delivered before.
-    pub(super) fn classify_redelivery(&mut self, held: Held) {
-        let task = &held.job.task;
+    pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
+        held.runs_alone = self.counts_redeliveries()
+            && count >= u64::from(self.settings.max_redeliveries.div_ceil(2));
+        let task = &held.job.task;
         let may_be_original =
             |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);
         if !self.stop.allows_starts() {

@@ -1,8 +1,11 @@
 //! How an attempt ended, or why it could not start.
 
-use crate::base::Fault;
+use crate::base::{Fault, escape};
 use humantime::format_duration;
 use std::time::Duration;
+
+/// How many bytes of the status and of stderr a summary quotes.
+const SUMMARY_PREVIEW: usize = 200;
 
 /// How an attempt ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,12 +36,6 @@ impl ExitStatus {
             Self::NotStarted(reason) => format!("could not be started: {reason}"),
             Self::Impossible(reason) | Self::Refused(reason) => reason.clone(),
         }
-    }
-
-    /// Whether the worker may stop after this status. If so, the slot must not start its next task
-    /// by itself.
-    pub fn may_stop_worker(&self) -> bool {
-        self.is_stop() || matches!(self, Self::Exit(126 | 127))
     }
 
     /// Whether the status is typical of a program that received HUP, INT or TERM. Shells report
@@ -77,11 +74,31 @@ pub struct Outcome {
     pub is_truncated: bool,
     /// The command's stdout was the worker's terminal, which was closed during the attempt.
     pub has_lost_terminal: bool,
+    /// The persistent command has exited without reading any of the task, and has never replied on this worker.
+    pub is_unread: bool,
     /// The file under `--log-dir`.
     pub log: Option<String>,
 }
 
 impl Outcome {
+    /// Whether the worker may stop after this outcome. If so, the slot must not start its next task
+    /// by itself.
+    pub fn may_stop_worker(&self) -> bool {
+        self.is_unread
+            || self.status.is_stop()
+            || matches!(self.status, ExitStatus::Exit(126 | 127))
+    }
+
+    /// The start of the status and of the last line of stderr, escaped.
+    pub fn summary(&self) -> String {
+        let preview = |text: &[u8]| escape(&text[..text.len().min(SUMMARY_PREVIEW)]);
+        let status = preview(self.status.describe().as_bytes());
+        match self.last_stderr_line() {
+            Some(line) => format!("{status}: {}", preview(line)),
+            None => status,
+        }
+    }
+
     /// The last line of stderr that is not empty, which usually names the error.
     pub fn last_stderr_line(&self) -> Option<&[u8]> {
         let mut lines = self.stderr.rsplit(|byte| *byte == b'\n');
@@ -98,6 +115,7 @@ impl From<ExitStatus> for Outcome {
             result: Vec::new(),
             is_truncated: false,
             has_lost_terminal: false,
+            is_unread: false,
             log: None,
         }
     }

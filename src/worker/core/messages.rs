@@ -14,8 +14,9 @@ use super::{BreakerMode, Disposition, ExitStatus, Job, Settings};
 use crate::base::milliseconds;
 use crate::queues::Destination;
 use crate::task::headers::{
-    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, LOG, QUEUE, REDELIVERIES,
-    STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on, without_placement,
+    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, LOG, Place, QUEUE,
+    REDELIVERIES, STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on,
+    without_deferrals, without_placement,
 };
 use crate::task::{Task, without_body};
 use bytes::Bytes;
@@ -37,7 +38,12 @@ pub(super) fn next(
     let dead = || Destination::Dead(settings.dead_letters.clone());
     let failed_here = |copy| match settings.breaker {
         BreakerMode::Off => copy,
-        _ => with_failure_on(copy, &settings.worker_id),
+        _ => [
+            Place::Host(&settings.host),
+            Place::Worker(&settings.worker_id),
+        ]
+        .into_iter()
+        .fold(without_deferrals(copy), with_failure_on),
     };
     match (&settlement.reply, settlement.disposition) {
         (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
@@ -58,10 +64,7 @@ pub(super) fn next(
             with_redeliveries(task, redeliveries(task, job.redelivered)),
         ),
         (_, Disposition::Release) => (Destination::Work, released(task)),
-        (_, Disposition::FreeRetry { delay }) => (
-            delay.map_or(Destination::Work, Destination::Delay),
-            failed_here(uncounted_copy(task)),
-        ),
+        (_, Disposition::FreeRetry) => (Destination::Work, failed_here(uncounted_copy(task))),
         (_, Disposition::Defer { delay }) => (
             delay.map_or(Destination::Work, Destination::Delay),
             deferred(task, now),

@@ -227,13 +227,14 @@ impl Worker {
             let long_task_check = self
                 .long_tasks
                 .next_check()
-                .filter(|_| !self.is_suspended());
+                .filter(|_| !self.is_suspended() && !self.has_lone_task());
             let timers = [
                 self.readiness.wakes_at(),
                 self.exit.idle_deadline(self.situation()),
                 long_task_check,
                 self.health.wakes_at(self.probe()),
                 self.permit_wait_deadline(),
+                self.lone_task_deadline(),
             ];
             timers.into_iter().flatten().min()
         };
@@ -260,12 +261,16 @@ impl Worker {
         }
         self.expire();
         self.start_tasks();
+        self.vacate_if_needed();
         self.flush_batches();
         // Starting a probe suspends the worker again.
         if self.is_suspended() {
             self.cancel_consumer();
             self.release_prefetched();
             return self.check_for_exit();
+        }
+        if self.has_lone_task() {
+            return;
         }
         self.release_overdue_for_permit();
         self.check_long_tasks();

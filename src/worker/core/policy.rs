@@ -21,10 +21,8 @@ pub enum Disposition {
     /// Replace a task by a copy at the end of the queue, for other workers. Nothing is counted.
     Release,
     /// Retry without counting the attempt, because it failed while the circuit breaker was open.
-    FreeRetry {
-        delay: Option<Duration>,
-    },
-    /// Replace a task by a copy, so that another worker makes its last attempt.
+    FreeRetry,
+    /// Replace a task by a copy, so that another worker makes its last attempt, or another task is the probe.
     Defer {
         delay: Option<Duration>,
     },
@@ -42,7 +40,7 @@ impl Disposition {
             | Self::Requeue
             | Self::CountRedelivery
             | Self::Release
-            | Self::FreeRetry { .. }
+            | Self::FreeRetry
             | Self::Defer { .. } => None,
         }
     }
@@ -51,7 +49,7 @@ impl Disposition {
     pub(super) fn ends_attempt(self) -> bool {
         !matches!(
             self,
-            Self::CountRedelivery | Self::Release | Self::FreeRetry { .. } | Self::Defer { .. }
+            Self::CountRedelivery | Self::Release | Self::FreeRetry | Self::Defer { .. }
         )
     }
 
@@ -59,7 +57,7 @@ impl Disposition {
     pub fn delay(self) -> Option<Duration> {
         match self {
             Self::Retry(delay) => Some(delay),
-            Self::FreeRetry { delay } | Self::Defer { delay } => delay,
+            Self::Defer { delay } => delay,
             _ => None,
         }
     }

@@ -224,7 +224,7 @@ impl Worker {
             | Disposition::Defer { .. } => None,
             Disposition::Drop => Some(TaskEvent::Dropped),
             Disposition::Retry(delay) => Some(TaskEvent::Retried { delay }),
-            Disposition::Requeue | Disposition::Release | Disposition::FreeRetry { .. } => {
+            Disposition::Requeue | Disposition::Release | Disposition::FreeRetry => {
                 Some(TaskEvent::Returned)
             }
             Disposition::DeadLetter => Some(TaskEvent::DeadLettered {

@@ -116,6 +116,10 @@ impl Worker {
             delays_held_ms: milliseconds(self.exit.connections().held_for(now)),
             connection: self.exit.connections().report(now),
             failures_in_a_row: self.health.failures_in_a_row() as u64,
+            outage_left_ms: self
+                .health
+                .outage_ends_at()
+                .map(|at| milliseconds(at.saturating_duration_since(now))),
             prefetched: self.prefetched() as u64,
             running: self.running() as u64,
             settling: settling as u64,

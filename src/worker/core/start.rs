@@ -108,10 +108,11 @@ impl Worker {
                 self.apply_health_decisions();
                 return ControlFlow::Break(());
             }
-            Placement::Nowhere => {
-                self.health.open_breaker(self.now);
-                self.apply_health_decisions();
-                return ControlFlow::Break(());
+            Placement::Later(delay) => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    let deferral = Disposition::Defer { delay: Some(delay) };
+                    self.settle(held, deferral, AttemptReport::default());
+                }
             }
         }
         ControlFlow::Continue(())
@@ -153,7 +154,7 @@ impl Worker {
         self.tasks
             .iter(&[Stage::Ready])
             .take(count)
-            .take_while(|held| !self.needs_placement(held))
+            .take_while(|held| !held.runs_alone && !self.needs_placement(held))
             .map(|held| &held.job)
             .take_while(|job| !self.cancelled.has(&job.task))
     }
@@ -173,6 +174,10 @@ impl Worker {
         held.unstarted_since = None;
         held.is_probe = self.health.on_start(slot);
         let job = held.job.clone();
+        if held.runs_alone {
+            let text = "running a task alone, because it was returned often and may be killing its workers";
+            self.warn_about(&held, text);
+        }
         self.report_task(&held, TaskEvent::Received);
         self.put(Stage::Running, held);
         job

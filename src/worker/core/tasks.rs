@@ -91,8 +91,10 @@ pub(super) struct Held {
     pub is_terminated: bool,
     /// The circuit breaker runs this task to test the host.
     pub is_probe: bool,
-    /// The task's last attempt is to run here.
+    /// The task is to run here, and is not deferred.
     pub is_placed: bool,
+    /// The task has used half of its redeliveries, and may be the one that kills its workers.
+    pub runs_alone: bool,
     pub settlement: Settlement,
 }
 
@@ -108,6 +110,7 @@ impl Held {
             is_terminated: false,
             is_probe: false,
             is_placed: false,
+            runs_alone: false,
             settlement: Settlement::default(),
         }
     }
@@ -144,6 +147,11 @@ impl Tasks {
         held.job.redelivered |= stage == Redelivered;
         held.since = now;
         self.stages[stage as usize].push_back(held);
+    }
+
+    /// Returns a task that was taken from the front of the startable ones.
+    pub fn put_back(&mut self, held: Held) {
+        self.stages[Redelivered as usize].push_front(held);
     }
 
     /// Removes the task at the position that `find` returns, from the first stage that has one.

@@ -14,6 +14,7 @@ mod failing;
 mod false_counts;
 mod held_retries;
 mod last_attempt;
+mod lone_task;
 mod missing_program;
 mod next_tasks;
 mod pause;

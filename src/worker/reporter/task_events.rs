@@ -43,7 +43,7 @@ fn consequence(ack: Ack, disposition: Disposition) -> String {
         (Ack::Auto, _) => "lost, by --ack auto",
         (Ack::Never, _) => "returns when this worker ends",
         (_, Disposition::Retry(delay)) => return format!("retry in {}", format_duration(delay)),
-        (_, Disposition::Requeue | Disposition::FreeRetry { .. }) => "back to the queue",
+        (_, Disposition::Requeue | Disposition::FreeRetry) => "back to the queue",
         (_, Disposition::DeadLetter) => "dead letter",
         _ => "dropped",
     };

@@ -108,9 +108,7 @@ impl ReadyQueue {
         control: &Control,
         run: Result<RunOutput, CannotRun>,
     ) -> Option<Job> {
-        let may_continue = run
-            .as_ref()
-            .is_ok_and(|run| !run.outcome.status.may_stop_worker());
+        let may_continue = run.as_ref().is_ok_and(|run| !run.outcome.may_stop_worker());
         // Temporary files must not pile up while the loop sleeps.
         let holds_file = run.as_ref().is_ok_and(|run| run.output.holds_file());
         let mut state = lock(&self.state);

@@ -17,6 +17,9 @@ const ACK_PERSIST_DELAY: Duration = Duration::from_secs(2);
 /// The position offset of new messages, which sorts them after requeued ones.
 pub const NEW_MESSAGE_OFFSET: u64 = 1 << 40;
 
+/// The position offset of new messages with a priority.
+const URGENT_OFFSET: u64 = NEW_MESSAGE_OFFSET / 2;
+
 /// A consumer, as its queue knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Subscriber {
@@ -104,13 +107,20 @@ impl Queue {
         }
     }
 
-    /// Appends a message and returns its position. `number` must increase with every call.
+    /// Adds a message and returns its position. `number` must increase with every call. All queues but
+    /// those for delays behave as if they had priorities.
     pub fn push(&mut self, mut message: Message, number: u64, now: Time) -> u64 {
         message.serial = number;
-        message.position = NEW_MESSAGE_OFFSET + number;
         message.expires = self.arguments.message_ttl().map(|ttl| now + ttl);
-        self.ready.insert(NEW_MESSAGE_OFFSET + number, message);
-        NEW_MESSAGE_OFFSET + number
+        let is_urgent = message.task.properties.priority() > Some(0) && message.expires.is_none();
+        let offset = if is_urgent {
+            URGENT_OFFSET
+        } else {
+            NEW_MESSAGE_OFFSET
+        };
+        message.position = offset + number;
+        self.ready.insert(offset + number, message);
+        offset + number
     }
 
     /// Removes the first message, unless it has expired.

@@ -51,8 +51,8 @@ impl Ledger {
     /// Checks that no task is a dead letter that would have succeeded on a healthy host.
     pub fn check_only_bad_tasks_died(&mut self, dead_letters: &[Rc<Task>]) {
         for key in dead_letters.iter().filter_map(|task| key(task)) {
-            if self.kind(key) != Kind::Fails {
-                self.violation(format!("the good task {key} has died on a bad host"));
+            if !matches!(self.kind(key), Kind::Fails | Kind::Crashes(_)) {
+                self.violation(format!("the good task {key} has died"));
             }
         }
     }

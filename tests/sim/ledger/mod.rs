@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use work_queue::task::{Task, headers};
 use work_queue::worker::core::{ExitStatus, Outcome};
 
+/// Fewer failures are no evidence against a host.
+const FAILURES_TO_BACK_OFF: u64 = 5;
+
 /// A task's publish outcome, as its sender saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
@@ -82,6 +85,7 @@ pub struct Ledger {
     overlooked: BTreeSet<usize>,
     /// When commands began their tasks under a rate limit.
     beginnings: BTreeSet<Time>,
+    has_breaker_opened: bool,
     violations: Vec<String>,
 }
 
@@ -243,6 +247,20 @@ impl Ledger {
         if let Some(key) = key(task) {
             self.records[key].dropped += 1;
         }
+    }
+
+    /// Records that a worker backs off after this many different tasks have failed in a row.
+    pub fn breaker_opened(&mut self, worker: ActorId, failed_tasks: u64) {
+        self.has_breaker_opened = true;
+        if failed_tasks < FAILURES_TO_BACK_OFF {
+            self.violation(format!(
+                "worker {worker} backs off after {failed_tasks} failed tasks"
+            ));
+        }
+    }
+
+    pub fn has_breaker_opened(&self) -> bool {
+        self.has_breaker_opened
     }
 
     /// Records that a user cancelled a task.

@@ -61,8 +61,12 @@ impl Run {
         let dropped = self.world.broker.take_dropped();
         let movable = self.scenario.smallest_limit();
         self.ledger.close(&dead, &dropped, movable);
-        if self.scenario.schedule_kind == ScheduleKind::BadHost {
+        let kind = self.scenario.schedule_kind;
+        if matches!(kind, ScheduleKind::BadHost | ScheduleKind::BadInputs) {
             self.ledger.check_only_bad_tasks_died(&dead);
+        }
+        if kind == ScheduleKind::BadInputs && !self.ledger.has_breaker_opened() {
+            self.ledger.check_single_runs();
         }
         let results = self.world.broker.messages(RESULTS);
         self.ledger.check_results(&self.scenario.kept(), &results);

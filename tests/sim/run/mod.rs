@@ -63,6 +63,7 @@ pub fn run(seed: u64, sabotage: Option<Sabotage>, record: Record) -> Report {
     crate::steering::extend(&mut scenario, seed);
     crate::held_delays::replace(&mut scenario, seed);
     crate::ordinary::replace(&mut scenario, &mut ledger, seed);
+    crate::bad_inputs::replace(&mut scenario, &mut ledger, seed);
     let round_trips = crate::distances::draw(&scenario, seed);
     let mut run = Run::new(scenario, ledger, random, round_trips, sabotage, record);
     run.run_to_end();
@@ -172,7 +173,9 @@ impl Run {
             ScheduleKind::DeadLettersRefused => LATE_REPAIR_AT,
             ScheduleKind::Any if run.scenario.is_fault_free() => Duration::ZERO,
             ScheduleKind::Any => REPAIR_AT,
-            ScheduleKind::BadHost | ScheduleKind::Ordinary => Duration::ZERO,
+            ScheduleKind::BadHost | ScheduleKind::BadInputs | ScheduleKind::Ordinary => {
+                Duration::ZERO
+            }
         };
         run.plan_resizes();
         run.plan(repair_at, Plan::RepairAll);
@@ -187,8 +190,12 @@ impl Run {
     fn run_to_end(&mut self) {
         let mut steps = 0;
         while let Some(turn) = self.world.step() {
-            // Internal steps do not count as events: they are cheap and grow with the queue length.
-            self.events += u64::from(!matches!(turn, Turn::Nothing));
+            // Internal steps grow with the queue length, and those of observers with the time.
+            self.events += match &turn {
+                Turn::Nothing => 0,
+                Turn::Fault(_) => 1,
+                Turn::Actor(port, _) => u64::from(port.actor < self.scenario.waiter()),
+            };
             steps += 1;
             if self.world.now > RUN_DEADLINE || self.events > MAX_EVENTS || steps > MAX_STEPS {
                 break;

@@ -5,6 +5,7 @@ use crate::actors::{Host, ProcessState, WorkerActor};
 use crate::broker::Power;
 use crate::broker::method::ConnectionId;
 use crate::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
+use crate::scenario::ScheduleKind;
 use crate::world::ActorId;
 use std::time::Duration;
 use work_queue::control::Request;
@@ -56,6 +57,13 @@ impl Run {
             _ => Duration::from_secs(2),
         };
         self.check_finished_worker(actor - self.senders.len());
+        let has_drained = matches!(
+            self.workers[actor - self.senders.len()].state,
+            ProcessState::Ended(..)
+        );
+        if has_drained && self.scenario.schedule_kind == ScheduleKind::BadInputs {
+            return;
+        }
         let repair = Repair::StartWorker(actor);
         self.plan(self.world.now + pause, Plan::Repair(repair));
     }

@@ -3,7 +3,7 @@
 use super::Run;
 use crate::actors::{ProcessState, Sender, Waiter};
 use crate::broker::Time;
-use crate::fault::WORK;
+use crate::fault::{Fault, WORK};
 use crate::held_delays;
 use crate::scenario::ScheduleKind;
 use crate::world::{ActorEvent, Port};
@@ -149,11 +149,22 @@ impl Run {
         if self.scenario.schedule_kind == ScheduleKind::Ordinary && self.scenario.faults.is_empty()
         {
             ORDINARY_DEADLINE + distance
-        } else if self.waiting.has_warned_of_hold && self.world.has_had_outage {
+        } else if self.waiting.has_warned_of_hold
+            && (self.world.has_had_outage || self.lacks_witness())
+        {
             DEADLINE_AFTER_FAULTS + distance + HOLD_TIME
         } else {
             DEADLINE_AFTER_FAULTS + distance
         }
+    }
+
+    /// Whether a worker has lost its link when the job was all but finished. The peers that could have told
+    /// it that the broker kept running have then left.
+    fn lacks_witness(&self) -> bool {
+        let is_at_end = |at: &Time| Some(*at + DEADLINE_AFTER_FAULTS) > self.waiting.quiet_since;
+        let mut faults = self.scenario.faults.iter();
+        !self.waiting.finished.is_empty()
+            && faults.any(|(at, fault)| matches!(fault, Fault::LinkDown(..)) && is_at_end(at))
     }
 
     fn still_waiting(&self) -> Option<&'static str> {

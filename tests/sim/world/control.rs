@@ -46,6 +46,8 @@ pub struct Control {
     pub has_active_senders: bool,
     /// Whether observers may meet the false zeros of quorum queues.
     pub has_false_zeros: bool,
+    /// No false zeros begin before this time.
+    pub next_false_zeros: Time,
     /// Whether the control plane takes time. Otherwise it does not change a schedule.
     pub has_latency: bool,
     /// A generator of its own, which leaves the world's draws unchanged.
@@ -63,6 +65,7 @@ impl Control {
             lost_reply_percent: 0,
             has_active_senders: false,
             has_false_zeros: true,
+            next_false_zeros: Time::ZERO,
             has_latency: false,
             random: Random::new(0),
         }

@@ -2,21 +2,18 @@
 //!
 //! After several different tasks fail in a row, the worker checks its peers. If one is healthy, the
 //! fault is probably this host's, and the breaker opens: the worker runs only single probe tasks,
-//! with exponential backoff, until one succeeds or runs far longer than the failures did.
+//! at a falling `pace`, until one succeeds or runs far longer than the failures did.
 //!
 //! Workers never wait for each other in a circle. A worker with an open breaker is not a healthy
 //! peer, and each failed probe repeats the check.
 
 use super::Attempt;
+use super::pace::Pace;
 use super::thresholds::Streak;
-use crate::base::{Backoff, counted};
-use crate::task::Task;
+use crate::base::counted;
 use crate::worker::core::{BreakerMode, Event};
 use humantime::format_duration;
 use std::time::{Duration, Instant};
-
-const MIN_BACKOFF: Duration = Duration::from_millis(250);
-const MAX_BACKOFF: Duration = Duration::from_secs(30);
 
 /// A probe counts as a success when it has run this many times as long as the slowest failure.
 const CONVINCING_FACTOR: u32 = 3;
@@ -44,7 +41,9 @@ enum State {
         until: Instant,
     },
     /// The next task may start as a probe.
-    AwaitingProbe,
+    AwaitingProbe {
+        since: Instant,
+    },
     Probing {
         slot: usize,
     },
@@ -68,7 +67,7 @@ pub(super) struct Breaker {
     state: State,
     streak: Streak,
     checks: Checks,
-    backoff: Backoff,
+    pace: Pace,
     awaits_survey: bool,
     has_hinted: bool,
 }
@@ -80,7 +79,7 @@ impl Breaker {
             state: State::Closed,
             streak: Streak::default(),
             checks: Checks::default(),
-            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+            pace: Pace::default(),
             awaits_survey: false,
             has_hinted: false,
         }
@@ -91,7 +90,7 @@ impl Breaker {
     }
 
     pub fn blocks_starts(&self) -> bool {
-        !matches!(self.state, State::Closed | State::AwaitingProbe)
+        !matches!(self.state, State::Closed | State::AwaitingProbe { .. })
     }
 
     /// The number of different tasks that have failed since the last success.
@@ -103,9 +102,19 @@ impl Breaker {
         self.streak.last_error()
     }
 
-    /// Whether the breaker stays open only because the peers that succeeded have left.
+    /// Whether the breaker stays open only because the peers that succeeded have left. Failed probes then
+    /// use up retries, since the tasks may simply be bad.
     pub fn is_stranded(&self) -> bool {
         self.checks.is_stranded
+    }
+
+    /// When failures count again, if the worker is waiting out an outage.
+    pub fn outage_ends_at(&self) -> Option<Instant> {
+        let BreakerMode::Outage(limit) = self.mode else {
+            return None;
+        };
+        let since = self.checks.outage_since.filter(|_| self.is_open())?;
+        since.checked_add(limit)
     }
 
     pub fn awaits_survey(&self) -> bool {
@@ -131,13 +140,11 @@ impl Breaker {
         }
     }
 
-    /// How long a failed task stays out of the queue while the breaker is open.
-    ///
-    /// A task with a priority would return to the front, and be every probe even if it is bad.
-    /// During an outage no peer removes it, so it waits until another task has been tried.
-    pub fn free_retry_delay(&self, task: &Task) -> Option<Duration> {
-        let has_priority = task.properties.priority() > Some(0);
-        (has_priority && self.checks.outage_since.is_some()).then_some(2 * MAX_BACKOFF)
+    pub fn awaits_probe_since(&self) -> Option<Instant> {
+        match self.state {
+            State::AwaitingProbe { since } => Some(since),
+            _ => None,
+        }
     }
 
     /// Returns whether a probe has become due. Must not be called while a probe runs.
@@ -149,14 +156,14 @@ impl Breaker {
             _ => false,
         };
         if is_due {
-            self.state = State::AwaitingProbe;
+            self.state = State::AwaitingProbe { since: now };
         }
         is_due
     }
 
     /// Records that a task starts in `slot`, and returns whether it is a probe.
     pub fn on_start(&mut self, slot: usize) -> bool {
-        let is_probe = self.state == State::AwaitingProbe;
+        let is_probe = self.awaits_probe_since().is_some();
         if is_probe {
             self.state = State::Probing { slot };
         }
@@ -221,24 +228,26 @@ impl Breaker {
         )))
     }
 
-    /// Opens or closes the breaker, if it has been waiting for this survey.
-    pub fn on_survey(&mut self, fleet: Fleet, now: Instant) -> Option<Event> {
+    /// Opens or closes the breaker, if it has been waiting for this survey. `probing_peers` back off too.
+    pub fn on_survey(&mut self, fleet: Fleet, probing_peers: usize, now: Instant) -> Option<Event> {
         if !std::mem::take(&mut self.awaits_survey) {
             return None;
         }
         self.checks.is_any_done = true;
         self.checks.is_stranded = false;
         if fleet == Fleet::HasHealthyPeer {
-            return self.open(now, MAX_BACKOFF, " here, but not on another worker");
+            let gap = self.pace.beside_healthy_peer();
+            return self.open(now + gap, " here, but not on another worker");
         }
+        let gap = self.pace.shared_by(probing_peers + 1);
         let reason = match self.mode {
             BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
                 let since = *self.checks.outage_since.get_or_insert(now);
-                let remaining = (since + limit).saturating_duration_since(now);
+                let remaining = limit.saturating_sub(now.saturating_duration_since(since));
                 let limit = format_duration(limit);
                 if !remaining.is_zero() {
                     let text = format!(", which may be an outage (--circuit-breaker {limit})");
-                    return self.open(now, remaining, &text);
+                    return self.open(now + gap.min(remaining), &text);
                 }
                 format!("tasks still fail after {limit} (--circuit-breaker)")
             }
@@ -246,19 +255,14 @@ impl Breaker {
         };
         if fleet == Fleet::SuccessfulPeersLeft {
             self.checks.is_stranded = true;
-            return self.open_left_behind(now);
+            let text = " here, and the workers on which tasks succeeded have left";
+            return self.open(now + gap, text);
         }
         self.close(&reason)
     }
 
-    pub fn open_left_behind(&mut self, now: Instant) -> Option<Event> {
-        let text = " here, and the workers on which tasks succeeded have left";
-        self.open(now, MAX_BACKOFF, text)
-    }
-
-    fn open(&mut self, now: Instant, max_wait: Duration, circumstances: &str) -> Option<Event> {
+    fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {
         let was_open = self.is_open();
-        let until = now + self.backoff.step().min(max_wait);
         self.state = State::BackingOff { until };
         (!was_open).then(|| Event::CircuitOpened {
             reason: format!(
@@ -272,7 +276,7 @@ impl Breaker {
     fn close(&mut self, reason: &str) -> Option<Event> {
         let was_open = self.is_open();
         self.state = State::Closed;
-        self.backoff.reset();
+        self.pace = Pace::default();
         was_open.then(|| Event::CircuitClosed {
             reason: reason.to_owned(),
         })

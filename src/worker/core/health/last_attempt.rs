@@ -6,28 +6,23 @@
 //!
 //! All workers apply the same order, so they never defer to each other in a circle.
 
+use super::Placement;
 use super::peers::{Peer, Peers};
-use crate::task::{Task, headers};
+use crate::task::Task;
+use crate::task::headers::{Place, has_failed_on};
 use crate::worker::core::{BreakerMode, Moment, messages};
 use std::time::Duration;
 
 /// How long a worker defers to peers that complete nothing, unless `--circuit-breaker` has a DUR.
 const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a worker does with a last attempt for which it has a free slot.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Placement {
-    Here,
-    /// The task waits for a survey of the peers.
-    Unknown,
-    Peer,
-    /// No worker that has succeeded is left, so the task may only serve as a probe.
-    Nowhere,
-}
+/// A peer whose tasks have all run for longer is not expected to have a free slot soon.
+const SHORT_TASK: Duration = Duration::from_secs(5);
 
 /// A worker that could run the attempt: this one or a peer.
 pub(super) struct Candidate<'a> {
     pub id: &'a str,
+    pub host: &'a str,
     pub done: u64,
     pub failed: u64,
     pub failures_in_a_row: u64,
@@ -38,6 +33,7 @@ impl<'a> Candidate<'a> {
         let status = &peer.status;
         Self {
             id: &status.id,
+            host: &status.host,
             done: status.done,
             failed: status.failed,
             failures_in_a_row: status.failures_in_a_row,
@@ -46,7 +42,8 @@ impl<'a> Candidate<'a> {
 
     fn prospect(&self, task: &Task) -> Prospect {
         Prospect {
-            has_not_failed_task: !headers::has_failed_on(task, self.id),
+            is_new_host: !has_failed_on(task, Place::Host(self.host)),
+            is_new_worker: !has_failed_on(task, Place::Worker(self.id)),
             has_succeeded: self.done > 0,
             is_not_failing: self.failures_in_a_row == 0,
             has_never_failed: self.failed == 0,
@@ -57,7 +54,9 @@ impl<'a> Candidate<'a> {
 /// How promising a worker is for a task. The fields are compared in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Prospect {
-    has_not_failed_task: bool,
+    /// The task has not failed on this host.
+    is_new_host: bool,
+    is_new_worker: bool,
     has_succeeded: bool,
     is_not_failing: bool,
     has_never_failed: bool,
@@ -65,7 +64,8 @@ struct Prospect {
 
 impl Prospect {
     const BEST: Self = Self {
-        has_not_failed_task: true,
+        is_new_host: true,
+        is_new_worker: true,
         has_succeeded: true,
         is_not_failing: true,
         has_never_failed: true,
@@ -75,6 +75,8 @@ impl Prospect {
 /// How long a task waits for a better peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Wait {
+    /// The sender is blocked, so the task waits only for a peer that can start it soon.
+    Briefly,
     /// Until the peer has completed nothing for this time.
     WhileItProgresses(Duration),
     /// Nothing speaks for this host, so the peer's tasks may take any time.
@@ -82,10 +84,11 @@ pub(super) enum Wait {
 }
 
 impl Wait {
-    pub fn of(mode: BreakerMode, own: &Candidate, is_awaited: bool) -> Self {
+    /// The wait for a task whose sender is not blocked. `is_patient` says that the worker has never
+    /// succeeded, and is not expected to exit before its peers.
+    pub fn of(mode: BreakerMode, is_patient: bool) -> Self {
         match mode {
-            _ if is_awaited => Self::WhileItProgresses(DEFERRAL_TIMEOUT),
-            _ if own.done == 0 => Self::WhileItWorks,
+            _ if is_patient => Self::WhileItWorks,
             BreakerMode::Outage(limit) => Self::WhileItProgresses(limit),
             BreakerMode::Peers | BreakerMode::Off => Self::WhileItProgresses(DEFERRAL_TIMEOUT),
         }
@@ -94,6 +97,8 @@ impl Wait {
     /// Whether the peer may still get to the task in good time.
     fn lasts(self, peer: &Peer, task: &Task, now: Moment) -> bool {
         let (stalled_since, timeout) = match self {
+            Self::Briefly if !peer.has_had_room_within(SHORT_TASK) => return false,
+            Self::Briefly => (Some(peer.unchanged_since), DEFERRAL_TIMEOUT),
             Self::WhileItProgresses(timeout) => (Some(peer.unchanged_since), timeout),
             Self::WhileItWorks => (peer.idle_since, DEFERRAL_TIMEOUT),
         };
@@ -102,24 +107,26 @@ impl Wait {
     }
 }
 
-/// Returns `None` if no better peer is worth waiting for.
+/// Leaves the task to a better peer, if one is worth waiting for.
 pub(super) fn place(
     task: &Task,
     own: &Candidate,
     peers: &Peers,
     wait: Wait,
     now: Moment,
-) -> Option<Placement> {
+) -> Placement {
     let own = own.prospect(task);
     if own == Prospect::BEST {
-        return Some(Placement::Here);
+        return Placement::Here;
     }
     if !peers.is_fresh(now.instant) {
-        return Some(Placement::Unknown);
+        return Placement::Unknown;
     }
     let is_better = |peer: &&Peer| Candidate::of(peer).prospect(task) > own;
     let mut better = peers.candidates().filter(is_better);
-    better
-        .any(|peer| wait.lasts(peer, task, now))
-        .then_some(Placement::Peer)
+    if better.any(|peer| wait.lasts(peer, task, now)) {
+        Placement::Peer
+    } else {
+        Placement::Here
+    }
 }

@@ -1,7 +1,8 @@
 //! Recognizes a host that lacks a program which the command runs. Shells report that as 126 or 127.
 //!
 //! If several tasks end like this and none otherwise, the worker stops: it would fail every task,
-//! faster than other workers can do them.
+//! faster than other workers can do them. A persistent command that keeps exiting while it loads is as
+//! good as missing.
 
 use crate::base::{Fault, Kind, escape};
 use crate::task::Task;
@@ -17,12 +18,15 @@ pub(super) struct MissingProgram {
     is_refuted: bool,
     /// Hashes of the tasks that exited as if a program were missing.
     tasks: BTreeSet<u64>,
+    /// How many processes in a row have exited before reading their task.
+    unread: usize,
     fault: Option<Fault>,
 }
 
 impl MissingProgram {
     /// Returns whether the attempt may have failed because a program is missing.
     pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
+        self.unread = 0;
         match outcome.status {
             ExitStatus::Exit(126 | 127) if !blames_task => {}
             ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
@@ -45,6 +49,19 @@ impl MissingProgram {
         }
         // A task that arrives a second time has had its chance on other workers.
         is_new
+    }
+
+    /// Records a persistent command that has exited before reading a task.
+    pub fn on_unread(&mut self, outcome: &Outcome) {
+        self.unread += 1;
+        if self.unread == THRESHOLD {
+            let text = format!(
+                "COMMAND has exited {THRESHOLD} times in a row before reading a task, and the tasks are \
+                 requeued; last error: {}",
+                outcome.summary()
+            );
+            self.fault = Some(Fault::new(Kind::Config, text));
+        }
     }
 
     /// The error with which the worker must stop, once.

@@ -11,10 +11,9 @@
 mod breaker;
 mod last_attempt;
 mod missing_program;
+mod pace;
 mod peers;
 mod thresholds;
-
-pub(super) use last_attempt::Placement;
 
 use super::{
     BreakerMode, Disposition, Event, ExitStatus, FailurePolicy, Moment, Outcome, PeerSurvey,
@@ -22,13 +21,30 @@ use super::{
 };
 use crate::base::{Fault, Kind};
 use crate::queues::ReplyPolicy;
-use crate::task::{Task, headers};
+use crate::task::Task;
+use crate::task::headers::{self, Place};
 use breaker::{Breaker, Fleet};
-use last_attempt::Candidate;
+use last_attempt::{Candidate, Wait};
 use missing_program::MissingProgram;
 use peers::Peers;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
+
+/// A failed task with a priority returns to the front of the queue, and would be every probe. So when a
+/// probe is due, such tasks are left out for this long. It is one of the default retry delays.
+const PRIORITY_DEFERRAL: Duration = Duration::from_secs(4);
+
+/// What a worker does with a task for which it has a free slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    Here,
+    /// The task waits for a survey of the peers.
+    Unknown,
+    /// A peer makes the last attempt.
+    Peer,
+    /// The task leaves the queue for this time, so that another can be the probe.
+    Later(Duration),
+}
 
 /// Something that the worker must do.
 #[derive(Debug)]
@@ -70,6 +86,8 @@ struct Rules {
     policy: FailurePolicy,
     replies: ReplyPolicy,
     worker_id: String,
+    host: String,
+    exits_when_empty: bool,
     /// `--exit-when-empty` or `--until-done`.
     ends_with_job: bool,
 }
@@ -95,6 +113,8 @@ impl HostHealth {
                 policy: settings.policy.clone(),
                 replies: settings.replies.clone(),
                 worker_id: settings.worker_id.clone(),
+                host: settings.host.clone(),
+                exits_when_empty: settings.exit.exit_when_empty,
                 ends_with_job: settings.exit.exit_when_empty || settings.exit.until_done.is_some(),
             },
             breaker: Breaker::new(settings.breaker),
@@ -131,6 +151,11 @@ impl HostHealth {
         self.breaker.is_open()
     }
 
+    /// When failures count again, if the worker is waiting out an outage.
+    pub fn outage_ends_at(&self) -> Option<Instant> {
+        self.breaker.outage_ends_at()
+    }
+
     pub fn blocks_starts(&self) -> bool {
         self.breaker.blocks_starts()
     }
@@ -159,7 +184,15 @@ impl HostHealth {
     /// Returns whether the task gets its attempt back, because this host may lack a program.
     pub fn may_lack_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
         let blames_task = self.rules.policy.blames_task(&outcome.status);
-        let is_suspected = self.missing_program.on_outcome(task, outcome, blames_task);
+        // Another worker keeps trying, since a service that the program needs may still be starting.
+        let may_give_up =
+            self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
+        let is_suspected = if outcome.is_unread && may_give_up {
+            self.missing_program.on_unread(outcome);
+            true
+        } else {
+            self.missing_program.on_outcome(task, outcome, blames_task)
+        };
         let fault = self.missing_program.take_fault();
         self.decisions.extend(fault.map(Decision::Fail));
         is_suspected
@@ -179,8 +212,7 @@ impl HostHealth {
         let mut disposition = policy.decide(status, headers::attempt(attempt.task));
         if !policy.blames_task(status) {
             if self.is_failure_free(attempt) {
-                let delay = self.breaker.free_retry_delay(attempt.task);
-                disposition = Disposition::FreeRetry { delay };
+                disposition = Disposition::FreeRetry;
             }
             self.on_failure(attempt, now);
         }
@@ -192,21 +224,22 @@ impl HostHealth {
         // A task that gets no retry may not be safe to repeat.
         let may_repeat =
             self.rules.policy.repeats_tasks() || matches!(self.rules.mode, BreakerMode::Outage(_));
-        let would_wait_for_ever = self.breaker.is_stranded() && self.is_awaited(attempt.task);
         (self.breaker.is_open() || attempt.is_probe)
             && may_repeat
-            && !would_wait_for_ever
+            && !self.breaker.is_stranded()
             && self.can_copy
     }
 
     fn on_failure(&mut self, attempt: &Attempt, now: Instant) {
         let is_fresh = self.peers.is_fresh(now);
         self.breaker.on_failure(attempt, is_fresh);
-        // The peers that succeed may have left by the time of the last attempt.
-        let seeks_success =
-            self.places_last_attempts() && self.done == 0 && !self.peers.has_seen_success();
-        if self.breaker.awaits_survey() || (seeks_success && !is_fresh) {
-            self.survey(now);
+        if self.breaker.awaits_survey() {
+            // A survey takes longer than the gap between the first probes.
+            if is_fresh && self.breaker.is_open() {
+                self.decide_breaker(now);
+            } else {
+                self.survey(now);
+            }
         }
         let hint = self.breaker.take_hint();
         self.report(hint);
@@ -232,7 +265,7 @@ impl HostHealth {
         } else {
             Fleet::AllFail
         };
-        let event = self.breaker.on_survey(fleet, now);
+        let event = self.breaker.on_survey(fleet, self.peers.probing(), now);
         self.report(event);
         if self.breaker.is_stranded() && self.rules.ends_with_job {
             let text = format!(
@@ -243,12 +276,6 @@ impl HostHealth {
             let fault = Fault::new(Kind::NotAccepted, text);
             self.decisions.push_back(Decision::Fail(fault));
         }
-    }
-
-    /// Opens the breaker of a worker that is left behind, although too few tasks have failed.
-    pub fn open_breaker(&mut self, now: Instant) {
-        let event = self.breaker.open_left_behind(now);
-        self.report(event);
     }
 
     /// Lets the next probe start if it is due, or closes the breaker if the running one is old.
@@ -275,31 +302,50 @@ impl HostHealth {
 
     /// Whether the task must get a [`Placement`] before it starts.
     pub fn needs_placement(&self, task: &Task) -> bool {
-        self.places_last_attempts()
-            // A failed probe uses no retry.
-            && !self.breaker.is_open()
-            && headers::attempt(task) > u64::from(self.rules.policy.retries)
+        self.rules.mode != BreakerMode::Off
+            && self.can_copy
+            && (self.is_last_attempt(task) || self.would_stay_the_probe(task))
     }
 
-    /// Decides where the last attempt of `task` runs.
     pub fn placement(&self, task: &Task, now: Moment) -> Placement {
+        let is_early = |since| now.instant < since + PRIORITY_DEFERRAL;
+        if self.breaker.awaits_probe_since().is_some_and(is_early)
+            && self.would_stay_the_probe(task)
+        {
+            return Placement::Later(PRIORITY_DEFERRAL);
+        }
+        if !self.is_last_attempt(task) {
+            return Placement::Here;
+        }
         let own = Candidate {
             id: &self.rules.worker_id,
+            host: &self.rules.host,
             done: self.done,
             failed: self.failed,
             failures_in_a_row: self.failures_in_a_row() as u64,
         };
-        let is_awaited = self.is_awaited(task);
-        let wait = last_attempt::Wait::of(self.rules.mode, &own, is_awaited);
-        match last_attempt::place(task, &own, &self.peers, wait, now) {
-            Some(placement) => placement,
-            None if self.is_left_behind() && !is_awaited => Placement::Nowhere,
-            None => Placement::Here,
-        }
+        let wait = if self.is_awaited(task) {
+            Wait::Briefly
+        } else {
+            Wait::of(
+                self.rules.mode,
+                self.done == 0 && !self.rules.exits_when_empty,
+            )
+        };
+        last_attempt::place(task, &own, &self.peers, wait, now)
     }
 
-    fn places_last_attempts(&self) -> bool {
-        self.rules.mode != BreakerMode::Off && self.rules.policy.has_retries() && self.can_copy
+    /// Whether a failure would make the task a dead letter, after it has had retries.
+    fn is_last_attempt(&self, task: &Task) -> bool {
+        self.rules.policy.has_retries()
+            && (!self.breaker.is_open() || self.breaker.is_stranded())
+            && headers::attempt(task) > u64::from(self.rules.policy.retries)
+    }
+
+    fn would_stay_the_probe(&self, task: &Task) -> bool {
+        self.breaker.is_open()
+            && task.properties.priority() > Some(0)
+            && headers::has_failed_on(task, Place::Worker(&self.rules.worker_id))
     }
 
     /// Whether only other workers have ever succeeded, and those have left. Their leaving is no

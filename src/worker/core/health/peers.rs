@@ -4,7 +4,7 @@
 //! reused for a while. A worker whose tasks all succeed never makes one.
 
 use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
-use crate::control::{WorkerState, WorkerStatus};
+use crate::control::{RunningTask, WorkerState, WorkerStatus};
 use crate::worker::core::PeerSurvey;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -52,6 +52,14 @@ impl Peer {
         }
     }
 
+    /// Whether the peer has a free slot, or has started a task within this time.
+    pub fn has_had_room_within(&self, time: Duration) -> bool {
+        let status = &self.status;
+        let is_recent = |task: &RunningTask| Duration::from_millis(task.age_ms) < time;
+        // A long list is cut, and lacks the latest tasks.
+        (status.tasks.len() as u64) < status.slots || status.tasks.iter().any(is_recent)
+    }
+
     fn takes_tasks(&self) -> bool {
         !matches!(
             self.status.state,
@@ -83,8 +91,12 @@ impl Peers {
         self.fresh_until.is_some_and(|until| now < until)
     }
 
-    pub fn has_seen_success(&self) -> bool {
-        self.has_seen_success
+    /// How many peers run only probes.
+    pub fn probing(&self) -> usize {
+        let states = self.by_id.values().map(|peer| peer.status.state);
+        states
+            .filter(|state| *state == WorkerState::BackingOff)
+            .count()
     }
 
     /// Whether some peer can be expected to do the tasks that fail here.

@@ -67,10 +67,7 @@ fn beside_a_healthy_peer_a_streak_leads_to_free_probes_until_one_succeeds() {
     let mut health = tripped(BreakerMode::Peers);
     reply(&mut health, vec![healthy_peer()]);
     assert_eq!(decisions(&mut health), ["Switched", "Report"]);
-    for (code, disposition) in [
-        (1, Disposition::FreeRetry { delay: None }),
-        (0, Disposition::Done),
-    ] {
+    for (code, disposition) in [(1, Disposition::FreeRetry), (0, Disposition::Done)] {
         assert!(health.is_probing() && health.blocks_starts());
         health.on_time(Probe::None, health.wakes_at(Probe::None).unwrap());
         assert!(!health.blocks_starts());

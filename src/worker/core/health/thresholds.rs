@@ -1,6 +1,5 @@
 //! The breaker's thresholds: counts failures in a row, and judges whether bad tasks explain them.
 
-use crate::base::escape;
 use crate::task::{Task, headers};
 use crate::worker::core::exit_status::Outcome;
 use crate::worker::core::messages;
@@ -25,9 +24,6 @@ const AVERAGE_SPAN: usize = 16;
 
 /// The fixed-point scale of that average.
 const AVERAGE_SCALE: usize = 1000;
-
-/// How many bytes of the status and of stderr the last error quotes.
-const ERROR_PREVIEW: usize = 200;
 
 /// The failures since the last success.
 #[derive(Debug, Default)]
@@ -74,11 +70,7 @@ impl Streak {
         if self.tasks.len() < TASKS_TO_TRIP + self.allowance() {
             self.tasks.insert(messages::hash((task.id(), &task.body)));
         }
-        let status = preview(outcome.status.describe().as_bytes());
-        self.last_error = match outcome.last_stderr_line() {
-            Some(line) => format!("{status}: {}", preview(line)),
-            None => status,
-        };
+        self.last_error = outcome.summary();
     }
 
     /// Whether the host or a service may be at fault. Tasks that are `still_running` raise the
@@ -101,10 +93,6 @@ impl Streak {
     fn allowance(&self) -> usize {
         MAX_ALLOWANCE.min(ALLOWANCE_FACTOR * self.usual_length / AVERAGE_SCALE)
     }
-}
-
-fn preview(text: &[u8]) -> String {
-    escape(&text[..text.len().min(ERROR_PREVIEW)])
 }
 
 #[cfg(test)]

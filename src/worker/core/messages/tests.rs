@@ -43,7 +43,7 @@ fn a_failure_that_uses_no_retry_keeps_the_redeliveries() {
         let (_, copy) = next(&settings(), &job, &settlement, moment().wall);
         redeliveries(&copy, false)
     };
-    assert_eq!(after(Disposition::FreeRetry { delay: None }), 7);
+    assert_eq!(after(Disposition::FreeRetry), 7);
     assert_eq!(after(Disposition::Retry(Duration::from_secs(1))), 0);
 }
 

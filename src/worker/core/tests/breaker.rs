@@ -144,6 +144,7 @@ fn a_lone_worker_continues_and_notices_a_peer_that_joins() {
 fn the_circuit_closes_when_the_peers_fail_too() {
     let mut script = opened(with_breaker(BreakerMode::Peers), true);
     script.probes(&task("probe"));
+    script.advance_clock(0.5);
     script.probe_fails();
     assert_eq!(script.on(peers(false)), ["circuit closed", "consume"]);
 }
@@ -153,6 +154,7 @@ fn the_circuit_stays_open_through_a_few_unanswered_checks() {
     let mut script = opened(with_breaker(BreakerMode::Peers), true);
     let closes = [(); 4].map(|()| {
         script.probes(&task("probe"));
+        script.advance_clock(0.5);
         script.probe_fails();
         script
             .on(Input::Peers(PeerSurvey::default()))
@@ -189,12 +191,34 @@ fn retries_at_the_end_of_a_job_are_no_outage() {
 }
 
 #[test]
-fn an_urgent_task_does_not_stay_the_probe() {
+fn without_a_healthy_peer_probes_follow_closely_and_share_a_survey() {
     let mut script = opened(with_breaker(BreakerMode::Outage(MINUTE)), false);
-    let mut urgent = task("urgent");
-    urgent.properties = urgent.properties.with_priority(5);
-    script.probes(&urgent);
-    assert_eq!(script.probe_fails().to, Destination::Delay(MINUTE));
+    for expected in [50, 51, 52, 53] {
+        assert_eq!(script.probes(&task("probe")).as_millis(), expected);
+        assert_eq!(script.probe_fails().to, Destination::Work);
+    }
+    let left = script.worker.status(script.now.instant).outage_left_ms;
+    assert_eq!(left, Some(59_793));
+}
+
+#[test]
+fn an_urgent_task_is_the_probe_again_only_if_no_other_has_come() {
+    for (mode, has_healthy_peer) in [
+        (BreakerMode::Outage(MINUTE), false),
+        (BreakerMode::Peers, true),
+    ] {
+        let mut script = opened(with_breaker(mode), has_healthy_peer);
+        let mut urgent = task("urgent");
+        urgent.properties = urgent.properties.with_priority(5);
+        script.probes(&urgent);
+        let failed = script.probe_fails().payload;
+        script.wait_for_timer();
+        script.on(Input::Consuming);
+        assert_eq!(script.deliver(&failed), ["publish 7 urgent to delay 4s"]);
+        script.confirmed(7);
+        script.advance_clock(4.0);
+        assert_eq!(script.deliver(&failed), ["start urgent in 0", "cancel"]);
+    }
 }
 
 #[test]
@@ -303,12 +327,15 @@ fn a_worker_that_never_succeeded_is_not_trusted_because_its_peer_has_left() {
         script.on(survey([WorkerStatus { done: 1, ..peer() }]));
         script.on(Input::ConsumerStopped);
         script.probes(&task("probe"));
+        script.advance_clock(0.5);
         script.probe_fails();
         let actions = script.on(peers(false));
         if exit_when_empty || until_done.is_some() {
             assert!(actions[0].starts_with("end failed: no task has succeeded"));
         } else {
             assert_eq!(script.worker.state(), WorkerState::BackingOff);
+            script.probes(&task("probe"));
+            assert_eq!(headers::attempt(&script.probe_fails().payload), 2);
         }
     }
 }

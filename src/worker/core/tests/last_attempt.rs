@@ -3,9 +3,9 @@
 use super::super::testing::{task, task_with_reply_to};
 use super::breaker::{peer, survey};
 use super::*;
-use crate::control::{WorkerState, WorkerStatus};
+use crate::control::{RunningTask, WorkerState, WorkerStatus};
 use crate::queues::ResultsName;
-use crate::task::headers;
+use crate::task::headers::{self, Place};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -14,6 +14,12 @@ fn worker(breaker: BreakerMode) -> Script {
         breaker,
         ..settings()
     })
+}
+
+fn worker_on_demand(breaker: BreakerMode) -> Script {
+    let mut settings = settings();
+    (settings.breaker, settings.exit.exit_when_empty) = (breaker, true);
+    Script::new(settings)
 }
 
 fn successful_worker(breaker: BreakerMode) -> Script {
@@ -25,7 +31,10 @@ fn successful_worker(breaker: BreakerMode) -> Script {
 
 /// The last attempt of a task that has failed on the worker with this ID.
 fn failed_on(worker_id: &str, task: &Task) -> Task {
-    headers::with_failure_on(messages::with_failed_attempt(task), worker_id)
+    headers::with_failure_on(
+        messages::with_failed_attempt(task),
+        Place::Worker(worker_id),
+    )
 }
 
 fn successful_peer(done: u64) -> WorkerStatus {
@@ -89,7 +98,7 @@ fn a_last_attempt_runs_here_unless_a_peer_is_more_promising() {
         state: WorkerState::Draining,
         ..peer()
     };
-    let everywhere = headers::with_failure_on(task.clone(), "peer");
+    let everywhere = headers::with_failure_on(task.clone(), Place::Worker("peer"));
     for (task, peer) in [(&task, draining), (&everywhere, successful_peer(1))] {
         let mut script = successful_worker(BreakerMode::Peers);
         assert!(script.defers(task, &peer).is_none());
@@ -122,18 +131,21 @@ fn a_peer_that_completes_nothing_is_waited_for_only_so_long() {
     let awaited = results(ResultsName::unique());
     let collected = results("nightly".parse().unwrap());
     let direct = task_with_reply_to("x");
-    let (successful, new): (fn(_) -> _, fn(_) -> _) = (successful_worker, worker);
+    let [successful, new, on_demand]: [fn(_) -> _; 3] =
+        [successful_worker, worker, worker_on_demand];
     for (create, mode, task, seconds) in [
         (successful, BreakerMode::Peers, &plain, Some(30)),
         (successful, outage, &plain, Some(600)),
         (successful, outage, &awaited, Some(30)),
         (new, BreakerMode::Peers, &plain, None),
+        (on_demand, BreakerMode::Peers, &plain, Some(30)),
         (new, BreakerMode::Peers, &collected, None),
         (new, BreakerMode::Peers, &awaited, Some(30)),
         (new, BreakerMode::Peers, &direct, Some(30)),
     ] {
         let mut script = create(mode);
         let busy = |_| WorkerStatus {
+            slots: 2,
             running: 1,
             ..peer()
         };
@@ -165,16 +177,41 @@ fn a_peer_that_completes_tasks_is_waited_for() {
 }
 
 #[test]
-fn a_worker_that_is_left_behind_makes_no_last_attempt() {
+fn a_blocked_sender_does_not_wait_for_a_long_task() {
+    let full = |second: u64| WorkerStatus {
+        slots: 1,
+        running: 1,
+        tasks: vec![RunningTask {
+            age_ms: 3000 + 1000 * second,
+            ..RunningTask::default()
+        }],
+        ..peer()
+    };
     let mut script = worker(BreakerMode::Peers);
-    let task = task("x");
-    script.deliver(&task);
-    assert!(script.finish(0, 1).contains(&"check peers".to_owned()));
-    script.confirmed(1);
-    script.on(survey([successful_peer(1)]));
+    assert_eq!(script.starts_after(&task_with_reply_to("x"), full), Some(2));
+}
+
+#[test]
+fn another_host_is_preferred_to_another_worker() {
+    let task = headers::with_failure_on(failed_on("peer", &task("x")), Place::Host("host"));
+    for (host, is_deferred) in [("host", false), ("other host", true)] {
+        let peer = WorkerStatus {
+            host: host.to_owned(),
+            ..peer()
+        };
+        let mut script = successful_worker(BreakerMode::Peers);
+        assert_eq!(script.defers(&task, &peer).is_some(), is_deferred);
+    }
+}
+
+#[test]
+fn the_last_attempt_runs_here_once_the_successful_peer_has_left() {
+    let mut script = worker(BreakerMode::Peers);
+    let task = failed_on("self", &task("x"));
+    let copy = script.defers(&task, &successful_peer(1)).unwrap();
     script.advance_clock(1.0);
-    assert_eq!(script.deliver(&failed_on("self", &task)), ["check peers"]);
-    assert_eq!(script.on(survey([])), ["circuit opened", "cancel"]);
+    assert_eq!(script.deliver(&copy.payload), ["check peers"]);
+    assert_eq!(script.on(survey([])), ["start x in 0"]);
 }
 
 #[test]

@@ -42,3 +42,30 @@ fn prefetched_tasks_are_released_without_counting_a_redelivery() {
     let stopped = script.on(Input::ConsumerStopped);
     assert_eq!(stopped, ["publish 4 d to work", "publish 5 e to work"]);
 }
+
+#[test]
+fn a_persistent_command_that_never_loads_stops_only_a_worker_that_ends_with_its_job() {
+    let outage = BreakerMode::Outage(Duration::from_secs(60));
+    for (exit_when_empty, breaker, stops) in [
+        (true, BreakerMode::Peers, true),
+        (true, outage, false),
+        (false, BreakerMode::Peers, false),
+    ] {
+        let mut settings = settings();
+        (settings.exit.exit_when_empty, settings.breaker) = (exit_when_empty, breaker);
+        let mut script = Script::new(settings);
+        let task = task("x");
+        for number in 1..=3 {
+            assert!(!script.worker.is_stopping());
+            script.deliver(&task);
+            let outcome = Outcome {
+                is_unread: true,
+                ..ExitStatus::Exit(1).into()
+            };
+            let actions = script.on(Input::Finished(0, outcome));
+            assert_eq!(actions.contains(&"failed x".to_owned()), !stops);
+            script.confirmed(number);
+        }
+        assert_eq!(script.worker.is_stopping(), stops);
+    }
+}

@@ -136,6 +136,11 @@ impl<'a> Capture<'a> {
         failure.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
     }
 
+    /// See [`crate::worker::core::Outcome::is_unread`].
+    pub fn mark_unread(&mut self) {
+        self.run.outcome.is_unread = true;
+    }
+
     pub fn finish(mut self, status: ExitStatus) -> RunOutput {
         let outcome = &mut self.run.outcome;
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();

@@ -66,6 +66,7 @@ enum Problem {
 
 pub(super) struct Exchange<'a, 'plan> {
     slot: &'a Slot,
+    request_size: usize,
     unwritten: &'a [u8],
     decoder: Decoder,
     capture: &'a mut Capture<'plan>,
@@ -98,6 +99,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         }
         Self {
             slot,
+            request_size: request.len(),
             unwritten: request,
             decoder,
             capture,
@@ -257,6 +259,7 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         }
         let exited_by_itself = program.child().has_exited();
         let was_read = self.was_read(&mut program);
+        let unread = self.unwritten.len() as u64 + program.child().unread_input();
         let exit = program.close(self.slot, self);
         let succeeded = exit.status == ExitStatus::Exit(0);
         let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
@@ -278,6 +281,12 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
             if let Some(reply) = self.decoder.take_reply() {
                 return Conclusion::Replied(reply);
             }
+        }
+        if unread == self.request_size as u64
+            && !exit.was_killed
+            && !self.slot.command_has_replied()
+        {
+            self.capture.mark_unread();
         }
         // A task that was read may have had effects, even if the program then exited with status 0.
         if !is_first_task && !was_read {

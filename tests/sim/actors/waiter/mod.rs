@@ -28,6 +28,8 @@ const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [
 /// settling.
 const FALSE_ZERO_PERCENT: u64 = 20;
 
+const FALSE_ZERO_GAP: Duration = Duration::from_secs(5);
+
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 pub struct Waiter {
@@ -222,6 +224,11 @@ impl Waiter {
         if may_fail && control.random.chance(FALSE_ZERO_PERCENT) {
             let (cause, longest) = *control.random.pick(&FALSE_ZEROS);
             let length = control.random.between(longest / 4, longest);
+            // The watchers, whose rounds differ, must not meet two in a row either.
+            if world.now < control.next_false_zeros {
+                return;
+            }
+            control.next_false_zeros = world.now + length + FALSE_ZERO_GAP;
             let text = || format!("fault: false zeros for {length:?}: {cause:?}");
             world.trace.note(world.now, text);
             world.broker.report_false_zeros(cause, length);

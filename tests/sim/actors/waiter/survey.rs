@@ -9,6 +9,9 @@ use work_queue::control::{Awaited, Distance, Reply, Request, Survey};
 /// The client counts the work queue and the roster, and starts a consumer, before it publishes.
 const ROUND_TRIPS_BEFORE: u32 = 3;
 
+/// How often the client counts again near the broker, while replies are missing.
+const RECOUNT_INTERVAL: Duration = Duration::from_millis(200);
+
 pub struct Surveying {
     port: Port,
     /// The correlation ID.
@@ -122,6 +125,7 @@ impl Surveying {
     fn check(&mut self, world: &mut World, last_reply: Time) {
         // The client counts again while it waits, since workers may leave.
         self.listeners = self.listeners.min(world.roster());
+        self.consumers = self.consumers.min(world.broker.reported_consumers(WORK));
         let survey = self.survey.as_mut().unwrap();
         let consumers = survey.workers().map(|worker| worker.consumers).sum();
         let workers = self.listeners.saturating_sub(survey.replies.len() as u64);
@@ -139,7 +143,8 @@ impl Surveying {
         if survey.silent == 0 || has_enough || deadline <= world.now {
             self.close(world);
         } else {
-            world.notify(deadline, self.port, ActorEvent::Wake);
+            let recount_at = world.now + RECOUNT_INTERVAL + 8 * distance.round_trip;
+            world.notify(deadline.min(recount_at), self.port, ActorEvent::Wake);
         }
     }
 

@@ -11,8 +11,10 @@ use work_queue::amqp::AckToken;
 use work_queue::queues::Destination;
 use work_queue::task::headers;
 use work_queue::worker::core::{
-    Action, CannotRun, ConsumeOn, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
+    Action, CannotRun, ConsumeOn, Event, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
+    TaskEvent,
 };
+use work_queue::worker::fleet::core::Notice;
 
 impl WorkerActor {
     pub(super) fn act(&mut self, world: &mut World, ledger: &mut Ledger, action: Action) {
@@ -65,6 +67,30 @@ impl WorkerActor {
 
                 self.state = ProcessState::Ended(end.reason.into(), fault);
             }
+        }
+    }
+
+    pub(super) fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {
+        world.trace.note(world.now, || {
+            format!("{:?} reports {event:.200?}", self.port)
+        });
+        if let Some(notice) = Notice::of(&event) {
+            self.fleet.handle(world.instant(), notice);
+        }
+        match event {
+            Event::Task(_, TaskEvent::Received) if self.plan.fleet.start_interval.is_some() => {
+                if !self.has_permit {
+                    ledger.violation(format!("{:?} starts a task without a permit", self.port));
+                }
+                self.has_permit = false;
+            }
+            Event::Task(job, TaskEvent::Skipped) => ledger.skipped(&job.task),
+            Event::Task(job, TaskEvent::Dropped) => ledger.dropped(&job.task),
+            Event::Task(job, TaskEvent::Cancelled) => ledger.cancelled(&job.task),
+            Event::CircuitOpened { .. } => {
+                ledger.breaker_opened(self.port.actor, self.status(world).failures_in_a_row);
+            }
+            _ => {}
         }
     }
 

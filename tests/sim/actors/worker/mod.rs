@@ -21,8 +21,8 @@ use work_queue::base::milliseconds;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::QueueType;
 use work_queue::worker::core::{
-    Action, Event, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome,
-    PrefetchMode, PublishOutcome, TaskEvent, Worker,
+    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
+    PublishOutcome, Worker,
 };
 use work_queue::worker::fleet::core::{Fleet, Notice};
 
@@ -344,7 +344,7 @@ impl WorkerActor {
         }
         // As with the real ready queue, a slot usually starts its next task before the core knows.
         let next = self.core.next_tasks().next().cloned();
-        if let Some(job) = next.filter(|_| !outcome.status.may_stop_worker() && number % 4 != 0) {
+        if let Some(job) = next.filter(|_| !outcome.may_stop_worker() && number % 4 != 0) {
             self.feed(world, Input::FinishedAndContinued(slot, outcome));
             self.start(world, ledger, slot, &job);
             return self.feed(world, Input::Time);
@@ -376,27 +376,6 @@ impl WorkerActor {
         }
         ledger.publish_outcome(self.port.actor, self.port.generation, number);
         self.feed(world, Input::PublishOutcome(number, outcome));
-    }
-
-    fn report(&mut self, world: &mut World, ledger: &mut Ledger, event: Event) {
-        world.trace.note(world.now, || {
-            format!("{:?} reports {event:.200?}", self.port)
-        });
-        if let Some(notice) = Notice::of(&event) {
-            self.fleet.handle(world.instant(), notice);
-        }
-        match event {
-            Event::Task(_, TaskEvent::Received) if self.plan.fleet.start_interval.is_some() => {
-                if !self.has_permit {
-                    ledger.violation(format!("{:?} starts a task without a permit", self.port));
-                }
-                self.has_permit = false;
-            }
-            Event::Task(job, TaskEvent::Skipped) => ledger.skipped(&job.task),
-            Event::Task(job, TaskEvent::Dropped) => ledger.dropped(&job.task),
-            Event::Task(job, TaskEvent::Cancelled) => ledger.cancelled(&job.task),
-            _ => {}
-        }
     }
 }
 

@@ -25,7 +25,7 @@ pub fn settings(
         replies: ReplyPolicy::new(&queue, Vec::new()),
         queue,
         worker_id,
-        host: "host".to_owned(),
+        host: plan.fleet.host.to_owned(),
         slots: plan.slots,
         prefetch: prefetch.map_or(Prefetch::Unlimited, Prefetch::AtMost),
         prefetch_mode: plan.prefetch_mode,
