@@ -76,6 +76,8 @@ pub struct Observation<'a> {
     pub has_no_consumers: bool,
     /// So it has although a worker had one just before. That worker may have left meanwhile.
     pub may_lack_leader: bool,
+    /// It has more consumers than the survey has accounted for: one has come or gone in between.
+    pub has_unsurveyed_consumers: bool,
     /// The work queue or a delay queue could not be counted.
     pub has_unknown_count: bool,
     /// The number of dead letters, if it is known.
@@ -304,6 +306,9 @@ impl Settling {
                     idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
                 if seen.may_lack_leader || (has_left && !is_deserted) {
                     idle.settled_at = idle.settled_at.max(now + seen.settle_time());
+                }
+                if seen.has_unsurveyed_consumers {
+                    idle.settled_at = idle.settled_at.max(now + SETTLE_TIME);
                 }
                 (idle.counters, idle.had_no_consumers) = (counters, seen.has_no_consumers);
                 idle

@@ -75,6 +75,7 @@ impl Script {
             roster: Some(1),
             workers: vec![WorkerStatus {
                 id: "own".to_owned(),
+                consumers: 1,
                 ..WorkerStatus::default()
             }],
             ..Snapshot::default()

@@ -236,6 +236,10 @@ impl Snapshot {
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
+            has_unsurveyed_consumers: u64::from(self.work.consumers)
+                > self
+                    .total(|worker| worker.consumers)
+                    .saturating_add(self.silent),
             has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
                 || self.has_uncounted_consumers
                 || delay_fault.is_some_and(Fault::is_unavailable),

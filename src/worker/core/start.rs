@@ -2,7 +2,7 @@
 
 use super::admission::Blocker;
 use super::consumer::Phase;
-use super::health::Placement;
+use super::health::{IMMEDIATE_DEFERRALS, Placement};
 use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
@@ -16,10 +16,6 @@ use std::time::Duration;
 
 /// How long the executable may be busy or missing, as during a deployment.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The broker delivers round-robin, so a few immediate copies of a deferred task reach a peer that has
-/// a free slot. After these the peers are evidently busy, and further copies wait like a first retry.
-const IMMEDIATE_DEFERRALS: u64 = 10;
 
 impl Worker {
     /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.

@@ -70,6 +70,15 @@ fn the_settle_time_runs_from_the_end_of_one_observation_to_the_start_of_another(
 }
 
 #[test]
+fn a_consumer_that_arrives_after_the_survey_postpones_the_verdict() {
+    let empty = Observation::default();
+    let mut script = Script::after(&empty);
+    let state = script.see(600, &seen(|seen| seen.has_unsurveyed_consumers = true));
+    assert_eq!(state, script.settling(1200));
+    assert_eq!(script.see(1200, &empty), JobState::Finished);
+}
+
+#[test]
 fn a_task_in_any_place_restarts_the_wait() {
     let prefetching = worker(|worker| worker.prefetched = 1);
     let running = worker(|worker| worker.running = 1);

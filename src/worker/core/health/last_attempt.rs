@@ -9,12 +9,16 @@
 use super::Placement;
 use super::peers::{Peer, Peers};
 use crate::task::Task;
-use crate::task::headers::{Place, has_failed_on};
+use crate::task::headers::{self, Place, has_failed_on};
 use crate::worker::core::{BreakerMode, Moment, messages};
 use std::time::Duration;
 
 /// How long a worker defers to peers that complete nothing, unless `--circuit-breaker` has a DUR.
 const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The broker delivers round-robin, so a few immediate copies of a deferred task reach a peer that has
+/// a free slot. After these the peers are evidently busy, and further copies wait like a first retry.
+pub const IMMEDIATE_DEFERRALS: u64 = 10;
 
 /// A peer whose tasks have all run for longer is not expected to have a free slot soon.
 const SHORT_TASK: Duration = Duration::from_secs(5);
@@ -104,6 +108,8 @@ impl Wait {
         };
         stalled_since.is_none_or(|since| now.instant.saturating_duration_since(since) < timeout)
             || messages::deferred_for(task, now.wall) < timeout
+            // The task may have spent that time behind a hanging command.
+            || headers::count(task, headers::DEFERRALS) < IMMEDIATE_DEFERRALS
     }
 }
 

@@ -15,6 +15,8 @@ mod pace;
 mod peers;
 mod thresholds;
 
+pub(super) use last_attempt::IMMEDIATE_DEFERRALS;
+
 use super::{
     BreakerMode, Disposition, Event, ExitStatus, FailurePolicy, Moment, Outcome, PeerSurvey,
     Settings,

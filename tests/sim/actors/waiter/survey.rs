@@ -22,6 +22,9 @@ pub struct Surveying {
     is_one_enough: bool,
     consumers: u64,
     listeners: u64,
+    request: Request,
+    /// The consumers of each worker that has replied in this round.
+    replied: Vec<u64>,
     survey: Option<Survey>,
 }
 
@@ -29,7 +32,6 @@ enum State {
     Idle,
     Preparing {
         until: Time,
-        request: Request,
     },
     Collecting {
         last_reply: Time,
@@ -50,6 +52,8 @@ impl Surveying {
             is_one_enough: false,
             consumers: 0,
             listeners: 0,
+            request: Request::Status,
+            replied: Vec::new(),
             survey: None,
         }
     }
@@ -74,35 +78,57 @@ impl Surveying {
         self.timeout = timeout;
         self.is_one_enough = request != Request::Status;
         self.survey = Some(Survey::default());
-        self.state = State::Preparing { until, request };
+        self.request = request;
+        self.state = State::Preparing { until };
         world.notify(until, self.port, ActorEvent::Wake);
     }
 
     pub fn on_time(&mut self, world: &mut World) {
         match &self.state {
-            State::Preparing { until, request } if *until <= world.now => {
-                self.id = match self.timeout {
-                    Some(_) => format!("request of {} at {:?}", self.port.actor, world.now),
-                    None => String::new(),
-                };
-                self.listeners = world.roster();
-                self.consumers = world.broker.reported_consumers(WORK);
-                let is_blocked = !world.broker.accepts_messages();
-                self.survey.as_mut().unwrap().alarm = is_blocked.then(String::new);
-                world.broadcast(Some(self.port), request, &self.id);
-                if self.timeout.is_none() {
-                    return self.close(world);
-                }
-                world.control.observers.insert(self.id.clone(), self.port);
-                // The time for replies starts with the broker's confirm.
-                let last_reply = world.now + world.round_trip(self.port.actor);
-                self.state = State::Collecting { last_reply };
-                self.check(world, last_reply);
-            }
-            &State::Collecting { last_reply } => self.check(world, last_reply),
+            State::Preparing { until } if *until <= world.now => self.start_round(world),
+            &State::Collecting { last_reply } => self.recount(world, last_reply),
             State::Closing { until } if *until <= world.now => self.state = State::Idle,
             _ => {}
         }
+    }
+
+    fn start_round(&mut self, world: &mut World) {
+        world.control.observers.remove(&self.id);
+        self.id = match self.timeout {
+            Some(_) => format!("request of {} at {:?}", self.port.actor, world.now),
+            None => String::new(),
+        };
+        self.replied.clear();
+        self.listeners = world.roster();
+        self.consumers = world.broker.reported_consumers(WORK);
+        let is_blocked = !world.broker.accepts_messages();
+        self.survey.as_mut().unwrap().alarm = is_blocked.then(String::new);
+        world.broadcast(Some(self.port), &self.request, &self.id);
+        if self.timeout.is_none() {
+            return self.close(world);
+        }
+        world.control.observers.insert(self.id.clone(), self.port);
+        // The time for replies starts with the broker's confirm.
+        let last_reply = world.now + world.round_trip(self.port.actor);
+        self.state = State::Collecting { last_reply };
+        self.check(world, last_reply);
+    }
+
+    /// Counts again. If workers have left, all must reply again.
+    fn recount(&mut self, world: &mut World, last_reply: Time) {
+        let missing_before = self.missing();
+        self.listeners = world.roster();
+        self.consumers = world.broker.reported_consumers(WORK);
+        if self.missing() < missing_before {
+            self.start_round(world);
+        } else {
+            self.check(world, last_reply);
+        }
+    }
+
+    fn missing(&self) -> u64 {
+        let workers = self.listeners.saturating_sub(self.replied.len() as u64);
+        workers.max(self.consumers.saturating_sub(self.replied.iter().sum()))
     }
 
     pub fn on_reply(&mut self, world: &mut World, event: ControlEvent) {
@@ -111,10 +137,14 @@ impl Surveying {
             return;
         };
         if id == self.id {
-            self.survey.as_mut().unwrap().replies.push(Reply {
-                status: *status,
-                ..Reply::default()
-            });
+            self.replied.push(status.consumers);
+            let replies = &mut self.survey.as_mut().unwrap().replies;
+            if replies.iter().all(|reply| reply.status.id != status.id) {
+                replies.push(Reply {
+                    status: *status,
+                    ..Reply::default()
+                });
+            }
             let last_reply = world.now;
             self.state = State::Collecting { last_reply };
             self.check(world, last_reply);
@@ -123,13 +153,10 @@ impl Surveying {
 
     /// Ends the collection if it is complete or overdue.
     fn check(&mut self, world: &mut World, last_reply: Time) {
-        // The client counts again while it waits, since workers may leave.
-        self.listeners = self.listeners.min(world.roster());
-        self.consumers = self.consumers.min(world.broker.reported_consumers(WORK));
+        let silent = self.missing();
         let survey = self.survey.as_mut().unwrap();
-        let consumers = survey.workers().map(|worker| worker.consumers).sum();
-        let workers = self.listeners.saturating_sub(survey.replies.len() as u64);
-        survey.silent = workers.max(self.consumers.saturating_sub(consumers));
+        survey.silent = silent;
+        let workers = self.listeners.saturating_sub(self.replied.len() as u64);
         let awaited = match workers {
             1.. if !self.is_one_enough => Awaited::Worker,
             _ => Awaited::Consumer,
