@@ -13,6 +13,7 @@
 //! - [`worker`]: consumes tasks and runs them. `worker::core` makes the decisions, without I/O;
 //!   `worker::event_loop` carries them out; `worker::slots` run the commands; `worker::fleet`
 //!   receives pauses, cancellations and requests.
+//! - [`launch`]: starts a private RabbitMQ for `worker broker`, and workers over ssh for `worker -S`.
 //! - [`admin`]: the subcommands of `worker`, such as `status`, `wait`, `pause` and `dead`.
 //! - [`history`]: writes and reads the record of a job, which `--history` turns on.
 //! - [`control`]: the requests, replies and stored records between `admin` and the workers.
@@ -32,6 +33,7 @@ pub mod base;
 pub mod cli;
 pub mod control;
 pub mod history;
+pub mod launch;
 pub mod new_task;
 pub mod output;
 pub mod publisher;

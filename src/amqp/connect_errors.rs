@@ -88,8 +88,7 @@ pub(super) fn unreachable(endpoint: &Endpoint, failures: &[(SocketAddr, io::Erro
     if !failures.is_empty() && failures.iter().all(|(_, error)| refused(error)) {
         // A refusal at the default address suggests that no broker is installed yet.
         let reason = if endpoint.address() == "localhost:5672" {
-            "connection refused; to start a broker: `docker run -d -p 127.0.0.1:5672:5672 rabbitmq:4`, or on \
-             Debian `sudo apt install rabbitmq-server`"
+            "connection refused; to start a private broker: `export AMQP_URL=$(worker broker)`"
         } else {
             "connection refused; is the broker running at this address?"
         };

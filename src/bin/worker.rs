@@ -1,9 +1,10 @@
 //! `worker`: takes tasks from a durable queue and does them.
 
 use std::process::ExitCode;
-use work_queue::cli;
-use work_queue::worker;
+use work_queue::{cli, launch, worker};
 
 fn main() -> ExitCode {
-    worker::run_if_watchdog().unwrap_or_else(|| cli::main(worker::run))
+    worker::run_if_watchdog()
+        .or_else(launch::run_if_helper)
+        .unwrap_or_else(|| cli::main(worker::run))
 }

@@ -38,7 +38,7 @@ pub fn take() -> Vec<OsString> {
 
 /// Prevents other processes of the same user, especially a worker's commands, from reading
 /// passwords in this process's memory and environment. `exec` resets the flag for those commands.
-fn disable_process_inspection() {
+pub fn disable_process_inspection() {
     #[cfg(target_os = "linux")]
     // The call cannot fail with these arguments, and nothing depends on its result.
     let _ = rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);

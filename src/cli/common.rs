@@ -188,6 +188,15 @@ impl Common {
         self.urls()?.into_iter().map(Endpoint::parse).collect()
     }
 
+    /// The timeout for connecting, and the heartbeat interval.
+    pub fn timeouts(&self) -> Result<(Duration, Duration), Fault> {
+        let options = self.connection_options()?;
+        Ok((
+            options.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT),
+            options.heartbeat.unwrap_or(DEFAULT_HEARTBEAT),
+        ))
+    }
+
     /// The comma-separated broker URLs, as given.
     pub fn url(&self) -> String {
         let given = self.url.as_ref().map(|urls| urls.join(","));
@@ -257,14 +266,15 @@ impl Common {
                 endpoint.password = password.clone();
             }
         }
+        let (timeout, heartbeat) = self.timeouts()?;
         Ok(Connector {
             endpoints,
             password_file: self.password_file.clone(),
             has_connected: Arc::default(),
             preferred_node: Arc::default(),
             options: OpenOptions {
-                timeout: options.connect_timeout.unwrap_or(DEFAULT_CONNECT_TIMEOUT),
-                heartbeat: options.heartbeat.unwrap_or(DEFAULT_HEARTBEAT),
+                timeout,
+                heartbeat,
                 tls: Tls::new(options.cacert, options.cert, options.key),
                 connection_name,
                 expected_queue: None,

@@ -1,6 +1,7 @@
 //! What a binary declares about its command line, and the clap commands that follow from it.
 
 use super::common::Common;
+use super::given::GivenOption;
 use clap::{Arg, Args as _, Command, Parser};
 use std::ffi::OsString;
 
@@ -18,6 +19,9 @@ pub trait CommandLine: Parser {
     /// The long options that subcommands accept in addition to those of [`Common`].
     const GLOBAL_OPTIONS: &[&str] = &[];
 
+    /// The subcommands that connect to no queue, so that their help lists no shared options.
+    const STANDALONE_SUBCOMMANDS: &[&str] = &[];
+
     /// Preformatted sections that follow the options in `--help` and in the manual page.
     const HELP: &'static str;
 
@@ -26,6 +30,9 @@ pub trait CommandLine: Parser {
 
     /// A usage error that clap's declarations cannot express.
     fn mistake(&self) -> Option<String>;
+
+    /// Offers the options as they were given, for passing them on.
+    fn keep_options(&mut self, _options: impl FnOnce() -> Vec<GivenOption>) {}
 
     /// Whether the process runs commands, and so must reap orphans if it is PID 1.
     fn runs_commands(&self) -> bool {
@@ -77,7 +84,13 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
         "For TLS and other shared options, see `{} --help`.",
         command.get_name()
     );
-    command.mut_subcommands(|subcommand| subcommand.args(&inherited).after_help(&hint))
+    command.mut_subcommands(|subcommand| {
+        if P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name()) {
+            subcommand.args(inherited.iter().map(|arg| arg.clone().hide(true)))
+        } else {
+            subcommand.args(&inherited).after_help(&hint)
+        }
+    })
 }
 
 /// A global option as the help of a subcommand shows it.

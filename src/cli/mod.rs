@@ -6,16 +6,18 @@ mod common;
 mod completions;
 mod definition;
 mod generate;
+mod given;
 mod manual;
 mod output_values;
 mod parse;
 mod queue_type;
 
-pub use arguments::CONCEALED;
+pub use arguments::{CONCEALED, disable_process_inspection};
 pub use artifact::Generate;
 pub use common::Common;
 pub(crate) use common::positive;
 pub use definition::CommandLine;
+pub use given::GivenOption;
 
 use crate::amqp::silence_client_panics;
 use crate::base::{ExitCode, Fault, Kind, is_pid_1, supervise};

@@ -2,10 +2,10 @@
 
 use super::arguments::secrets;
 use super::definition::{CommandLine, command, command_for_help};
+use super::given::{GivenOption, is_given};
 use crate::base::{escape, redact};
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, Error};
 use std::ffi::OsString;
 use std::io::{self, Write as _};
@@ -19,7 +19,8 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
     let mut command = command::<P>();
     let parsed = command.try_get_matches_from_mut(arguments);
     let parsed = parsed.and_then(|matches| {
-        let parsed = P::from_arg_matches(&matches)?;
+        let mut parsed = P::from_arg_matches(&matches)?;
+        parsed.keep_options(|| GivenOption::all(&matches, &command));
         match misplaced_option(&matches, &command).or_else(|| parsed.mistake()) {
             Some(text) => {
                 Err(Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command))
@@ -49,10 +50,10 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
 /// Names an option of the main command that precedes a subcommand, which would ignore it.
 fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
     let subcommand = matches.subcommand_name()?;
-    let is_given =
-        |arg: &&Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
     let mut local = command.get_arguments().filter(|arg| !arg.is_global_set());
-    let option = local.find(is_given)?.get_long()?;
+    let option = local
+        .find(|arg| is_given(matches, arg.get_id().as_str()))?
+        .get_long()?;
     let name = command.get_name();
     Some(format!(
         "--{option} cannot be used before `{subcommand}`; see `{name} {subcommand} --help`"

@@ -1,7 +1,8 @@
 //! The `worker` command.
 //!
-//! `args` parses the command line, and hands subcommands to [`crate::admin`]. For a worker that runs tasks,
-//! `startup` builds the `config` and the `event_loop`, which owns these components:
+//! `args` parses the command line, and hands subcommands to [`crate::admin`], and `broker` and `-S` to
+//! [`crate::launch`]. For a worker that runs tasks, `startup` builds the `config` and the `event_loop`, which
+//! owns these components:
 //!
 //! - [`core`] makes all decisions about tasks, without I/O.
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
@@ -39,6 +40,7 @@ mod watcher;
 
 use crate::admin;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, quoted};
+use crate::launch;
 use crate::output::{Report, stdout_fault};
 pub use args::WorkerArgs;
 use slots::TaskCommand;
@@ -47,6 +49,13 @@ use std::io::{self, Write as _};
 
 /// Runs a subcommand, a dry run, or the worker itself.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
+    if let Some(broker) = args.broker() {
+        return launch::broker::run(broker, report);
+    }
+    // The command may exist only on the hosts.
+    if let Some(config) = args.remote_config() {
+        return launch::remote::run(&config, report);
+    }
     let command = args.command.find(&args.common)?;
     for hint in args.command.hints() {
         report.warn(&hint);

@@ -100,6 +100,16 @@ impl CommandArgs {
         !self.command.is_empty()
     }
 
+    /// The command and its arguments.
+    pub fn words(&self) -> &[OsString] {
+        &self.command
+    }
+
+    /// How long a persistent command may take to exit after its last task.
+    pub fn closing_time(&self) -> Duration {
+        self.protocol().map_or(Duration::ZERO, |_| self.kill_after)
+    }
+
     /// Resolves the command, if the user gave one.
     pub fn find(&self, common: &Common) -> Result<Option<TaskCommand>, Fault> {
         let Some((program, arguments)) = self.command.split_first() else {

@@ -8,8 +8,10 @@ use crate::admin::management::{Address, Management};
 use crate::admin::{Action, AdminCommand, AdminFlags, Config, Refresh};
 use crate::amqp::connector::RetryFor;
 use crate::base::{Fault, WhenInterrupted};
-use crate::cli::{CommandLine, Common};
-use clap::Parser;
+use crate::cli::{CommandLine, Common, GivenOption};
+use crate::launch::broker::BrokerArgs;
+use crate::launch::remote::{self, Host};
+use clap::{Parser, Subcommand, ValueHint};
 pub use command::CommandArgs;
 use std::time::Duration;
 pub use work::WorkArgs;
@@ -37,13 +39,26 @@ const ADMIN_RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
 )]
 pub struct WorkerArgs {
     #[command(subcommand)]
-    subcommand: Option<AdminCommand>,
+    subcommand: Option<WorkerCommand>,
 
     #[command(flatten)]
     pub(super) command: CommandArgs,
 
     #[command(flatten, next_help_heading = None)]
     pub(super) work: WorkArgs,
+
+    /// Run this worker on each of HOSTS through ssh, as in `node1,8/node2`
+    ///
+    /// HOSTS are separated by commas, and the option may be repeated. `8/node2` gives that host eight
+    /// slots, and `:` is this machine. The worker copies itself to each host, and runs there in the
+    /// same directory, with the same options and TASK_ variables. A broker on this machine's loopback
+    /// address is reached through ssh. A lost host is tried again while the job lasts.
+    #[arg(short = 'S', long, value_name = "HOSTS", value_delimiter = ',', conflicts_with = "administers", value_hint = ValueHint::Hostname)]
+    sshlogin: Vec<Host>,
+
+    /// With -S: the options for the hosts.
+    #[arg(skip)]
+    given: Vec<GivenOption>,
 
     #[command(flatten)]
     admin_flags: AdminFlags,
@@ -58,9 +73,22 @@ pub struct WorkerArgs {
     pub(super) common: Common,
 }
 
+#[derive(Debug, Subcommand)]
+enum WorkerCommand {
+    #[command(flatten)]
+    Admin(AdminCommand),
+
+    /// Start a private RabbitMQ unless it is running, and print its URL
+    ///
+    /// Use it as `export AMQP_URL=$(worker broker)`. The broker runs as you, listens on loopback, and
+    /// outlives the terminal. After a stop or a reboot, the next call brings it back with the same URL
+    /// and tasks. RabbitMQ 3.10 or newer must be installed, from apt, conda-forge or Homebrew.
+    Broker(BrokerArgs),
+}
+
 impl CommandLine for WorkerArgs {
     const COMMON_OPTIONS: &str = "concurrency fields lines json_lines exit_when_empty until_done timeout \
-        url queue quiet";
+        sshlogin url queue quiet";
     const FIRST_EXAMPLES: &str = concat!(
         "  worker -j 4 -- gzip {}                 # the task replaces {}; without {}, it is on stdin\n",
         "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
@@ -72,6 +100,7 @@ impl CommandLine for WorkerArgs {
         "backoff",
         "backoff-max",
     ];
+    const STANDALONE_SUBCOMMANDS: &[&str] = &["broker"];
     const HELP: &'static str = include_str!("../help.txt");
 
     fn common(&self) -> &Common {
@@ -79,7 +108,17 @@ impl CommandLine for WorkerArgs {
     }
 
     fn mistake(&self) -> Option<String> {
+        if !self.sshlogin.is_empty() && self.work.has_metrics_socket() {
+            let text = "--metrics cannot name a Unix socket with -S, as hosts may share the path";
+            return Some(text.to_owned());
+        }
         self.work.mistake().or_else(|| self.command.mistake())
+    }
+
+    fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
+        if !self.sshlogin.is_empty() {
+            self.given = options();
+        }
     }
 
     fn runs_commands(&self) -> bool {
@@ -88,9 +127,39 @@ impl CommandLine for WorkerArgs {
 }
 
 impl WorkerArgs {
+    /// The arguments of `worker broker`, if that is the subcommand.
+    pub(super) fn broker(&self) -> Option<&BrokerArgs> {
+        match &self.subcommand {
+            Some(WorkerCommand::Broker(args)) => Some(args),
+            _ => None,
+        }
+    }
+
+    /// The settings for `-S`, if workers are to run on hosts.
+    pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
+        let is_remote = !self.sshlogin.is_empty() && self.command.dry_run.is_none();
+        let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);
+        is_remote.then(|| remote::Config {
+            hosts: &self.sshlogin,
+            options: &self.given,
+            command: self.command.words(),
+            common: &self.common,
+            settings: self
+                .work
+                .remote_settings(self.command.closing_time(), retry_for),
+        })
+    }
+
+    fn admin_command(&self) -> Option<&AdminCommand> {
+        match &self.subcommand {
+            Some(WorkerCommand::Admin(command)) => Some(command),
+            _ => None,
+        }
+    }
+
     /// The administrative command, or `None` if this process is to run tasks.
     pub(super) fn admin_action(&self) -> Option<Action> {
-        match &self.subcommand {
+        match self.admin_command() {
             Some(subcommand) => Some(subcommand.clone().into_action()),
             None => self.admin_flags.action(),
         }
@@ -137,7 +206,7 @@ impl WorkerArgs {
         let option = match action {
             Action::StatusLine(_) => self.admin_flags.management.clone(),
             Action::Status(_) | Action::Wait(_) => {
-                self.subcommand.as_ref().and_then(AdminCommand::management)
+                self.admin_command().and_then(AdminCommand::management)
             }
             _ => return Ok(None),
         };

@@ -2,9 +2,10 @@
 
 use super::failures::FailureArgs;
 use crate::amqp::Prefetch;
-use crate::amqp::connector::Connector;
+use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, duration};
 use crate::cli::{Common, positive};
+use crate::launch::remote;
 use crate::queues::{QueueName, ReplyPolicy};
 use crate::worker::config::Config;
 use crate::worker::core::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
@@ -127,6 +128,20 @@ impl WorkArgs {
             _ => return None,
         };
         Some(format!("{option} works only with --ack after"))
+    }
+
+    pub fn has_metrics_socket(&self) -> bool {
+        matches!(self.metrics, Some(ListenAddress::Unix(_)))
+    }
+
+    /// The settings for `-S`. `closing_time` is that of the command.
+    pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
+        remote::Settings {
+            until_done: self.until_done,
+            has_max_tasks: self.max_tasks.is_some(),
+            closing_time: closing_time + self.rate.unwrap_or_default(),
+            retry_for,
+        }
     }
 
     pub fn retry_delays(&self) -> Vec<Duration> {

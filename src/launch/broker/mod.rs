@@ -1,0 +1,155 @@
+//! `worker broker`: a private RabbitMQ for the current user.
+//!
+//! `installation` finds RabbitMQ, `state` holds what outlasts a restart, `address` chooses ports,
+//! and `node` starts and stops the processes.
+
+mod address;
+mod installation;
+mod node;
+mod state;
+
+use crate::base::{ExitCode, Fault, Kind};
+use crate::output::{Report, stdout_fault};
+use address::Listen;
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use installation::{CONDA_CREATE, Installation};
+use state::{Directory, State};
+use std::io::{self, Write as _};
+
+/// The arguments of `worker broker`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    subcommand_value_name = "SUBCOMMAND",
+    subcommand_help_heading = "Subcommands"
+)]
+pub struct BrokerArgs {
+    #[command(subcommand)]
+    command: Option<BrokerCommand>,
+
+    /// Also listen on ADDRESS, unencrypted, for workers that are not started by -S
+    ///
+    /// ADDRESS is a name or an IP address of this machine, optionally with `:PORT`; `0.0.0.0` is all
+    /// addresses. Later calls keep it, until `--listen 127.0.0.1`.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<Listen>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum BrokerCommand {
+    /// Stop the private broker; it keeps its URL and tasks
+    Stop,
+}
+
+/// Starts or stops the broker.
+pub fn run(args: &BrokerArgs, report: &Report) -> Result<ExitCode> {
+    let directory = Directory::lock(report)?;
+    if let Some(BrokerCommand::Stop) = args.command {
+        node::stop(&directory, report)?;
+        return Ok(ExitCode::DONE);
+    }
+    let state = match directory.load()? {
+        Some(state) if node::is_running(&directory)? => {
+            check_running(&state, args.listen.as_ref(), report)?;
+            node::wait_until_ready(&directory, &state)?;
+            state
+        }
+        saved => match Installation::find(saved.as_ref().map(|state| &state.installation)) {
+            Ok(installation) => start(&directory, saved, installation, args, report)?,
+            Err(fault) => return Ok(explain_installation(fault, report)),
+        },
+    };
+    if !state.address.is_loopback() {
+        report.warn(&format!(
+            "the broker listens on {} without encryption: others on the network can read the \
+             password and the tasks",
+            state.address.socket
+        ));
+    }
+    writeln!(io::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
+    Ok(ExitCode::DONE)
+}
+
+/// Compares a running broker with what a restart would give.
+fn check_running(state: &State, listen: Option<&Listen>, report: &Report) -> Result<(), Fault> {
+    if let Some(listen) = listen {
+        if listen.resolve(Some(&state.address), report.host())? != state.address {
+            let text = format!(
+                "the broker is running on {}; to change that, run `worker broker stop` first",
+                state.address.socket
+            );
+            return Err(Fault::new(Kind::Config, text));
+        }
+    }
+    if !state.installation.is_intact() {
+        report.warn(&format!(
+            "RabbitMQ {} was replaced or removed while the broker ran, so it may fail; let the \
+             queued tasks finish, then run `worker broker stop` and `worker broker`",
+            state.installation.version
+        ));
+    }
+    Ok(())
+}
+
+fn start(
+    directory: &Directory,
+    saved: Option<State>,
+    installation: Installation,
+    args: &BrokerArgs,
+    report: &Report,
+) -> Result<State> {
+    let previous = saved.as_ref().map(|state| &state.address);
+    let address = match (&args.listen, previous) {
+        (None, Some(address)) => address.clone(),
+        (listen, _) => listen
+            .clone()
+            .unwrap_or_default()
+            .resolve(previous, report.host())?,
+    };
+    address.check_free()?;
+    let mut state = match saved {
+        Some(saved) => State { address, ..saved },
+        None => State::new(address, installation.clone())?,
+    };
+    let (old, new) = (state.installation.version.clone(), &installation.version);
+    let cannot_upgrade = || {
+        let text = format!(
+            "RabbitMQ {new} cannot open the data of {old}; to finish its tasks, run \
+             `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to discard them, remove {}",
+            directory.path().display()
+        );
+        Fault::new(Kind::Unreachable, text)
+    };
+    if new.series() < old.series() {
+        return Err(cannot_upgrade().into());
+    }
+    directory.save(&state)?;
+    report.note(&format!(
+        "starting RabbitMQ {new} in {}; `worker broker stop` stops it",
+        directory.path().display()
+    ));
+    node::start(directory, &state, &installation)?;
+    let mut ready = node::wait_until_ready(directory, &state).map_err(anyhow::Error::from);
+    if new.series() != old.series() && !node::is_running(directory)? {
+        ready = ready.map_err(|error| error.context(cannot_upgrade()));
+    }
+    ready?;
+    // Only now does the data belong to this version.
+    state.installation = installation;
+    directory.save(&state)?;
+    Ok(state)
+}
+
+fn explain_installation(fault: Fault, report: &Report) -> ExitCode {
+    let code = fault.exit_code();
+    report.error(&fault.into());
+    let lines = [
+        &format!("{CONDA_CREATE} rabbitmq-server"),
+        "sudo apt install rabbitmq-server",
+        "brew install rabbitmq",
+    ];
+    for line in lines {
+        let _ = writeln!(io::stderr(), "  {line}");
+    }
+    code
+}

@@ -1,0 +1,175 @@
+//! Starts and stops RabbitMQ's processes.
+//!
+//! They form one process group, and hold a lock on [`PID_FILE`] as their stdin. The lock shows whether
+//! the broker runs: unlike a process ID, it is never stale after a kill or a reboot.
+
+use super::address::free_port;
+use super::installation::Installation;
+use super::state::{Directory, State, USER, cannot_use, secret, try_lock};
+use crate::base::{Endpoint, Fault, Kind};
+use crate::launch::helper::Role;
+use crate::launch::login::try_login;
+use crate::output::Report;
+use anyhow::{Context as _, Result};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::fmt::Write as _;
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, fs, thread};
+
+const PID_FILE: &str = "broker.pid";
+
+/// What RabbitMQ prints, such as the reason for a failed start. Its log is in `log/`.
+const OUTPUT_FILE: &str = "output.log";
+
+/// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
+const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
+
+/// In effect no limit. Before RabbitMQ 4.3, a worker cannot lift the default of 30 minutes itself.
+const CONSUMER_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// A start takes five seconds, and longer if it must recover millions of tasks.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A stop takes a second or two. KILL loses no confirmed task.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) fn is_running(directory: &Directory) -> Result<bool, Fault> {
+    let is_free = try_lock(&directory.open(PID_FILE)?);
+    Ok(!is_free.map_err(|error| cannot_use(directory.path(), &error))?)
+}
+
+/// Starts the processes without waiting for them.
+pub(super) fn start(
+    directory: &Directory,
+    state: &State,
+    installation: &Installation,
+) -> Result<()> {
+    directory.write("rabbitmq.conf", &configuration(state))?;
+    directory.write("enabled_plugins", "[].\n")?;
+    // The cookie gives full access through the distribution port, and Erlang's own are guessable.
+    directory.write(".erlang.cookie", &secret()?)?;
+    directory.write(OUTPUT_FILE, "")?;
+    directory.write(PID_FILE, "")?;
+    let (lock, output) = (directory.open(PID_FILE)?, directory.open(OUTPUT_FILE)?);
+    try_lock(&lock).map_err(|error| cannot_use(directory.path(), &error))?;
+
+    let mut command = Role::Daemon.command()?;
+    command.args(["/bin/sh", "-c", SUPERVISE]);
+    command.arg(&installation.script).arg(PID_FILE);
+    set_environment(&mut command, directory, state, installation)?;
+    command.current_dir(directory.path());
+    command
+        .stdin(lock)
+        .stdout(output.try_clone()?)
+        .stderr(output);
+    command.spawn().context("cannot start RabbitMQ")?;
+    Ok(())
+}
+
+fn configuration(state: &State) -> String {
+    // Without a cluster name, RabbitMQ looks up the host's name for each connection.
+    let mut text = format!(
+        "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
+         cluster_name = work-queue\n\
+         default_user = {USER}\n\
+         default_pass = {}\n\
+         consumer_timeout = {}\n",
+        state.password,
+        CONSUMER_TIMEOUT.as_millis()
+    );
+    for (number, socket) in state.address.listeners().iter().enumerate() {
+        let (ip, port) = (socket.ip(), socket.port());
+        let _ = writeln!(text, "listeners.tcp.{number} = {ip}:{port}");
+    }
+    text
+}
+
+/// Replaces the environment, so that no setting and no file of another RabbitMQ applies.
+fn set_environment(
+    command: &mut Command,
+    directory: &Directory,
+    state: &State,
+    installation: &Installation,
+) -> Result<()> {
+    let amqp_port = state.address.socket.port();
+    let epmd_port = free_port(&[amqp_port])?;
+    let distribution_port = free_port(&[amqp_port, epmd_port])?;
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let mut path = vec![installation.prefix.join("bin")];
+    path.extend(env::split_paths(&inherited).chain(["/usr/bin".into(), "/bin".into()]));
+    let files = [
+        ("RABBITMQ_ADVANCED_CONFIG_FILE", "advanced.config"),
+        ("RABBITMQ_CONFIG_FILE", "rabbitmq.conf"),
+        ("RABBITMQ_CONFIG_FILES", "conf.d"),
+        ("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins"),
+        ("RABBITMQ_LOG_BASE", "log"),
+        ("RABBITMQ_MNESIA_BASE", "data"),
+    ];
+    command
+        .env_clear()
+        .envs(env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)))
+        .envs(files.map(|(name, file)| (name, directory.path().join(file))))
+        .env("HOME", directory.path())
+        .env("PATH", env::join_paths(path)?)
+        .env("LC_ALL", "C.UTF-8")
+        .env("ERL_EPMD_ADDRESS", "127.0.0.1")
+        .env("ERL_EPMD_PORT", epmd_port.to_string())
+        .env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}")
+        .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
+        .env("RABBITMQ_DIST_PORT", distribution_port.to_string())
+        .env("RABBITMQ_NODENAME", "work-queue@localhost")
+        // The script then executes Erlang in the foreground, which thus inherits the lock.
+        .env("RUNNING_UNDER_SYSTEMD", "true");
+    Ok(())
+}
+
+/// Waits until the broker accepts a login.
+pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<(), Fault> {
+    let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
+    let deadline = Instant::now() + START_TIMEOUT;
+    let problem = loop {
+        match try_login(&endpoint) {
+            Ok(()) => return Ok(()),
+            Err(fault) if !fault.is_transient() => return Err(fault),
+            Err(_) if !is_running(directory)? => break "RabbitMQ has exited",
+            Err(_) if Instant::now() > deadline => {
+                break "RabbitMQ runs but does not respond; try again, or run `worker broker stop`";
+            }
+            Err(_) => thread::sleep(POLL_INTERVAL),
+        }
+    };
+    let output = directory.path().join(OUTPUT_FILE);
+    let text = format!("{problem}; see {}", output.display());
+    Err(Fault::new(Kind::Unreachable, text))
+}
+
+/// Stops the processes, and waits until they have exited.
+pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> {
+    if !is_running(directory)? {
+        report.note("the broker is not running");
+        return Ok(());
+    }
+    let pid_file = directory.path().join(PID_FILE);
+    for signal in [Signal::TERM, Signal::KILL] {
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        let mut is_sent = false;
+        while Instant::now() < deadline {
+            // A broker that is just starting may not have written its ID yet.
+            let text = fs::read_to_string(&pid_file).unwrap_or_default();
+            let id = text.trim().parse().ok().filter(|id| *id > 1);
+            if let Some(group) = id.and_then(Pid::from_raw).filter(|_| !is_sent) {
+                is_sent = kill_process_group(group, signal).is_ok();
+            }
+            thread::sleep(POLL_INTERVAL);
+            if !is_running(directory)? {
+                report.note("the broker has stopped; `worker broker` starts it with its tasks");
+                return Ok(());
+            }
+        }
+    }
+    let text = format!("cannot stop the process group in {}", pid_file.display());
+    Err(Fault::new(Kind::Other, text))
+}

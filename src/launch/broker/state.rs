@@ -1,0 +1,156 @@
+//! The broker's directory, and the settings in it that outlast a restart.
+
+use super::address::Address;
+use super::installation::Installation;
+use crate::base::{Fault, Kind};
+use crate::output::Report;
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::{env, fmt};
+use tempfile::NamedTempFile;
+
+/// The broker's only user.
+pub(super) const USER: &str = "worker";
+
+const STATE_FILE: &str = "state.json";
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct State {
+    pub address: Address,
+    pub password: String,
+    /// The RabbitMQ that wrote the data.
+    pub installation: Installation,
+}
+
+impl State {
+    pub fn new(address: Address, installation: Installation) -> Result<Self, Fault> {
+        Ok(Self {
+            address,
+            password: secret()?,
+            installation,
+        })
+    }
+
+    pub fn url(&self) -> String {
+        let Address { host, socket } = &self.address;
+        self.url_at(format_args!("{host}:{}", socket.port()))
+    }
+
+    pub fn url_at(&self, address: impl fmt::Display) -> String {
+        format!("amqp://{USER}:{}@{address}", self.password)
+    }
+}
+
+/// 144 random bits, in characters that need no quoting in a URL or a configuration file.
+pub(super) fn secret() -> Result<String, Fault> {
+    let random = ring::rand::generate::<[u8; 18]>(&ring::rand::SystemRandom::new());
+    let random = random.map_err(|_| Fault::new(Kind::Other, "cannot get random bytes"))?;
+    Ok(BASE64_URL_SAFE_NO_PAD.encode(random.expose()))
+}
+
+/// The private directory of this host's broker. No other `worker broker` uses it until this is dropped.
+pub(super) struct Directory {
+    path: PathBuf,
+    _lock: File,
+}
+
+impl Directory {
+    /// Creates the directory, and waits for other calls.
+    pub fn lock(report: &Report) -> Result<Self, Fault> {
+        let path = state_home()?.join("work-queue/broker").join(report.host());
+        let lock = || {
+            DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(&path)?;
+            fs::set_permissions(&path, Permissions::from_mode(0o700))?;
+            let file = open(&path.join("command.lock"))?;
+            if !try_lock(&file)? {
+                report.note("waiting for another `worker broker`");
+                flock(&file, FlockOperation::LockExclusive)?;
+            }
+            Ok(file)
+        };
+        let lock = lock().map_err(|error| cannot_use(&path, &error))?;
+        Ok(Self { path, _lock: lock })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The saved state, or `None` before the first start.
+    pub fn load(&self) -> Result<Option<State>, Fault> {
+        let path = self.path.join(STATE_FILE);
+        let parse = |bytes: Vec<u8>| {
+            // The parser's message might quote the password.
+            serde_json::from_slice(&bytes).map_err(|_| io::Error::other("it is damaged"))
+        };
+        match fs::read(&path).and_then(parse) {
+            Ok(state) => Ok(Some(state)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(cannot_use(&path, &error)),
+        }
+    }
+
+    pub fn save(&self, state: &State) -> Result<(), Fault> {
+        let json = serde_json::to_string_pretty(state);
+        let json = json.map_err(|error| cannot_use(&self.path, &error.into()))?;
+        self.write(STATE_FILE, &json)
+    }
+
+    /// Replaces a file in one step, so that a crash leaves the old or the new content.
+    pub fn write(&self, name: &str, content: &str) -> Result<(), Fault> {
+        let path = self.path.join(name);
+        let write = || {
+            let mut file = NamedTempFile::new_in(&self.path)?;
+            file.write_all(content.as_bytes())?;
+            file.as_file().sync_all()?;
+            file.persist(&path)?;
+            Ok(())
+        };
+        write().map_err(|error| cannot_use(&path, &error))
+    }
+
+    /// Opens a file for locking or appending, and creates it if necessary.
+    pub fn open(&self, name: &str) -> Result<File, Fault> {
+        let path = self.path.join(name);
+        open(&path).map_err(|error| cannot_use(&path, &error))
+    }
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.read(true).append(true).create(true).mode(0o600);
+    options.open(path)
+}
+
+/// Locks `file`, unless another process has locked it.
+pub(super) fn try_lock(file: &File) -> io::Result<bool> {
+    match flock(file, FlockOperation::NonBlockingLockExclusive) {
+        Err(rustix::io::Errno::WOULDBLOCK) => Ok(false),
+        other => Ok(other.map(|()| true)?),
+    }
+}
+
+fn state_home() -> Result<PathBuf, Fault> {
+    let absolute = |name| {
+        env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
+    let path = absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")));
+    let text = "the broker needs a directory: set XDG_STATE_HOME or HOME to an absolute path";
+    path.ok_or_else(|| Fault::new(Kind::Config, text))
+}
+
+pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
+    let text = format!("cannot use {}: {error}", path.display());
+    Fault::new(Kind::InputOutput, text)
+}

@@ -1,0 +1,94 @@
+//! What the supervisor receives and returns.
+
+use crate::amqp::connector::RetryFor;
+use crate::base::ExitCode;
+use crate::launch::remote::protocol::Request;
+use std::fmt;
+use std::time::Duration;
+
+/// The worker's options that affect when the job is over.
+#[derive(Clone, Copy, Debug)]
+pub struct Settings {
+    pub until_done: bool,
+    /// Each host has its own number of tasks to run, so none is skipped for being slow to start.
+    pub has_max_tasks: bool,
+    /// How long a worker may need to close persistent commands and to end its turn under `--rate`.
+    pub closing_time: Duration,
+    /// How long to go on while all hosts are lost.
+    pub retry_for: RetryFor,
+}
+
+/// Why a host has no worker.
+#[derive(Debug)]
+pub struct Failure {
+    reason: String,
+    /// Whether another try may succeed.
+    pub may_pass: bool,
+}
+
+impl Failure {
+    pub fn transient(reason: String) -> Self {
+        Self {
+            reason,
+            may_pass: true,
+        }
+    }
+
+    pub fn permanent(reason: String) -> Self {
+        Self {
+            reason,
+            may_pass: false,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+/// The exit code of a worker or of the job, and its error message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exit {
+    pub code: ExitCode,
+    pub error: Option<String>,
+}
+
+impl Exit {
+    /// Whether the exit describes the job, as opposed to a problem of its host.
+    pub fn is_normal(&self) -> bool {
+        match self.code {
+            ExitCode::DONE | ExitCode::NOT_ACCEPTED | ExitCode::INTERRUPTED => true,
+            ExitCode::FAILURE => self
+                .error
+                .as_ref()
+                .is_none_or(|text| text.contains("(--fail)")),
+            _ => false,
+        }
+    }
+}
+
+/// What a host's session reports.
+#[derive(Debug)]
+pub enum Event {
+    Ping,
+    Started,
+    Output,
+    Exited(Exit),
+    /// The worker has ended before it could take a task.
+    NotStarted(Failure),
+    Failed(Failure),
+}
+
+/// What the launcher does for a host.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Action {
+    Connect,
+    Send(Request),
+    Disconnect,
+    Warn(String),
+    Note(String),
+}

@@ -1,0 +1,313 @@
+//! Decides, without I/O, which hosts are tried, when the job is over, and with what result.
+//!
+//! The rules, in the order in which they apply:
+//!
+//! 1. A host that is silent for too long has failed. Once the job is ending, that takes seconds.
+//! 2. A host that has failed is named once. It is tried again if it has worked before or the cause may
+//!    pass. A worker that exits by itself is not restarted.
+//! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit.
+//! 4. The job lasts while a worker runs. Without one, it lasts while a host is on its first try or
+//!    may come back, unless a worker has exited normally or a signal has arrived.
+//!
+//! Time advances only in ticks, which the launcher withholds while it has input to handle. So a host
+//! never seems silent because our stdout is blocked or this process was suspended.
+
+mod interface;
+
+pub use interface::{Action, Event, Exit, Failure, Settings};
+
+use super::protocol::Request;
+use crate::amqp::connector::RetryFor;
+use crate::base::{Backoff, ExitCode, rounded};
+use std::collections::VecDeque;
+use std::mem;
+use std::time::Duration;
+
+pub(super) const TICK: Duration = Duration::from_millis(250);
+
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+/// How long the end of a finished job waits for a worker's next sign of life.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same after a signal, when giving up on a host terminates its tasks.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A host is back once its worker has run this long. One that fails sooner keeps its backoff.
+const RECOVERY_TIME: Duration = Duration::from_secs(2);
+
+const UNAVAILABLE: ExitCode = ExitCode(69);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Connecting,
+    Running,
+    Waiting { until: Duration },
+    Over,
+}
+
+#[derive(Clone, Copy)]
+enum Trouble {
+    Loss,
+    Error(ExitCode),
+}
+
+struct HostState {
+    phase: Phase,
+    started_at: Duration,
+    heard_at: Duration,
+    printed_at: Duration,
+    backoff: Backoff,
+    /// Its current failure has been reported.
+    is_named: bool,
+    was_lost: bool,
+    is_dismissed: bool,
+}
+
+pub(super) struct Supervisor {
+    settings: Settings,
+    silence_timeout: Duration,
+    hosts: Vec<HostState>,
+    now: Duration,
+    /// When a worker last ran.
+    active_at: Duration,
+    /// When a worker found the job finished.
+    finished_at: Option<Duration>,
+    signals: u32,
+    /// The normal exit that counts for the job.
+    result: Option<Exit>,
+    /// The latest loss or error, unless a normal exit has followed it.
+    trouble: Option<Trouble>,
+    actions: VecDeque<(usize, Action)>,
+}
+
+impl Supervisor {
+    pub fn new(hosts: usize, settings: Settings, silence_timeout: Duration) -> Self {
+        let host = |_| HostState {
+            phase: Phase::Connecting,
+            started_at: Duration::ZERO,
+            heard_at: Duration::ZERO,
+            printed_at: Duration::ZERO,
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+            is_named: false,
+            was_lost: false,
+            is_dismissed: false,
+        };
+        Self {
+            settings,
+            silence_timeout,
+            hosts: (0..hosts).map(host).collect(),
+            now: Duration::ZERO,
+            active_at: Duration::ZERO,
+            finished_at: None,
+            signals: 0,
+            result: None,
+            trouble: None,
+            actions: (0..hosts).map(|host| (host, Action::Connect)).collect(),
+        }
+    }
+
+    pub fn next_action(&mut self) -> Option<(usize, Action)> {
+        self.actions.pop_front()
+    }
+
+    pub fn was_signalled(&self) -> bool {
+        self.signals > 0
+    }
+
+    pub fn on_event(&mut self, index: usize, event: Event) {
+        let host = &mut self.hosts[index];
+        host.heard_at = self.now;
+        match event {
+            Event::Ping => {}
+            Event::Output => host.printed_at = self.now,
+            Event::Started => (host.phase, host.started_at) = (Phase::Running, self.now),
+            Event::NotStarted(failure) => {
+                host.phase = Phase::Connecting;
+                self.on_failure(index, &failure);
+            }
+            Event::Exited(exit) => self.on_exit(index, exit),
+            Event::Failed(failure) => self.on_failure(index, &failure),
+        }
+    }
+
+    /// Passes a signal on to all running workers.
+    pub fn on_request(&mut self, request: Request) {
+        self.signals += u32::from(request == Request::Stop);
+        for index in 0..self.hosts.len() {
+            match self.hosts[index].phase {
+                Phase::Running => self.act(index, Action::Send(request)),
+                _ if self.was_signalled() => self.disconnect(index),
+                _ => {}
+            }
+        }
+    }
+
+    pub fn on_tick(&mut self) {
+        self.now += TICK;
+        let timeout = match self.finished_at {
+            Some(_) => EXIT_TIMEOUT,
+            None if self.was_signalled() => DRAIN_TIMEOUT,
+            None => self.silence_timeout,
+        };
+        for index in 0..self.hosts.len() {
+            let host = &mut self.hosts[index];
+            match host.phase {
+                Phase::Connecting | Phase::Running if self.now > host.heard_at + timeout => {
+                    let reason = format!("no response for {}", rounded(timeout));
+                    self.on_failure(index, &Failure::transient(reason));
+                }
+                Phase::Running => {
+                    self.active_at = self.now;
+                    if host.is_named && self.now >= host.started_at + RECOVERY_TIME {
+                        host.is_named = false;
+                        host.backoff.reset();
+                        self.act(index, Action::Note("working again".to_owned()));
+                    }
+                    self.dismiss_if_late(index);
+                }
+                Phase::Waiting { until } if self.now >= until => {
+                    (host.phase, host.heard_at) = (Phase::Connecting, self.now);
+                    self.act(index, Action::Connect);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The job's result, once it is over.
+    pub fn outcome(&mut self) -> Option<Exit> {
+        if self.hosts.iter().any(|host| self.prolongs_job(host)) {
+            return None;
+        }
+        self.skip_idle_hosts();
+        let trouble = self.trouble.filter(|_| self.finished_at.is_none());
+        let is_stopped = self.result.is_some() || self.was_signalled();
+        let (code, error) = match trouble {
+            Some(Trouble::Error(code)) => (code, Some("no worker is left")),
+            Some(Trouble::Loss) if is_stopped => (
+                ExitCode::NOT_ACCEPTED,
+                Some("the tasks of a lost host may still be in the queue"),
+            ),
+            Some(Trouble::Loss) => (UNAVAILABLE, Some("no host came back within --retry-for")),
+            None if self.result.is_some() => return self.result.clone(),
+            None if !is_stopped => (UNAVAILABLE, Some("no host could be started")),
+            None if self.settings.until_done => (
+                ExitCode::NOT_ACCEPTED,
+                Some("stopped before a host was started"),
+            ),
+            None => (ExitCode::DONE, None),
+        };
+        let error = error.map(str::to_owned);
+        Some(Exit { code, error })
+    }
+
+    fn prolongs_job(&self, host: &HostState) -> bool {
+        let may_retry = match self.settings.retry_for {
+            RetryFor::Forever => true,
+            RetryFor::AtMost(limit) => self.now < self.active_at + limit,
+        };
+        match host.phase {
+            Phase::Running => true,
+            Phase::Over => false,
+            _ if host.is_named => host.was_lost && self.result.is_none() && may_retry,
+            _ => self.result.is_none() || self.settings.has_max_tasks,
+        }
+    }
+
+    fn on_exit(&mut self, index: usize, exit: Exit) {
+        self.disconnect(index);
+        if !exit.is_normal() {
+            let unexplained = || format!("the worker exited with {}", exit.code.0);
+            self.act(
+                index,
+                Action::Warn(exit.error.clone().unwrap_or_else(unexplained)),
+            );
+            self.trouble = Some(Trouble::Error(exit.code));
+            return;
+        }
+        self.trouble = None;
+        let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
+        if is_verdict && self.finished_at.is_none() {
+            self.finished_at = Some(self.now);
+            self.result = None;
+            self.skip_idle_hosts();
+        }
+        let is_worse = self
+            .result
+            .as_ref()
+            .is_none_or(|result| exit.code.0 > result.code.0);
+        if is_worse && (is_verdict || self.finished_at.is_none()) {
+            self.result = Some(exit);
+        }
+    }
+
+    fn on_failure(&mut self, index: usize, failure: &Failure) {
+        let is_ending = self.was_signalled() || self.finished_at.is_some();
+        let was_running = self.hosts[index].phase == Phase::Running;
+        self.disconnect(index);
+        let host = &mut self.hosts[index];
+        host.was_lost |= was_running;
+        if !is_ending && (host.was_lost || failure.may_pass) {
+            let until = self.now + host.backoff.step();
+            host.phase = Phase::Waiting { until };
+        }
+        if !mem::replace(&mut host.is_named, true) {
+            let text = match (was_running, is_ending) {
+                (true, false) => format!("lost: {failure}; its tasks are requeued; trying again"),
+                (true, true) => format!("lost: {failure}"),
+                (false, _) => format!("not started: {failure}"),
+            };
+            self.act(index, Action::Warn(text));
+        }
+        if was_running {
+            self.trouble = Some(Trouble::Loss);
+        }
+    }
+
+    /// Stops a worker that outlasts the finished job. It has joined too late to learn of the end, or hangs.
+    fn dismiss_if_late(&mut self, index: usize) {
+        let Some(finished_at) = self.finished_at else {
+            return;
+        };
+        let host = &mut self.hosts[index];
+        let due = finished_at.max(host.printed_at) + EXIT_TIMEOUT + self.settings.closing_time;
+        if self.now > due && !mem::replace(&mut host.is_dismissed, true) {
+            self.act(index, Action::Send(Request::Stop));
+        } else if self.now > due + EXIT_TIMEOUT {
+            let reason = "its worker does not exit".to_owned();
+            self.on_failure(index, &Failure::transient(reason));
+        }
+    }
+
+    /// Gives up the hosts that have no worker.
+    fn skip_idle_hosts(&mut self) {
+        for index in 0..self.hosts.len() {
+            let HostState {
+                phase, is_named, ..
+            } = self.hosts[index];
+            if phase == Phase::Connecting && !is_named {
+                let text = "not started: the job ended while it was connecting";
+                self.act(index, Action::Note(text.to_owned()));
+            }
+            if phase != Phase::Running {
+                self.disconnect(index);
+            }
+        }
+    }
+
+    fn act(&mut self, index: usize, action: Action) {
+        self.actions.push_back((index, action));
+    }
+
+    fn disconnect(&mut self, index: usize) {
+        let phase = mem::replace(&mut self.hosts[index].phase, Phase::Over);
+        if matches!(phase, Phase::Connecting | Phase::Running) {
+            self.act(index, Action::Disconnect);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,202 @@
+use super::*;
+
+const SILENCE: Duration = Duration::from_secs(40);
+
+const UNTIL_DONE: Settings = Settings {
+    until_done: true,
+    has_max_tasks: false,
+    closing_time: Duration::ZERO,
+    retry_for: RetryFor::Forever,
+};
+
+const PLAIN: Settings = Settings {
+    until_done: false,
+    ..UNTIL_DONE
+};
+
+impl Supervisor {
+    /// Two hosts, of which the first `running` have a worker.
+    fn with(settings: Settings, running: usize) -> Self {
+        let mut supervisor = Self::new(2, settings, SILENCE);
+        (0..running).for_each(|index| supervisor.on_event(index, Event::Started));
+        supervisor.taken();
+        supervisor
+    }
+
+    fn taken(&mut self) -> Vec<(usize, Action)> {
+        self.actions.drain(..).collect()
+    }
+
+    /// Lets time pass while the `alive` hosts ping.
+    fn pass(&mut self, seconds: u64, alive: &[usize]) {
+        let end = self.now + Duration::from_secs(seconds);
+        while self.now < end {
+            for index in alive {
+                self.on_event(*index, Event::Ping);
+            }
+            self.on_tick();
+        }
+    }
+
+    fn exit(&mut self, index: usize, code: u8, error: Option<&str>) {
+        let (code, error) = (ExitCode(code), error.map(str::to_owned));
+        self.on_event(index, Event::Exited(Exit { code, error }));
+    }
+
+    fn cut(&mut self, index: usize) {
+        self.on_event(index, Event::Failed(Failure::transient("cut".to_owned())));
+    }
+
+    fn code(&mut self) -> Option<u8> {
+        self.outcome().map(|exit| exit.code.0)
+    }
+
+    /// The number of warnings and of connection attempts since the last call.
+    fn counts(&mut self) -> (usize, usize) {
+        let actions = self.taken();
+        let count =
+            |is: fn(&Action) -> bool| actions.iter().filter(|(_, action)| is(action)).count();
+        (
+            count(|action| matches!(action, Action::Warn(_))),
+            count(|action| *action == Action::Connect),
+        )
+    }
+}
+
+#[test]
+fn a_lost_host_is_named_once_and_tried_with_backoff() {
+    let mut job = Supervisor::with(UNTIL_DONE, 2);
+    job.cut(1);
+    for seconds in [1, 2, 4] {
+        job.pass(seconds, &[0]);
+        job.on_event(1, Event::Started);
+        job.on_event(
+            1,
+            Event::NotStarted(Failure::permanent("no program".to_owned())),
+        );
+    }
+    job.pass(7, &[0]);
+    assert_eq!(job.counts(), (1, 3));
+    job.exit(0, 0, None);
+    assert_eq!(job.code(), Some(0));
+}
+
+#[test]
+fn a_refusing_host_is_not_tried_again() {
+    let mut job = Supervisor::with(PLAIN, 1);
+    job.on_event(1, Event::Failed(Failure::permanent("denied".to_owned())));
+    job.pass(100, &[0]);
+    assert_eq!((job.counts(), job.code()), ((1, 0), None));
+}
+
+#[test]
+fn without_a_started_host_the_job_ends_after_one_try_each() {
+    let mut job = Supervisor::with(UNTIL_DONE, 0);
+    job.cut(0);
+    assert_eq!(job.code(), None);
+    job.cut(1);
+    assert_eq!(job.code(), Some(69));
+}
+
+#[test]
+fn lost_hosts_are_awaited_until_retry_for_or_a_signal() {
+    let retry_for = RetryFor::AtMost(Duration::from_secs(10));
+    for (signals, seconds, code) in [(0, 1, 69), (1, 0, 75)] {
+        let mut job = Supervisor::with(Settings { retry_for, ..PLAIN }, 2);
+        job.cut(0);
+        job.cut(1);
+        job.pass(9, &[]);
+        assert_eq!(job.code(), None);
+        (0..signals).for_each(|_| job.on_request(Request::Stop));
+        job.pass(seconds, &[]);
+        assert_eq!(job.code(), Some(code));
+    }
+}
+
+#[test]
+fn a_silent_host_is_lost_after_the_timeout() {
+    let mut job = Supervisor::with(UNTIL_DONE, 2);
+    job.pass(40, &[0]);
+    assert_eq!(job.taken(), []);
+    job.pass(1, &[0]);
+    assert_eq!(job.taken()[0], (1, Action::Disconnect));
+}
+
+#[test]
+fn a_host_that_hangs_does_not_delay_the_end() {
+    // The second host hangs while connecting, hangs as a whole, or has a worker that hangs.
+    for (running, alive, seconds) in [(1, &[][..], 0), (2, &[], 3), (2, &[1], 5)] {
+        let mut job = Supervisor::with(UNTIL_DONE, running);
+        job.exit(0, 1, Some("finished, with 1 dead letter (--fail)"));
+        job.pass(seconds, alive);
+        assert_eq!(job.code(), Some(1));
+    }
+}
+
+#[test]
+fn a_worker_may_close_its_commands_and_finish_its_output() {
+    let closing_time = Duration::from_secs(5);
+    let mut job = Supervisor::with(
+        Settings {
+            closing_time,
+            ..UNTIL_DONE
+        },
+        2,
+    );
+    job.exit(0, 0, None);
+    job.taken();
+    for _ in 0..3 {
+        job.pass(7, &[1]);
+        job.on_event(1, Event::Output);
+    }
+    assert_eq!((job.taken(), job.code()), (vec![], None));
+    job.pass(8, &[1]);
+    assert_eq!(job.taken(), [(1, Action::Send(Request::Stop))]);
+    job.exit(1, 75, Some("stopped early"));
+    assert_eq!(job.code(), Some(0));
+}
+
+#[test]
+fn exit_codes_are_those_of_one_worker() {
+    for (settings, exits, expected) in [
+        (UNTIL_DONE, [75, 0], 0),
+        (UNTIL_DONE, [77, 0], 0),
+        (UNTIL_DONE, [0, 69], 0),
+        (UNTIL_DONE, [75, 75], 75),
+        (UNTIL_DONE, [77, 77], 77),
+        (PLAIN, [1, 0], 1),
+        (PLAIN, [130, 0], 130),
+        (PLAIN, [69, 0], 0),
+        // Nobody has looked at the queue since the error.
+        (PLAIN, [0, 69], 69),
+    ] {
+        let mut job = Supervisor::with(settings, 2);
+        job.exit(0, exits[0], None);
+        assert_eq!(job.code(), None);
+        job.exit(1, exits[1], None);
+        assert_eq!(job.code(), Some(expected), "{exits:?}");
+    }
+}
+
+#[test]
+fn a_loss_after_the_others_have_left_is_no_success() {
+    let mut job = Supervisor::with(PLAIN, 2);
+    job.exit(0, 0, None);
+    job.cut(1);
+    assert_eq!(job.code(), Some(75));
+}
+
+#[test]
+fn with_max_tasks_a_slow_host_gets_its_share() {
+    for (has_max_tasks, code) in [(false, Some(0)), (true, None)] {
+        let mut job = Supervisor::with(
+            Settings {
+                has_max_tasks,
+                ..PLAIN
+            },
+            1,
+        );
+        job.exit(0, 0, None);
+        assert_eq!(job.code(), code);
+    }
+}
