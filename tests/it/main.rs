@@ -15,6 +15,9 @@ mod worker;
 /// The subcommands of `worker`, which observe, steer and clean up a queue.
 mod admin;
 
+/// Starting a private broker, and workers over ssh.
+mod launch;
+
 /// Connections, permissions, and the broker's faults, limits and versions.
 mod broker;
 

@@ -1,0 +1,159 @@
+//! `worker broker`, with the installed RabbitMQ.
+
+use super::require_rabbitmq;
+use crate::env::{self, Ended, Running};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// A state directory, whose broker is stopped on drop.
+struct Home(TempDir);
+
+impl Home {
+    fn new() -> Self {
+        Self(
+            tempfile::Builder::new()
+                .prefix("a home ü")
+                .tempdir()
+                .unwrap(),
+        )
+    }
+
+    fn start(&self, arguments: &[&str]) -> Running {
+        let mut command = env::command("worker");
+        command
+            .arg("broker")
+            .args(arguments)
+            .env("XDG_STATE_HOME", self.0.path());
+        // The settings of another broker must not apply.
+        command
+            .env("RABBITMQ_NODE_PORT", "1")
+            .env("RABBITMQ_DEFAULT_USER", "guest");
+        env::spawn(command)
+    }
+
+    fn run(&self, arguments: &[&str]) -> Ended {
+        self.start(arguments).ended_within(Duration::from_secs(180))
+    }
+
+    fn directory(&self) -> PathBuf {
+        let host = rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .into_owned();
+        self.0.path().join("work-queue/broker").join(host)
+    }
+
+    fn group(&self) -> String {
+        let text = fs::read_to_string(self.directory().join("broker.pid"));
+        text.unwrap().trim().to_owned()
+    }
+
+    /// The addresses on which the broker's processes listen.
+    fn listeners(&self) -> Vec<String> {
+        let script = r#"for pid in $(pgrep -g "$0"); do ss -Hltnp | grep "pid=$pid,"; done | awk '{print $4}'"#;
+        let mut command = Command::new("sh");
+        command.args(["-c", script, &self.group()]);
+        let ended = env::spawn(command).ended().expect(0);
+        ended.stdout.lines().map(str::to_owned).collect()
+    }
+}
+
+impl Drop for Home {
+    fn drop(&mut self) {
+        self.run(&["stop"]);
+    }
+}
+
+fn on(name: &str, url: &str, arguments: &[&str]) -> Ended {
+    let mut command = env::on(name, url.trim(), "kept");
+    command.arg("--quiet").args(arguments);
+    env::spawn(command).ended()
+}
+
+/// One test covers the whole life, because each start costs four seconds of CPU time.
+#[test]
+fn a_private_broker_keeps_its_url_and_tasks() {
+    require_rabbitmq();
+    let home = Home::new();
+    let both = [home.start(&[]), home.start(&[])];
+    let [first, second] = both.map(|call| call.ended_within(Duration::from_secs(180)).expect(0));
+    let url = first.stdout;
+    assert_eq!((&url, url.lines().count()), (&second.stdout, 1));
+    assert_eq!(
+        (first.stderr + &second.stderr).matches("starting").count(),
+        1
+    );
+
+    let (credentials, address) = url.trim().split_once('@').unwrap();
+    let listeners = home.listeners();
+    let is_loopback =
+        |address: &String| address.starts_with("127.0.0.1:") || address.starts_with("[::1]:");
+    assert!(
+        listeners.len() >= 3 && listeners.iter().all(is_loopback),
+        "{listeners:?}"
+    );
+    assert_eq!(
+        fs::metadata(home.directory()).unwrap().permissions().mode() & 0o777,
+        0o700
+    );
+    on("new_task", &format!("amqp://guest:guest@{address}"), &["x"]).expect(77);
+    on("new_task", &url, &["kept"]).expect(0);
+    home.run(&["--listen", "127.0.0.2"])
+        .expect(78)
+        .says("`worker broker stop` first");
+
+    let group = Pid::from_raw(home.group().parse().unwrap()).unwrap();
+    kill_process_group(group, Signal::KILL).unwrap();
+    assert_eq!(home.run(&[]).expect(0).stdout, url);
+    assert_eq!(home.run(&["stop"]).expect(0).stdout, "");
+    env::wait_for("the ports to close", || {
+        home.listeners().is_empty().then_some(())
+    });
+
+    let _squatter = TcpListener::bind(address).unwrap();
+    let refused = home.run(&[]).expect(69).says("in use");
+    let advice = refused.stderr.split('`').nth(1).unwrap();
+    let arguments: Vec<_> = advice.split(' ').skip(2).collect();
+    let moved = home.run(&arguments).expect(0).stdout;
+    assert!(moved != url && moved.starts_with(credentials));
+    let worked = on("worker", &moved, &["--exit-when-empty", "--", "cat"]);
+    assert_eq!(worked.expect(0).stdout, "kept\n");
+}
+
+#[test]
+fn without_a_supported_rabbitmq_it_says_how_to_install_one() {
+    const NAMESPACES: [&str; 2] = ["--map-root-user", "--mount"];
+    if !env::may_unshare(&NAMESPACES) {
+        return;
+    }
+    require_rabbitmq();
+    let old = "mkdir -p plugins/rabbit-3.9.27 sbin; touch sbin/rabbitmq-server";
+    for (installation, problem) in [
+        (":", "is not installed"),
+        (old, "3.9.27 in /usr is too old"),
+    ] {
+        let home = tempfile::tempdir().unwrap();
+        let script = format!(
+            r#"mount -t tmpfs none /usr/lib/rabbitmq; cd /usr/lib/rabbitmq; {installation}; exec "$0" broker"#
+        );
+        let mut command = Command::new("unshare");
+        command
+            .args(NAMESPACES)
+            .args(["sh", "-ec", &script, env!("CARGO_BIN_EXE_worker")]);
+        command
+            .env_clear()
+            .env("PATH", "/usr/bin:/bin")
+            .env("HOME", home.path());
+        let ended = env::spawn(command).ended().expect(69).says(problem);
+        assert_eq!(ended.stdout, "");
+        ended
+            .says("\n  micromamba create ")
+            .says("\n  sudo apt install ");
+    }
+}

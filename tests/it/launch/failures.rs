@@ -1,0 +1,223 @@
+//! Hosts that cannot be started, are lost or hang, and a launcher that is stopped.
+
+use super::hosts::{Hosts, PLAIN, Setup};
+use crate::env::{self, Running};
+use rustix::process::Signal;
+use std::os::unix::process::CommandExt as _;
+
+/// Runs until the file `go` exists.
+const HELD: &str = r#"touch "$(hostname)"; until [ -e go ]; do sleep 0.05; done; touch "done.$1""#;
+
+/// Starts a job of two tasks, and returns when the hosts `a` and `b` each run one.
+fn busy(options: &str) -> Option<(Hosts, Running)> {
+    let hosts = Hosts::new(&["a", "b"])?;
+    hosts.send(&["1", "2"]);
+    let mut command = hosts.command(&format!("-S a,b {options}"));
+    command
+        .args(["--", "sh", "-c", HELD, "sh", "{}"])
+        .process_group(0);
+    let launcher = env::spawn(command);
+    hosts.wait_for_file("a");
+    hosts.wait_for_file("b");
+    Some((hosts, launcher))
+}
+
+fn assert_finished(hosts: &Hosts) {
+    for task in ["1", "2"] {
+        assert!(hosts.path(&format!("work/done.{task}")).exists(), "{task}");
+    }
+}
+
+fn assert_requeued(hosts: &Hosts) {
+    hosts.wait_until_idle("a", None);
+    hosts.wait_until_idle("b", None);
+    env::wait_until("both tasks in the queue", || {
+        let status = env::spawn(hosts.command("--status --log-format json")).ended();
+        (status.events("status")[0]["ready"] == 2)
+            .then_some(())
+            .ok_or(status)
+    });
+}
+
+#[test]
+fn each_unusable_host_is_named_once_with_the_reason() {
+    let Some(mut hosts) = Hosts::new(&["good"]) else {
+        return;
+    };
+    hosts.write(
+        "work/sub/job",
+        "#!/bin/sh\nuntil [ -e go ]; do sleep 0.05; done\n",
+    );
+    hosts.configure("Host down\nProxyCommand sh -c 'echo No route to host >&2'");
+    let known = std::fs::read_to_string(hosts.path("known_hosts")).unwrap();
+    hosts.write("known_hosts", &format!("!new,{known}"));
+    let cases = [
+        ("down", "", "", "Connection closed"),
+        ("new", "", "", "Host key verification failed"),
+        (
+            "password",
+            "",
+            "-o PubkeyAuthentication=no",
+            "must work without a prompt",
+        ),
+        (
+            "closed",
+            "",
+            "-o AllowTcpForwarding=no",
+            "AllowTcpForwarding",
+        ),
+        ("open", "", "-o GatewayPorts=yes", "GatewayPorts"),
+        ("nodir", "mount -t tmpfs none work", "", "cannot enter"),
+        (
+            "noprogram",
+            "mount -t tmpfs none work/sub",
+            "",
+            "cannot run `./job`",
+        ),
+    ];
+    for (name, script, sshd, _) in &cases[1..] {
+        hosts.add(
+            name,
+            Setup {
+                script,
+                sshd,
+                ..PLAIN
+            },
+        );
+    }
+    let launch = |options: String| {
+        let mut command = hosts.command(&format!("{options} -- ./job"));
+        command.current_dir(hosts.path("work/sub"));
+        env::spawn(command)
+    };
+    hosts.send(&["x"]);
+    let bad = cases.map(|case| case.0).join(",");
+    let alone = launch(format!("-S {bad}")).ended().expect(69);
+    let alone = alone.says("error: no host could be started");
+    for (name, _, _, reason) in cases {
+        let prefix = format!("warning: {name}: not started: ");
+        let lines: Vec<_> = alone
+            .stderr
+            .lines()
+            .filter(|line| line.starts_with(&prefix))
+            .collect();
+        assert!(
+            matches!(lines[..], [line] if line.contains(reason)),
+            "{name}: {alone}"
+        );
+    }
+
+    // This host accepts the login, and then hangs.
+    hosts.write("hang", "#!/bin/sh\nexec cat 3>&1 >/dev/null\n");
+    let shell = hosts.path("hang").display().to_string();
+    hosts.add(
+        "hung",
+        Setup {
+            shell: &shell,
+            ..PLAIN
+        },
+    );
+    let mut command = hosts.command("-S hung,down,good --exit-when-empty --heartbeat 10m -- ./job");
+    command.current_dir(hosts.path("work/sub"));
+    let mut launcher = env::spawn(command);
+    launcher.message("down: not started");
+    hosts.write("work/sub/go", "");
+    launcher.ended().expect(0).says("stopped: 1 done");
+}
+
+#[test]
+fn a_cut_connection_costs_no_task_and_the_host_returns() {
+    let Some((hosts, mut launcher)) = busy("--until-done") else {
+        return;
+    };
+    hosts.signal("b", "KILL", "sshd");
+    launcher.message("warning: b: lost: ");
+    launcher.message("note: b: working again");
+    hosts.write("work/go", "");
+    launcher.ended().expect(0).says("stopped: 2 done");
+    assert_finished(&hosts);
+    hosts.wait_until_idle("b", None);
+}
+
+#[test]
+fn a_frozen_host_costs_no_task() {
+    let Some((hosts, launcher)) = busy("--until-done --heartbeat 3s") else {
+        return;
+    };
+    hosts.signal("b", "STOP", "");
+    // Further logins hang too.
+    hosts.write("hang", "#!/bin/sh\nexec sleep 600\n");
+    hosts.write(
+        "b.passwd",
+        &format!("me:x:1000:1000::/:{}\n", hosts.path("hang").display()),
+    );
+    hosts.write("work/go", "");
+    launcher
+        .ended()
+        .expect(0)
+        .says("b: lost: no response for 6s");
+    assert_finished(&hosts);
+}
+
+#[test]
+fn a_host_that_hears_nothing_ends_its_worker_and_commands() {
+    let Some((hosts, launcher)) = busy("--heartbeat 3s") else {
+        return;
+    };
+    // To the rest of the host, this is a silent loss of the network.
+    hosts.signal("b", "STOP", "sshd");
+    hosts.wait_until_idle("b", Some("sshd"));
+    drop(launcher);
+}
+
+#[test]
+fn a_killed_launcher_leaves_nothing_behind() {
+    let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
+        return;
+    };
+    launcher.kill();
+    assert_requeued(&hosts);
+}
+
+#[test]
+fn ctrl_c_drains_all_hosts() {
+    let Some((hosts, mut launcher)) = busy("--until-done") else {
+        return;
+    };
+    // A terminal signals the whole process group.
+    let group = rustix::process::Pid::from_raw(launcher.id().try_into().unwrap());
+    rustix::process::kill_process_group(group.unwrap(), Signal::INT).unwrap();
+    launcher.message("stopping after 1 running task");
+    launcher.message("stopping after 1 running task");
+    hosts.write("work/go", "");
+    let ended = launcher.ended().expect(75).says("stopped: 2 done\n");
+    assert_eq!(ended.stderr.matches("error:").count(), 1, "{ended}");
+    assert_finished(&hosts);
+}
+
+#[test]
+fn a_second_ctrl_c_stops_all_hosts() {
+    let Some((hosts, mut launcher)) = busy("-j 1") else {
+        return;
+    };
+    launcher.signal(Signal::INT);
+    launcher.message("stopping after");
+    launcher.message("stopping after");
+    launcher.signal(Signal::INT);
+    launcher.ended().expect(130).says("2 returned");
+    assert_requeued(&hosts);
+}
+
+#[test]
+fn a_closed_stdout_stops_all_hosts() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    let mut command = hosts.command("-S a -- true");
+    command.stdout(std::process::Stdio::piped());
+    let mut launcher = command.spawn().unwrap();
+    drop(launcher.stdout.take());
+    let status = env::wait_for("the exit", || launcher.try_wait().unwrap());
+    assert_eq!(status.code(), Some(74));
+    hosts.wait_until_idle("a", None);
+}

@@ -1,0 +1,26 @@
+//! `worker broker` and `worker -S`. `scripts/check-launch` has the slow checks, and those of conda-forge's RabbitMQ.
+
+/// `worker broker`, with the installed RabbitMQ.
+mod broker;
+
+/// What `-S` accepts and refuses before it connects.
+mod command_line;
+
+/// Hosts that cannot be started, are lost or hang, and a launcher that is stopped.
+mod failures;
+
+/// The fixture: hosts with a real sshd.
+mod hosts;
+
+/// What runs on the hosts, and how its output arrives.
+mod jobs;
+
+use crate::env;
+use std::process::Command;
+
+/// Installs RabbitMQ if it is missing. The shared broker may be a container or run elsewhere.
+pub fn require_rabbitmq() {
+    let mut setup = Command::new(env::root().join("scripts/setup"));
+    let output = setup.arg("broker").env_remove("AMQP_URL").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
