@@ -60,8 +60,8 @@ impl Installation {
     pub fn find(previous: Option<&Self>) -> Result<Self, Fault> {
         let path = env::var_os("PATH").unwrap_or_default();
         let prefixes = (previous.map(|previous| previous.prefix.clone()).into_iter())
-            .chain(env::split_paths(&path).filter_map(|bin| Some(bin.parent()?.to_owned())))
             .chain(env::var_os("HOME").map(|home| Path::new(&home).join(HOME_PREFIX)))
+            .chain(env::split_paths(&path).filter_map(|bin| Some(bin.parent()?.to_owned())))
             .chain(SYSTEM_PREFIXES.map(PathBuf::from));
         let found = prefixes.filter_map(|prefix| Self::at(&prefix)).collect();
         Self::choose(found, previous.map(|previous| previous.version.series()))

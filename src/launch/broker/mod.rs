@@ -49,9 +49,8 @@ pub fn run(args: &BrokerArgs, report: &Report) -> Result<ExitCode> {
         return Ok(ExitCode::DONE);
     }
     let state = match directory.load()? {
-        Some(state) if node::is_running(&directory)? => {
+        Some(state) if node::wait_until_ready(&directory, &state)? => {
             check_running(&state, args.listen.as_ref(), report)?;
-            node::wait_until_ready(&directory, &state)?;
             state
         }
         saved => match Installation::find(saved.as_ref().map(|state| &state.installation)) {
@@ -112,16 +111,14 @@ fn start(
         None => State::new(address, installation.clone())?,
     };
     let (old, new) = (state.installation.version.clone(), &installation.version);
-    let cannot_upgrade = || {
-        let text = format!(
-            "RabbitMQ {new} cannot open the data of {old}; to finish its tasks, run \
-             `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to discard them, remove {}",
-            directory.path().display()
-        );
-        Fault::new(Kind::Unreachable, text)
-    };
+    let remedy = format!(
+        "to finish the tasks, run `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to \
+         discard them, remove {}",
+        directory.path().display()
+    );
     if new.series() < old.series() {
-        return Err(cannot_upgrade().into());
+        let text = format!("RabbitMQ {new} cannot open the data of {old}; {remedy}");
+        return Err(Fault::new(Kind::Unreachable, text).into());
     }
     directory.save(&state)?;
     report.note(&format!(
@@ -129,11 +126,16 @@ fn start(
         directory.path().display()
     ));
     node::start(directory, &state, &installation)?;
-    let mut ready = node::wait_until_ready(directory, &state).map_err(anyhow::Error::from);
-    if new.series() != old.series() && !node::is_running(directory)? {
-        ready = ready.map_err(|error| error.context(cannot_upgrade()));
+    if !node::wait_until_ready(directory, &state)? {
+        let output = directory.path().join(node::OUTPUT_FILE);
+        let output = output.display();
+        let text = if new.series() == old.series() {
+            format!("RabbitMQ has exited; see {output}")
+        } else {
+            format!("RabbitMQ {new} cannot open the data of {old} (see {output}); {remedy}")
+        };
+        return Err(Fault::new(Kind::Unreachable, text).into());
     }
-    ready?;
     // Only now does the data belong to this version.
     state.installation = installation;
     directory.save(&state)?;

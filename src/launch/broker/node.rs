@@ -20,7 +20,7 @@ use std::{env, fs, thread};
 const PID_FILE: &str = "broker.pid";
 
 /// What RabbitMQ prints, such as the reason for a failed start. Its log is in `log/`.
-const OUTPUT_FILE: &str = "output.log";
+pub(super) const OUTPUT_FILE: &str = "output.log";
 
 /// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
@@ -36,7 +36,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) fn is_running(directory: &Directory) -> Result<bool, Fault> {
+fn is_running(directory: &Directory) -> Result<bool, Fault> {
     let is_free = try_lock(&directory.open(PID_FILE)?);
     Ok(!is_free.map_err(|error| cannot_use(directory.path(), &error))?)
 }
@@ -126,24 +126,25 @@ fn set_environment(
     Ok(())
 }
 
-/// Waits until the broker accepts a login.
-pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<(), Fault> {
+/// Waits until the broker accepts a login. Returns `false` if it does not run, or exits meanwhile.
+pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<bool, Fault> {
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;
-    let problem = loop {
+    while is_running(directory)? {
         match try_login(&endpoint) {
-            Ok(()) => return Ok(()),
+            Ok(()) => return Ok(true),
             Err(fault) if !fault.is_transient() => return Err(fault),
-            Err(_) if !is_running(directory)? => break "RabbitMQ has exited",
-            Err(_) if Instant::now() > deadline => {
-                break "RabbitMQ runs but does not respond; try again, or run `worker broker stop`";
+            Err(_) if Instant::now() < deadline => thread::sleep(POLL_INTERVAL),
+            Err(_) => {
+                let text = format!(
+                    "RabbitMQ runs but does not respond (see {}); try again, or run `worker broker stop`",
+                    directory.path().join(OUTPUT_FILE).display()
+                );
+                return Err(Fault::new(Kind::Unreachable, text));
             }
-            Err(_) => thread::sleep(POLL_INTERVAL),
         }
-    };
-    let output = directory.path().join(OUTPUT_FILE);
-    let text = format!("{problem}; see {}", output.display());
-    Err(Fault::new(Kind::Unreachable, text))
+    }
+    Ok(false)
 }
 
 /// Stops the processes, and waits until they have exited.

@@ -47,7 +47,7 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
     Frame::Started.write(&mut launcher)?;
     let pid = Pid::from_child(&worker);
     spawn("requests", move || {
-        forward_requests(pid, assignment.timeout)
+        forward_requests(pid, assignment.timeout);
     })?;
     let status = relay_output(&mut worker, &mut launcher)?;
     let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());

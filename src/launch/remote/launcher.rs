@@ -91,7 +91,7 @@ fn forward_signals(outbox: &Sender<Input>) -> Result<()> {
     on_signal(SignalEscalation::WORKER, move || {
         let stops = stops.clone();
         let _ = spawn("stop", move || {
-            drop(stops.send(Input::Signal(Request::Stop)))
+            let _ = stops.send(Input::Signal(Request::Stop));
         });
     })?;
     let signals = Signals::new([SIGUSR1, SIGUSR2]);

@@ -176,8 +176,8 @@ impl<'a> Output<'a> {
     }
 
     fn print_stdout(&mut self, from: &mut Transcript, lines: Pending) {
-        let (marked, wanted) = (bold(AnsiColor::Red), self.report.highlight_style());
-        let marker = format!("{marked} [!] ");
+        let (highlight, wanted) = (bold(AnsiColor::Red), self.report.highlight_style());
+        let marker = format!("{highlight} [!] ");
         let mut text = Vec::with_capacity(lines.bytes.len());
         for line in lines.bytes.split_inclusive(|byte| *byte == b'\n') {
             if line == WAITING_LINE && !std::mem::replace(&mut from.has_waited, true) {
@@ -221,7 +221,7 @@ impl<'a> Output<'a> {
                 match (label, message.trim_end()) {
                     ("note", message) => self.report().note(&format!("{host}: {message}")),
                     ("warning", message) => {
-                        self.report().warn_always(&format!("{host}: {message}"))
+                        self.report().warn_always(&format!("{host}: {message}"));
                     }
                     (_, message) => from.error = Some(message.to_owned()),
                 }

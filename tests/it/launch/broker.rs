@@ -2,6 +2,7 @@
 
 use super::require_rabbitmq;
 use crate::env::{self, Ended, Running};
+use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::fs;
 use std::net::TcpListener;
@@ -10,6 +11,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
+
+/// Longer than the command waits for RabbitMQ.
+const START_DEADLINE: Duration = Duration::from_secs(180);
 
 /// A state directory, whose broker is stopped on drop.
 struct Home(TempDir);
@@ -38,7 +42,7 @@ impl Home {
     }
 
     fn run(&self, arguments: &[&str]) -> Ended {
-        self.start(arguments).ended_within(Duration::from_secs(180))
+        self.start(arguments).ended_within(START_DEADLINE)
     }
 
     fn directory(&self) -> PathBuf {
@@ -82,7 +86,7 @@ fn a_private_broker_keeps_its_url_and_tasks() {
     require_rabbitmq();
     let home = Home::new();
     let both = [home.start(&[]), home.start(&[])];
-    let [first, second] = both.map(|call| call.ended_within(Duration::from_secs(180)).expect(0));
+    let [first, second] = both.map(|call| call.ended_within(START_DEADLINE).expect(0));
     let url = first.stdout;
     assert_eq!((&url, url.lines().count()), (&second.stdout, 1));
     assert_eq!(
@@ -110,7 +114,14 @@ fn a_private_broker_keeps_its_url_and_tasks() {
 
     let group = Pid::from_raw(home.group().parse().unwrap()).unwrap();
     kill_process_group(group, Signal::KILL).unwrap();
-    assert_eq!(home.run(&[]).expect(0).stdout, url);
+    // The processes of a killed broker take a moment to release its lock. This draws that moment out.
+    let lock = fs::File::open(home.directory().join("broker.pid")).unwrap();
+    flock(&lock, FlockOperation::LockExclusive).unwrap();
+    let dying = TcpListener::bind(address).unwrap();
+    let restart = home.start(&[]);
+    let connection = dying.accept().unwrap();
+    drop((dying, connection, lock));
+    assert_eq!(restart.ended_within(START_DEADLINE).expect(0).stdout, url);
     assert_eq!(home.run(&["stop"]).expect(0).stdout, "");
     env::wait_for("the ports to close", || {
         home.listeners().is_empty().then_some(())

@@ -4,6 +4,7 @@ use super::hosts::{Hosts, PLAIN, Setup};
 use crate::env::{self, Running};
 use rustix::process::Signal;
 use std::os::unix::process::CommandExt as _;
+use std::process::Stdio;
 
 /// Runs until the file `go` exists.
 const HELD: &str = r#"touch "$(hostname)"; until [ -e go ]; do sleep 0.05; done; touch "done.$1""#;
@@ -214,7 +215,7 @@ fn a_closed_stdout_stops_all_hosts() {
         return;
     };
     let mut command = hosts.command("-S a -- true");
-    command.stdout(std::process::Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
     let mut launcher = command.spawn().unwrap();
     drop(launcher.stdout.take());
     let status = env::wait_for("the exit", || launcher.try_wait().unwrap());

@@ -51,7 +51,7 @@ pub const PLAIN: Setup = Setup {
 
 pub struct Hosts {
     /// The first process of each host, and its ID.
-    hosts: HashMap<String, (Running, String)>,
+    inits: HashMap<String, (Running, String)>,
     directory: TempDir,
     pub queue: String,
 }
@@ -68,7 +68,7 @@ impl Hosts {
             "sshd is not installed; run scripts/setup test"
         );
         let mut hosts = Self {
-            hosts: HashMap::new(),
+            inits: HashMap::new(),
             directory: tempfile::tempdir().unwrap(),
             queue: env::unique("launch"),
         };
@@ -100,7 +100,7 @@ impl Hosts {
             .stdin(Stdio::piped());
         let mut first = env::spawn(command);
         let pid = first.line();
-        self.hosts.insert(name.to_owned(), (first, pid));
+        self.inits.insert(name.to_owned(), (first, pid));
         self.configure(&format!(
             "Host {name}\nUser me\nProxyCommand {} unshare --map-user=1000 --map-group=1000 \
              /usr/sbin/sshd -i -E /dev/null -f {} {}",
@@ -160,7 +160,7 @@ impl Hosts {
 
     /// The ID and name of each process that logins have started on a host.
     pub fn processes(&self, host: &str) -> Vec<(String, String)> {
-        let entries = fs::read_dir(format!("/proc/{}/root/proc", self.hosts[host].1));
+        let entries = fs::read_dir(format!("/proc/{}/root/proc", self.inits[host].1));
         let processes = entries.unwrap().flatten().filter_map(|entry| {
             let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
             let (id, rest) = stat.split_once(" (")?;
@@ -199,14 +199,14 @@ impl Hosts {
 
     /// The command prefix that enters a host.
     fn enter(&self, host: &str) -> String {
-        let pid = &self.hosts[host].1;
+        let pid = &self.inits[host].1;
         format!("nsenter --target {pid} --user --net --mount --uts --pid --preserve-credentials")
     }
 }
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        self.hosts.clear();
+        self.inits.clear();
         // `worker delete` refuses until the broker has noticed that the workers are gone.
         for _ in 0..20 {
             if self

@@ -147,10 +147,10 @@ fn slots_are_per_host_and_warnings_name_it() {
 
 #[test]
 fn the_password_is_in_no_argument_and_no_file() {
+    const PASSWORD: &str = "s3cretPassw0rd";
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;
     };
-    const PASSWORD: &str = "s3cretPassw0rd";
     // The worker stays while it cannot reach its broker, here a port that this test holds.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("amqp://me:{PASSWORD}@{}", silent.local_addr().unwrap());
@@ -190,4 +190,22 @@ fn a_host_that_cannot_run_the_copy_uses_its_own_worker_of_the_same_version() {
         .expect(0)
         .says("other: not started: cannot run a copy");
     ended.says("Permission denied").says("static build");
+}
+
+#[test]
+fn local_credential_files_work_on_a_host_that_lacks_them() {
+    let Some(mut hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    let tls = env::Tls::shared();
+    hosts.write("local/password", "guest\n");
+    fs::copy(tls.path("ca.pem"), hosts.path("local/ca.pem")).unwrap();
+    let script = "mount -t tmpfs none local";
+    hosts.add("a", Setup { script, ..PLAIN });
+    env::new_task(&tls.0.plain(), &hosts.queue, &["x"]).expect(0);
+    let url = tls.0.url.replace("guest:guest", "guest:wrong");
+    let files = "--cacert ../local/ca.pem --password-file ../local/password";
+    let options = format!("-S a --url {url} {files} --quiet --max-tasks 1 --retry-for 10s");
+    let ended = hosts.launch(&options, r#"echo "$1""#).ended();
+    assert_eq!(ended.expect(0).stdout, "x\n");
 }
