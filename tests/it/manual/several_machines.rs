@@ -1,16 +1,17 @@
 //! docs/several-machines.md, with the broker and each worker in a network namespace of its own.
 
 use crate::env;
+use crate::launch::require_rabbitmq;
 use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/several-machines.md");
 
-/// The alternatives to apt and `nohup`. `scripts/check-docker-run` runs the first.
+/// The blocks for Docker, systemd and Slurm. `scripts/check-docker-run` runs the first.
 const NOT_RUN: [&str; 3] = ["docker run", "systemctl", "sbatch"];
 
-/// Starting the broker and three calls of `rabbitmqctl` alone take a minute on a busy machine.
+/// Starting two brokers and three calls of `rabbitmqctl` alone take a minute on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(300);
 
 const NAMESPACES: [&str; 8] = [
@@ -24,21 +25,19 @@ const NAMESPACES: [&str; 8] = [
     "--mount-proc",
 ];
 
-/// Creates the input, and holds back `gzip` until both machines run it, so that they share the job.
+/// Creates the input, and a stand-in for `ffmpeg`. It and `gzip` wait until both machines run them, so that
+/// they share each job.
 const PREPARATION: &str = r#"
-mkdir -p /srv/shared/data
-for n in $(seq 12); do seq "$n" > "/srv/shared/data/part $n.csv"; done
-cat > /srv/bin/gzip <<'END'
-#!/bin/sh
-touch "/srv/$(hostname).began"
-until [ -e /srv/node1.began ] && [ -e /srv/node2.began ]; do sleep 0.1; done
-exec /bin/gzip -v "$@"
-END
-chmod +x /srv/bin/gzip
+mkdir -p /srv/shared/data /srv/shared/videos
+for n in $(seq 12); do seq "$n" | tee "/srv/shared/videos/clip $n.mov" > "/srv/shared/data/part $n.csv"; done
+meet='touch "$0.$(hostname)"; until [ -e "$0.node1" ] && [ -e "$0.node2" ]; do sleep 0.1; done'
+printf '#!/bin/sh\n%s\n%s\n' "$meet" 'exec cp "$3" "$4"' > /srv/bin/ffmpeg
+printf '#!/bin/sh\n%s\n%s\n' "$meet" 'exec /bin/gzip -v "$@"' > /srv/bin/gzip
+chmod +x /srv/bin/ffmpeg /srv/bin/gzip
 "#;
 
-/// Waits until the workers have exited by themselves.
-const NIGHT: &str = "while grep -qsx worker /proc/[0-9]*/comm; do sleep 0.1; done\n";
+/// Waits until `worker -S` has exited by itself.
+const NIGHT: &str = "wait $!\n";
 
 fn blocks() -> Vec<&'static str> {
     let blocks = PAGE.split("```sh\n").skip(1);
@@ -53,17 +52,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     if !env::may_unshare(&NAMESPACES) {
         return;
     }
-    env::require_program("rsync");
-    let mut setup = Command::new(env::root().join("scripts/setup"));
-    assert!(
-        setup
-            .arg("broker")
-            .env_remove("AMQP_URL")
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
+    require_rabbitmq();
 
     let mut script = PREPARATION.to_owned();
     for block in blocks() {
@@ -84,6 +73,8 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
 
     let read = |path: &str| fs::read(srv.path().join(path)).unwrap();
     for number in 1..=12 {
+        let clip = format!("shared/videos/clip {number}");
+        assert_eq!(read(&format!("{clip}.mp4")), read(&format!("{clip}.mov")));
         assert!(read(&format!("shared/data/part {number}.csv.gz")).starts_with(b"\x1f\x8b"));
     }
     assert!(
@@ -92,15 +83,19 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
             .count()
             > 0
     );
-    for host in ["node1", "node2"] {
-        let log = String::from_utf8(read(&format!("home/{host}/job/{host}.log"))).unwrap();
-        assert!(
-            log.contains("[x] Done") && !log.contains("warning"),
-            "{log}"
-        );
-    }
+    let log = String::from_utf8(read("home/broker/job.log")).unwrap();
+    assert!(
+        log.contains("stopped: 12 done\n") && !log.contains("warning"),
+        "{log}"
+    );
     let summary = "sent 12, done 12, dead 0, cancelled 0, unaccounted for 0";
-    for text in [summary, "\nnode1 ", "\nnode2 ", "Deleted queue compress "] {
+    for text in [
+        summary,
+        "\nnode1 ",
+        "\nnode2 ",
+        "Deleted queue compress ",
+        "12 /srv/shared/data/part 12.csv",
+    ] {
         assert!(ended.stdout.contains(text), "{text}: {ended}");
     }
 }
