@@ -1,0 +1,87 @@
+"""Short tasks on two hosts, each a private sshd on this machine."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from ..lab import PATH, Lab, Skip
+from ..measure import Failed, Process, Sample
+from ..row import Contender, Goal, Row
+
+QUEUE = "bench-ssh"
+HOSTS = "node1,node2"
+SSHD = Path("/usr/sbin/sshd")
+# GNU parallel logs in once per task.
+TIMEOUT = 1800
+
+
+@contextmanager
+def hosts(lab: Lab) -> Iterator[list[str]]:
+    """Starts the servers. Yields a command prefix under which `ssh` finds them."""
+    if not SSHD.exists():
+        raise Skip("sshd is not installed")
+    if os.geteuid() == 0:
+        # As root, sshd needs this directory, which otherwise its service creates.
+        Path("/run/sshd").mkdir(exist_ok=True)
+    # The path of parallel's control socket must be short.
+    with tempfile.TemporaryDirectory() as name, ExitStack() as servers:
+        directory = Path(name)
+        subprocess.run([lab.script("scripts", "lib", "ssh-setup"), name], check=True)
+        for host in HOSTS.split(","):
+            with socket.create_server(("127.0.0.1", 0)) as probe:
+                port = probe.getsockname()[1]
+            with (directory / "ssh_config").open("a") as config:
+                config.write(f"Host {host}\nHostName 127.0.0.1\nPort {port}\n")
+            log = directory / f"{host}.log"
+            log.touch()
+            # A home of its own keeps the user's login scripts and cache out of the measurement.
+            options = [f"-oListenAddress=127.0.0.1:{port}", f"-oSetEnv=HOME={name}"]
+            server = subprocess.Popen([SSHD, "-D", "-f", directory / "sshd_config", "-E", log, *options])
+            servers.enter_context(server)
+            servers.callback(server.terminate)
+            while "listening" not in log.read_text():
+                if server.poll() is not None:
+                    raise Failed(f"sshd: {log.read_text()}")
+                time.sleep(0.05)
+        yield ["env", f"PATH={name}/bin:{PATH}", f"HOME={name}"]
+
+
+def count_of(lab: Lab) -> int:
+    return lab.size(2000, 100)
+
+
+def ours(lab: Lab) -> Sample:
+    """The whole job: sending the list, copying the worker, and finding out that the job is finished."""
+    lab.need_option("worker", "--sshlogin")
+    lab.empty(QUEUE)
+    new_task, worker = shlex.quote(lab.ours("new_task")), shlex.quote(lab.ours("worker"))
+    return job(lab, f"{new_task} --file - && {worker} -S {HOSTS} -j 2 --until-done -- true {{}}")
+
+
+def job(lab: Lab, line: str) -> Sample:
+    count = count_of(lab)
+    with hosts(lab) as prefix:
+        process = Process(lab, [*prefix, "sh", "-c", f"seq {count} | {line}"], queue=QUEUE)
+        # The CPU time and the memory would leave out the hosts.
+        return Sample(count, process.finish(count, timeout=TIMEOUT).seconds)
+
+
+def parallel(options: str) -> Contender:
+    def contender(lab: Lab) -> Sample:
+        return job(lab, f"{shlex.quote(lab.tool('parallel'))} {options} {HOSTS} -j 2 true")
+
+    return Contender(f"parallel {options}", contender, lacks="no broker; loses the tasks of a lost host")
+
+
+def rows(quick: bool) -> list[Row]:
+    contenders = [Contender("worker -S", ours), parallel("-S"), parallel("--controlmaster -S")]
+    goals = [Goal("tasks/s", ">=", 1, peer=peer.name) for peer in contenders[1:]]
+    return [Row("ssh", "run a command per task on two hosts", "tasks/s", contenders, goals, rounds=1)]
