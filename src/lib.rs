@@ -13,6 +13,7 @@
 //! - [`worker`]: consumes tasks and runs them. `worker::core` makes the decisions, without I/O;
 //!   `worker::event_loop` carries them out; `worker::slots` run the commands; `worker::fleet`
 //!   receives pauses, cancellations and requests.
+//! - [`launch`]: starts a private RabbitMQ for `worker broker`, and workers over ssh for `worker -S`.
 //! - [`admin`]: the subcommands of `worker`, such as `status`, `wait`, `pause` and `dead`.
 //! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`.
 //!   `completion::core` makes the decisions, without I/O; `completion::driver` carries them out.
@@ -35,6 +36,7 @@ pub mod cli;
 pub mod completion;
 pub mod control;
 pub mod history;
+pub mod launch;
 pub mod new_task;
 pub mod output;
 pub mod publisher;
