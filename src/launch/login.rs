@@ -1,6 +1,6 @@
 //! Checks whether a broker on this machine accepts a login.
 
-use crate::amqp::{self, OpenOptions, Stalls, Tls};
+use crate::amqp::{self, OpenOptions, Route, Stalls, Tls};
 use crate::base::{Endpoint, Fault, interrupt_handle};
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn try_login(endpoint: &Endpoint) -> Result<(), Fault> {
     let (_interrupt, when_interrupted) = interrupt_handle();
     let options = OpenOptions {
+        route: Route::default(),
         timeout: TIMEOUT,
         heartbeat: TIMEOUT,
         tls: Tls::default(),
