@@ -1,3 +1,4 @@
+use super::state::MAX_STALLED;
 use super::*;
 
 fn token(tag: u64) -> AckToken {
