@@ -7,8 +7,9 @@ use crate::task::SHORT_STRING_MAX;
 use std::thread;
 use std::time::Duration;
 
-/// A killed broker may lose a quorum queue or stream that was declared less than this long ago.
-pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_secs(2);
+/// A killed broker may lose a quorum queue or stream that was declared less than a second ago. This adds a
+/// margin, which the first retry with each delay pays.
+pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_millis(1500);
 
 /// The first version without Mnesia. An earlier broker that already uses Khepri pays one needless
 /// round trip.

@@ -146,7 +146,11 @@ impl Outages {
         let earlier = self.witnesses.get(id).and_then(|it| it.interruption);
         if let (Some(earlier), Some(latest)) = (earlier, &mut witness.interruption) {
             if latest.number.is_some() && earlier.number == latest.number {
-                *latest = earlier;
+                // Both reports bound the times, and one that has waited for a reconnect does so loosely.
+                *latest = Interruption {
+                    began: earlier.began.max(latest.began),
+                    ..earlier
+                };
             }
         }
         self.witnesses.insert(id.to_owned(), witness);

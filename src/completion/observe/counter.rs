@@ -45,7 +45,7 @@ impl Counter {
     /// Adds the delay queues and the dead-letter queue that `worker` uses.
     pub fn remember_queues(&mut self, worker: &WorkerStatus) {
         self.presence.expect(&Auxiliary::Roster.name(&self.work));
-        self.delays.hint(&worker.delays_ms);
+        self.delays.hint(worker);
         let queue = &worker.dead_letter_queue;
         if queue.parse::<QueueName>().is_ok()
             && self.dead_letter_queues.len() < MAX_DEAD_LETTER_QUEUES

@@ -3,6 +3,7 @@
 use super::presence::{Presence, Scope};
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind, milliseconds};
+use crate::control::WorkerStatus;
 use crate::queues::{Auxiliary, Destination, GUESSED_DELAYS, Index, QueueName, inspect_briefly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -69,6 +70,7 @@ pub struct DelayFinder {
     /// The number of messages in the index at that time.
     entries: Option<u32>,
     presence: Presence,
+    has_seen_failure: bool,
     may_sweep: bool,
     /// [`round_delays`] were tried, because the index was unavailable.
     has_swept: bool,
@@ -84,15 +86,23 @@ impl DelayFinder {
             index: DelayQueues::default(),
             entries: None,
             presence: Presence::default(),
+            has_seen_failure: false,
             may_sweep: false,
             has_swept: false,
         }
     }
 
-    /// Adds the delays that a worker has reported.
-    pub fn hint(&mut self, delays: &[u64]) {
+    /// Adds the delays that a worker has reported. After the first failure, the index is likely to exist.
+    pub fn hint(&mut self, worker: &WorkerStatus) {
         let room = MAX_HINTS.saturating_sub(self.hints.len());
-        self.hints.extend(delays.iter().take(room));
+        self.hints.extend(worker.delays_ms.iter().take(room));
+        if worker.failed > 0
+            && worker.settling == 0
+            && !std::mem::replace(&mut self.has_seen_failure, true)
+        {
+            self.presence
+                .expect(&Auxiliary::DelayIndex.name(&self.work));
+        }
     }
 
     /// Makes the next search read the index, because it may use another connection.

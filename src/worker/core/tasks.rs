@@ -64,7 +64,7 @@ const TIMEOUTS: [(Stage, Duration); 8] = [
     // A broker that blocks publishers must not keep healthy tasks from running.
     (Copying, Duration::from_secs(2)),
     (Withdrawing, Duration::from_secs(2)),
-    // The first message to a new quorum queue takes two seconds.
+    // The first message to a new quorum queue takes over a second.
     (Publishing, Duration::from_millis(250)),
     // With `new_task --wait` and `echo`, RabbitMQ 4.3.6 spends 0.9 ms of CPU time per task without
     // batching, 0.42 ms with batches of 20 ms, and 0.21 ms with batches of 80 ms.

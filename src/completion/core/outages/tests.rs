@@ -124,6 +124,23 @@ fn an_empty_retry_queue_holds_nothing_if_all_workers_are_back_without_retries() 
 }
 
 #[test]
+fn a_survey_that_has_waited_for_the_broker_does_not_backdate_an_outage() {
+    let before = counts(1, 0, 1);
+    let workers = [returned("a", |_| {})];
+    let mut outages = Outages::new(at(0));
+    for second in [0, 99] {
+        outages.on_counts(&(at(second)..at(second)), &before);
+    }
+    outages.on_lost(at(100));
+    outages.on_unreachable();
+    for start in [100, 120] {
+        outages.on_counts(&(at(start)..at(120)), &before);
+        outages.on_replies(&(at(start)..at(120)), &workers);
+    }
+    assert_eq!(outages.held_until(&before.delays, at(120)), None);
+}
+
+#[test]
 fn a_queue_of_senders_holds_nothing_only_if_its_delay_outlasts_the_outage() {
     let workers = [returned("a", |_| {})];
     assert!(waits_after(99, &counts(11, 0, 1), &workers));
