@@ -100,7 +100,6 @@ impl ResultsConfig {
         };
         Ok(ResultsQueue {
             results: name.clone(),
-            work: work.name.clone(),
             name: queue,
             queue_type: work.queue_type.unwrap_or(QueueType::Classic),
             expires: self.expires,

@@ -67,10 +67,7 @@ pub enum Auxiliary<'a> {
     Rate,
     /// Lists the delay queues.
     DelayIndex,
-    /// Lists named results, and expires like the first of them.
-    ExpiringResultsIndex,
-    /// Lists the named results that [`Self::ExpiringResultsIndex`] does not. One that release 0.2.0
-    /// created expires.
+    /// Lists the named results. One that release 0.2.0 created expires, until a sender replaces it.
     ResultsIndex,
     /// Declared and deleted to flush the declaration of its parent, any new queue, to disk.
     SyncExchange,
@@ -111,7 +108,7 @@ pub enum Permission {
 impl Auxiliary<'_> {
     /// The objects that every work queue has at most once, in the order of deletion. The indexes
     /// come last, so that an interrupted deletion can be repeated.
-    pub const SINGLETONS: [Self; 13] = [
+    pub const SINGLETONS: [Self; 12] = [
         Self::StreamExchange,
         Self::ControlExchange,
         Self::DeadLetters,
@@ -123,7 +120,6 @@ impl Auxiliary<'_> {
         Self::Unlisted,
         Self::Rate,
         Self::DelayIndex,
-        Self::ExpiringResultsIndex,
         Self::ResultsIndex,
     ];
 
@@ -146,7 +142,6 @@ impl Auxiliary<'_> {
             Self::Unlisted => Self::Delay(Duration::ZERO).name(parent),
             Self::Rate => format!("{parent}.rate"),
             Self::DelayIndex => format!("{parent}.index.delays"),
-            Self::ExpiringResultsIndex => format!("{parent}.index.results.expiring"),
             Self::ResultsIndex => format!("{parent}.index.results"),
             Self::SyncExchange => format!("{parent}.sync"),
         }
@@ -175,7 +170,6 @@ impl Auxiliary<'_> {
             | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
-            | Self::ExpiringResultsIndex
             | Self::ResultsIndex => ObjectType::Queue(QueueType::Classic),
         }
     }
@@ -215,7 +209,7 @@ impl Auxiliary<'_> {
                 .with_flag("x-single-active-consumer")
                 .with_number("x-max-length", RATE_TOKENS.into()),
             // A single active consumer makes readers take turns, so that each receives all entries.
-            Self::DelayIndex | Self::ExpiringResultsIndex | Self::ResultsIndex => classic
+            Self::DelayIndex | Self::ResultsIndex => classic
                 .with_flag("x-single-active-consumer")
                 .with_number("x-max-length", MAX_INDEX_ENTRIES)
                 .with_number("x-max-length-bytes", MAX_INDEX_BYTES),
@@ -241,9 +235,7 @@ impl Auxiliary<'_> {
             | Self::Rate
             | Self::DelayIndex
             | Self::ResultsIndex => Lifetime::Permanent,
-            Self::Results(_) | Self::ResultsState | Self::ExpiringResultsIndex | Self::Paused => {
-                Lifetime::Expiring
-            }
+            Self::Results(_) | Self::ResultsState | Self::Paused => Lifetime::Expiring,
             Self::Roster | Self::Unlisted => Lifetime::AutoDelete,
             Self::ResultsLock | Self::StreamLock | Self::Requests(_) | Self::SyncExchange => {
                 Lifetime::Temporary
@@ -271,7 +263,6 @@ impl Auxiliary<'_> {
             | Self::Unlisted
             | Self::Rate
             | Self::DelayIndex
-            | Self::ExpiringResultsIndex
             | Self::ResultsIndex => &[Configure, Read],
         }
     }

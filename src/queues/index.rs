@@ -5,10 +5,8 @@
 //! index: a failed write costs only a warning, and the indexes are deleted when `max-queues` is reached.
 //! Whoever thereby hides delayed tasks from `worker wait` warns.
 //!
-//! Delay queues are permanent, and so is their index. An index of results goes with what it lists:
-//! the collector of the last results deletes it, and otherwise it expires as they do. A queue's
-//! expiry cannot be raised, and release a530c8f writes only to an index without one. So a second,
-//! permanent index takes the names from such senders, and those that would outlive the first.
+//! No index expires, since it could do so before what it lists, and release a530c8f writes only to one
+//! that does not. The collector of the last results deletes their index.
 
 mod optional;
 mod writer;
@@ -19,7 +17,7 @@ pub use writer::IndexWriter;
 use super::auxiliary::Auxiliary;
 use super::name::QueueName;
 use super::request::{inspect_briefly, mismatch};
-use crate::amqp::{Connection, ConsumeOptions, ConsumerEvent, Prefetch, QueueArguments};
+use crate::amqp::{Channel, Connection, ConsumeOptions, ConsumerEvent, Prefetch, QueueArguments};
 use crate::base::{Fault, Kind};
 use crossbeam_channel::never;
 use std::collections::BTreeSet;
@@ -51,34 +49,19 @@ pub enum Index {
     /// Each entry is a delay in milliseconds.
     Delays,
     /// Each entry is the NAME of `new_task --results NAME`.
-    ExpiringResults,
-    /// Has the same kind of entries.
     Results,
 }
 
 impl Index {
-    /// The indexes that list results.
-    pub const OF_RESULTS: [Self; 2] = [Self::ExpiringResults, Self::Results];
-
     fn object(self) -> Auxiliary<'static> {
         match self {
             Self::Delays => Auxiliary::DelayIndex,
-            Self::ExpiringResults => Auxiliary::ExpiringResultsIndex,
             Self::Results => Auxiliary::ResultsIndex,
         }
     }
 
     /// Whether the existing queue with the index's name is the index, and not somebody else's.
     pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
-        Ok(self.expiry(connection, work)?.is_some())
-    }
-
-    /// How long the existing index is sure to last unused, or `None` if the queue is somebody else's.
-    fn expiry(
-        self,
-        connection: &mut Connection,
-        work: &QueueName,
-    ) -> Result<Option<Duration>, Fault> {
         let queue = self.object().name(work);
         // The broker's refusal, if the queue has other arguments.
         let mut conflict = |arguments: &QueueArguments| match connection
@@ -91,18 +74,18 @@ impl Index {
         };
         let arguments = self.object().arguments(work);
         let Some(fault) = conflict(&arguments)? else {
-            return Ok(Some(Duration::MAX));
+            return Ok(true);
         };
+        // Release 0.2.0 gave the index of results an expiry.
         let expiry =
-            mismatch(&fault).filter(|found| self != Self::Delays && found.argument == "x-expires");
+            mismatch(&fault).filter(|found| self == Self::Results && found.argument == "x-expires");
         match expiry.map(|found| found.current.parse()) {
             Some(Ok(expiry)) => {
-                let is_own = conflict(&arguments.with_number("x-expires", expiry))?.is_none();
-                Ok(is_own.then_some(Duration::from_millis(expiry.unsigned_abs())))
+                Ok(conflict(&arguments.with_number("x-expires", expiry))?.is_none())
             }
             // With a long name, the reply is truncated before the value.
-            Some(Err(_)) => Ok(Some(Duration::ZERO)),
-            None => Ok(None),
+            Some(Err(_)) => Ok(true),
+            None => Ok(false),
         }
     }
 
@@ -125,6 +108,18 @@ impl Index {
         connection: &mut Connection,
         work: &QueueName,
     ) -> Result<Option<BTreeSet<String>>, Fault> {
+        // Closing the channel requeues all entries in one step, for the next reader.
+        let channel = connection.channel()?;
+        self.hold(&channel, connection, work)
+    }
+
+    /// Receives all entries on `channel`, and leaves them unacknowledged.
+    fn hold(
+        self,
+        channel: &Channel,
+        connection: &Connection,
+        work: &QueueName,
+    ) -> Result<Option<BTreeSet<String>>, Fault> {
         let queue = self.object().name(work);
         let timeout = TIMEOUT + connection.round_trip() * ROUND_TRIPS;
         let busy = || {
@@ -133,8 +128,6 @@ impl Index {
                 format!("queue `{queue}` is busy; try again"),
             )
         };
-        // Closing this channel requeues all entries in one step, for the next reader.
-        let channel = connection.channel()?;
         let options = ConsumeOptions::new(Prefetch::Unlimited);
         let mut consumer = channel.consume(connection, &queue, options)?;
         let mut entries = match consumer.wait(&never::<()>(), timeout) {

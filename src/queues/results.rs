@@ -4,8 +4,7 @@ use super::auxiliary::Auxiliary;
 use super::destination::Destination;
 use super::name::{QueueName, reject_line_breaks};
 use super::queue_type::QueueType;
-use super::request::inspect_briefly;
-use crate::amqp::{BrokerVersion, Connection, QueueArguments};
+use crate::amqp::{BrokerVersion, QueueArguments};
 use crate::base::escape;
 use crate::task::SHORT_STRING_MAX;
 use std::fmt;
@@ -66,8 +65,6 @@ impl fmt::Display for ResultsName {
 pub struct ResultsQueue {
     /// The name of the results.
     pub results: ResultsName,
-    /// The work queue whose results these are.
-    pub work: QueueName,
     /// The queue's name.
     pub name: String,
     /// The queue's type.
@@ -81,13 +78,6 @@ impl ResultsQueue {
     pub fn arguments(&self) -> QueueArguments {
         let arguments = self.queue_type.arguments();
         arguments.with_milliseconds("x-expires", self.expires)
-    }
-
-    /// Postpones the expiry of the index, as any use of the results postpones theirs. Returns whether
-    /// there is such an index, and the user may use it.
-    pub fn renew_index(&self, connection: &Connection) -> bool {
-        let index = Auxiliary::ExpiringResultsIndex.name(&self.work);
-        matches!(inspect_briefly(connection, &index), Ok(Some(_)))
     }
 
     /// The queue that records how many results are expected and which were collected.

@@ -9,7 +9,6 @@ use crate::output::Report;
 use crate::queues::{
     Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect_briefly,
 };
-use std::collections::BTreeSet;
 
 /// What shows that a queue belongs to the work queue, and is not merely named like one that does.
 enum Evidence {
@@ -19,8 +18,8 @@ enum Evidence {
     Arguments(QueueArguments),
     /// The queue expires, which a work queue does not.
     Expires,
-    /// The queue has the arguments of this index, which vary.
-    Index(Index),
+    /// The queue has the arguments of the index of results, which vary.
+    ResultsIndex,
     /// The queue holds nothing but dead letters of the work queue.
     DeadLetter,
 }
@@ -144,10 +143,7 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
             Contents::Tasks,
         );
     }
-    let mut results = BTreeSet::new();
-    for index in Index::OF_RESULTS {
-        results.extend(index.read(connection, work)?.unwrap_or_default());
-    }
+    let results = Index::Results.read(connection, work)?.unwrap_or_default();
     for queue in results
         .iter()
         .filter_map(|name| name.parse::<ResultsName>().ok()?.queue(work))
@@ -174,8 +170,7 @@ fn candidates(config: &Config, connection: &mut Connection) -> Result<Vec<Candid
             )
         {
             let evidence = match object {
-                Auxiliary::ExpiringResultsIndex => Evidence::Index(Index::ExpiringResults),
-                Auxiliary::ResultsIndex => Evidence::Index(Index::Results),
+                Auxiliary::ResultsIndex => Evidence::ResultsIndex,
                 _ => Evidence::Arguments(object.arguments(work)),
             };
             add(object.name(work), evidence, Contents::Bookkeeping);
@@ -206,7 +201,7 @@ impl Candidate {
                 let complaint = mismatch(&QueueArguments::default())?;
                 Ok(complaint.is_some_and(|text| text.contains("inequivalent arg 'x-expires'")))
             }
-            Evidence::Index(index) => index.is_own(connection, &config.queue.name),
+            Evidence::ResultsIndex => Index::Results.is_own(connection, &config.queue.name),
             Evidence::DeadLetter => has_only_own_letters(config, report),
         }
     }

@@ -137,7 +137,6 @@ impl<'a, 'r> Collector<'a, 'r> {
         let mut last_read = Instant::now();
         // Whether the last journal read found the set complete. Deliveries may still be in transit.
         let mut is_finished = false;
-        let mut has_index = true;
         loop {
             let is_complete = self.state.is_complete();
             let is_idle = self.is_settled() && !is_complete;
@@ -176,9 +175,6 @@ impl<'a, 'r> Collector<'a, 'r> {
             }
             if is_complete || last_read + JOURNAL_POLL_INTERVAL <= now {
                 let (ready, state) = journal::read(connection, &self.config.queue)?;
-                if has_index && !is_complete {
-                    has_index = self.config.queue.renew_index(connection);
-                }
                 last_read = Instant::now();
                 self.state.merge(&state);
                 self.drop_collected();

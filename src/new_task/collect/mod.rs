@@ -22,7 +22,13 @@ pub fn run(
 ) -> Result<ExitCode, Fault> {
     let connector = make_connector(on_signal(SignalEscalation::FIRST, || {})?)?;
     let queue = config.results.queue(&config.send.queue, name)?;
-    let (_, state) = read_journal(&connector, &queue, report)?;
+    let index = IndexWriter::new(&connector, &config.send.queue);
+    let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
+        // The results may have expired, and have been the last.
+        if fault.kind == Kind::Queue {
+            index.prune_results();
+        }
+    })?;
     let printer = Printer::open(&config.printer, report)?;
     let mut reporter = Reporter::new(&config.reporter, report);
     reporter.show_bar();
@@ -43,7 +49,7 @@ pub fn run(
         }
         return Err(fault);
     }
-    IndexWriter::new(&connector, &config.send.queue).prune_results();
+    index.prune_results();
     report.result()?;
     Ok(match counts.failed {
         0 => ExitCode::DONE,
@@ -69,11 +75,7 @@ fn read_journal(
     queue: &ResultsQueue,
     report: &Report,
 ) -> Result<(u32, State), Fault> {
-    let read = |mut connection: Connection| {
-        let found = journal::read(&mut connection, queue)?;
-        queue.renew_index(&connection);
-        Ok(found)
-    };
+    let read = |mut connection: Connection| journal::read(&mut connection, queue);
     let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
     connector.connect_with(None, read, retrying)
 }

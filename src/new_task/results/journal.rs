@@ -168,15 +168,12 @@ pub fn record(
     let record = |mut connection: Connection| {
         let found = declare_queues(&mut connection, queue, work, index.as_ref())?;
         append(&mut connection, queue, update)?;
-        if found != Found::Nothing {
-            queue.renew_index(&connection);
-        }
         let _ = connection.close();
         Ok(found)
     };
     let found = connector.connect_with(None, record, retrying)?;
     if let Some(index) = index.filter(|_| found != Found::Results) {
-        index.record_results(queue);
+        index.record_results(&queue.results);
     }
     Ok(found)
 }

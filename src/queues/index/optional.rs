@@ -18,8 +18,7 @@ pub enum OptionalQueue {
 impl OptionalQueue {
     /// The least missed come first. Results that are not listed still expire, and the usual delays are
     /// found without an index.
-    pub const DELETION_ORDER: [Self; 4] = [
-        Self::Index(Index::ExpiringResults),
+    pub const DELETION_ORDER: [Self; 3] = [
         Self::Index(Index::Results),
         Self::Index(Index::Delays),
         Self::Unlisted,

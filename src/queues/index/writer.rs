@@ -7,10 +7,10 @@ use crate::amqp::{
 };
 use crate::base::refusal::is_missing;
 use crate::base::{Fault, Kind, Limit, run_with_timeout};
-use crate::queues::auxiliary::Auxiliary;
+use crate::queues::auxiliary::{Auxiliary, Lifetime};
 use crate::queues::name::QueueName;
 use crate::queues::request::{DeclareMode, DeclareRequest, inspect, inspect_briefly, mismatch};
-use crate::queues::results::{ResultsName, ResultsQueue};
+use crate::queues::results::ResultsName;
 use crate::queues::work_queue::{Declare, WorkQueue};
 use crossbeam_channel::never;
 use humantime::format_duration;
@@ -34,29 +34,23 @@ impl IndexWriter {
         }
     }
 
-    /// Lists new results in an index that outlasts them, if the broker allows it.
-    pub fn record_results(&self, queue: &ResultsQueue) {
-        let (name, expires) = (queue.results.as_str().to_owned(), queue.expires);
-        // Results that are not listed still expire.
-        let _ = self.try_briefly(move |connection, work| {
-            append(
-                connection,
-                work,
-                Index::ExpiringResults,
-                Some(expires),
-                &name,
-            )
-            .or_else(|_| append(connection, work, Index::Results, None, &name))
-        });
+    /// Lists new results, if the broker allows it. Results that are not listed still expire.
+    pub fn record_results(&self, name: &ResultsName) {
+        let name = name.as_str().to_owned();
+        let appended = self
+            .try_briefly(move |connection, work| append(connection, work, Index::Results, &name));
+        if matches!(appended, Ok(Some(Lifetime::Expiring))) {
+            // The index has just responded. A replacement that is abandoned halfway loses entries.
+            let _ = self.with_connection(|connection| remove_expiry(connection, &self.work.name));
+        }
     }
 
     /// Lists a new delay queue. Returns a warning if nobody will find it.
     fn record_delay(&self, delay: Duration) -> Option<String> {
         let work = &self.work.name;
         let entry = delay.as_millis().to_string();
-        let recorded = self.try_briefly(move |connection, work| {
-            append(connection, work, Index::Delays, None, &entry)
-        });
+        let recorded = self
+            .try_briefly(move |connection, work| append(connection, work, Index::Delays, &entry));
         let fault = recorded
             .err()
             .filter(|_| !GUESSED_DELAYS.contains(&delay))?;
@@ -72,15 +66,9 @@ impl IndexWriter {
         ))
     }
 
-    /// Removes the oldest entries whose results are gone, and with the last one their index.
+    /// Removes the oldest entries whose results are gone, and with the last one the index.
     pub fn prune_results(&self) {
-        let _ = self.try_briefly(|connection, work| {
-            for index in Index::OF_RESULTS {
-                // The user may have permission for only one of them.
-                let _ = prune(connection, work, index);
-            }
-            Ok(())
-        });
+        let _ = self.try_briefly(prune);
     }
 
     /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
@@ -158,10 +146,10 @@ impl IndexWriter {
     }
 
     /// Waits only briefly for `change`, as the index's node may be down.
-    fn try_briefly(
+    fn try_briefly<T: Send + 'static>(
         &self,
-        change: impl FnOnce(&mut Connection, &QueueName) -> Result<(), Fault> + Send + 'static,
-    ) -> Result<(), Fault> {
+        change: impl FnOnce(&mut Connection, &QueueName) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<Option<T>, Fault> {
         let writer = self.clone();
         let timeout = TIMEOUT + self.connector.options.route.time_for(ROUND_TRIPS);
         let when_interrupted = &self.connector.options.when_interrupted;
@@ -171,57 +159,78 @@ impl IndexWriter {
         changed.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "its node may be down")))
     }
 
-    fn with_connection(
+    /// Returns `None` under `--no-declare`, which leaves the indexes alone.
+    fn with_connection<T>(
         &self,
-        change: impl FnOnce(&mut Connection) -> Result<(), Fault>,
-    ) -> Result<(), Fault> {
+        change: impl FnOnce(&mut Connection) -> Result<T, Fault>,
+    ) -> Result<Option<T>, Fault> {
         if self.work.declare == Declare::No {
-            return Ok(());
+            return Ok(None);
         }
         let mut connection = self.connector.connect()?;
         let changed = change(&mut connection);
         let _ = connection.close();
-        changed
+        changed.map(Some)
     }
 }
 
-/// Appends `entry`, and creates the index if it is missing. With `expires`, a new index gets that
-/// expiry, and one with a shorter expiry is not used.
+/// Appends `entry`, and creates the index if it is missing. Returns whether the index expires.
 fn append(
     connection: &mut Connection,
     work: &QueueName,
     index: Index,
-    expires: Option<Duration>,
     entry: &str,
-) -> Result<(), Fault> {
+) -> Result<Lifetime, Fault> {
     let queue = index.object().name(work);
-    let mut arguments = index.object().arguments(work);
-    if let Some(expires) = expires {
-        arguments = arguments.with_milliseconds("x-expires", expires);
-    }
-    let is_enough = |expiry| expiry >= expires.unwrap_or_default();
+    let arguments = index.object().arguments(work);
     let mut failure = Fault::new(Kind::Queue, "it was deleted");
     // A collector may delete the index between its declaration and the entry.
     for _ in 0..2 {
+        let mut lifetime = Lifetime::Permanent;
         match connection.channel()?.declare(&queue, &arguments) {
             Ok(_) => {}
             // Appending to an existing index needs no permission on it.
             Err(fault) if fault.kind == Kind::Refused => failure = fault,
-            Err(fault)
-                if mismatch(&fault).is_some()
-                    && index.expiry(connection, work)?.is_some_and(is_enough) => {}
+            Err(fault) if mismatch(&fault).is_some() && index.is_own(connection, work)? => {
+                lifetime = Lifetime::Expiring;
+            }
             Err(fault) => return Err(fault),
         }
         if connection.publish(&queue, Properties::persistent(), entry.as_bytes(), TIMEOUT)? {
-            return Ok(());
+            return Ok(lifetime);
         }
     }
     Err(failure)
 }
 
-fn prune(connection: &mut Connection, work: &QueueName, index: Index) -> Result<(), Fault> {
-    let queue = index.object().name(work);
-    if inspect(connection, &queue)?.is_none() || !index.is_own(connection, work)? {
+/// Replaces the expiring index of release 0.2.0 by a permanent one with the same entries, since a
+/// queue's arguments cannot be changed.
+fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
+    let object = Auxiliary::ResultsIndex;
+    let queue = object.name(work);
+    let channel = connection.channel()?;
+    let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
+        return Ok(());
+    };
+    // While the entries are held, a new one stays ready and prevents the deletion.
+    channel.delete_empty(&queue)?;
+    channel.declare(&queue, &object.arguments(work))?;
+    let last = entries.pop_last();
+    let mut burst = channel.burst(TIMEOUT);
+    for entry in entries {
+        burst.publish(&queue, Properties::persistent(), entry.as_bytes())?;
+    }
+    drop(burst);
+    drop(channel);
+    // Its confirm shows that the queue has written the others too.
+    last.map_or(Ok(()), |last| {
+        append(connection, work, Index::Results, &last).map(drop)
+    })
+}
+
+fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
+    let queue = Auxiliary::ResultsIndex.name(work);
+    if inspect(connection, &queue)?.is_none() || !Index::Results.is_own(connection, work)? {
         return Ok(());
     }
     let channel = connection.channel()?;

@@ -18,7 +18,7 @@ mod history;
 /// `worker --status --management URL`: the counts that AMQP does not report.
 mod management;
 
-/// The indexes of results last as long as the results, and no longer.
+/// The index of results lasts as long as the results, and goes with their collector.
 mod results_index;
 
 /// A fixture that stops a subcommand halfway.

@@ -1,8 +1,8 @@
-//! The indexes of results last as long as the results, and no longer.
+//! The index of results lasts as long as the results, and goes with their collector.
 
 use super::{new_queue, run, send};
 use crate::env::indexes::{
-    EXPIRING, PERMANENT, append_as_a530c8f, has_index, name, wait_for_expiry,
+    INDEX, append_as_a530c8f, create_expiring, has_index, name, wait_for_expiry,
 };
 use crate::env::{self, Admin};
 use amiquip::{AmqpValue, FieldTable};
@@ -34,26 +34,31 @@ fn collecting_the_last_results_deletes_the_index() {
 }
 
 #[test]
-fn a_permanent_index_with_stale_entries_is_deleted_too() {
+fn an_index_with_stale_entries_is_deleted_too() {
     let admin = new_queue("permanent");
     append_as_a530c8f(&admin, &["collected", "", "expired"]);
     collect_two_jobs(&admin);
 }
 
 #[test]
-fn the_index_expires_with_results_that_nobody_collects() {
+fn collecting_results_that_have_expired_deletes_the_index() {
     let admin = new_queue("expired");
-    send(&admin, "--results r --results-expire 5s a");
+    send(&admin, "--results r --results-expire 3s a");
+    wait_for_expiry(&admin, &[".results.r", ".results.r.state"]);
     assert!(has_index(&admin));
-    wait_for_expiry(&admin, &[PERMANENT, EXPIRING]);
+    env::new_task(env::shared(), &admin.queue, &["--collect", "r"]).expect(73);
+    assert!(!has_index(&admin));
 }
 
 #[test]
-fn results_stay_listed_while_they_are_used() {
-    let admin = new_queue("renewed");
-    send(&admin, "--results r --results-expire 6s a");
-    let collect = ["--collect", "r", "--wait-timeout", "8s"];
-    env::new_task(env::shared(), &admin.queue, &collect).expect(75);
+fn an_expiring_index_is_replaced_and_keeps_its_entries() {
+    let admin = new_queue("replaced");
+    send(&admin, "--results r a");
+    admin.delete_queue(&name(&admin, INDEX));
+    create_expiring(&admin, &["gone", "r"]);
+    send(&admin, "--results s b");
+    append_as_a530c8f(&admin, &[]);
+    assert_eq!(admin.ready_in(&name(&admin, INDEX)), 3);
     expect_deleted(&admin);
 }
 
@@ -75,16 +80,14 @@ fn adding_to_the_results_of_a_deleted_queue_causes_a_warning() {
 }
 
 #[test]
-fn a_foreign_queue_with_the_name_of_an_index_is_left_alone() {
-    for suffix in [PERMANENT, EXPIRING] {
-        let admin = new_queue("foreign");
-        let queue = name(&admin, suffix);
-        let expires = ("x-expires".to_owned(), AmqpValue::LongLongInt(3_600_000));
-        admin.declare_with(&queue, FieldTable::from([expires]));
-        admin.publish_to(&queue, &["not ours"]);
-        send(&admin, "--results r a");
-        run(&admin, "--exit-when-empty -- true").expect(0);
-        send(&admin, "--collect r");
-        assert_eq!(admin.ready_in(&queue), 1);
-    }
+fn a_foreign_queue_with_the_name_of_the_index_is_left_alone() {
+    let admin = new_queue("foreign");
+    let queue = name(&admin, INDEX);
+    let expires = ("x-expires".to_owned(), AmqpValue::LongLongInt(3_600_000));
+    admin.declare_with(&queue, FieldTable::from([expires]));
+    admin.publish_to(&queue, &["not ours"]);
+    send(&admin, "--results r a");
+    run(&admin, "--exit-when-empty -- true").expect(0);
+    send(&admin, "--collect r");
+    assert_eq!(admin.ready_in(&queue), 1);
 }

@@ -1,6 +1,6 @@
 //! Scripts that worked with release a530c8f, and need more than a transcript.
 
-use crate::env::indexes::{self, EXPIRING};
+use crate::env::indexes;
 use crate::env::{self, Shell, replay};
 use amiquip::{AmqpProperties, AmqpValue, Connection, FieldTable};
 use std::time::{Duration, SystemTime};
@@ -43,7 +43,7 @@ $ new_task --results probe --results-expire 5s x
 $ new_task --results night stale
 $ worker --exit-when-empty -- echo {}";
     replay(&mut shell, job);
-    indexes::wait_for_expiry(shell.admin(), &[".results.probe", EXPIRING]);
+    indexes::wait_for_expiry(shell.admin(), &[".results.probe"]);
     replay(&mut shell, NEXT_JOB);
 }
 

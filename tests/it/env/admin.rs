@@ -275,7 +275,6 @@ impl Drop for Admin {
             ".history",
             ".index.delays",
             ".index.results",
-            ".index.results.expiring",
         ] {
             self.delete_queue(&format!("{}{suffix}", self.queue));
         }

@@ -1,10 +1,9 @@
-//! Looks at the indexes of results, and writes to one as an earlier release does.
+//! Looks at the index of results, and writes to it as earlier releases do.
 
 use super::{Admin, shared, wait_for};
 use amiquip::{AmqpValue, FieldTable};
 
-pub const PERMANENT: &str = ".index.results";
-pub const EXPIRING: &str = ".index.results.expiring";
+pub const INDEX: &str = ".index.results";
 
 pub fn name(admin: &Admin, suffix: &str) -> String {
     format!("{}{suffix}", admin.queue)
@@ -24,7 +23,7 @@ pub fn has_any(admin: &Admin, suffixes: &[&str]) -> bool {
 }
 
 pub fn has_index(admin: &Admin) -> bool {
-    has_any(admin, &[PERMANENT, EXPIRING])
+    has_any(admin, &[INDEX])
 }
 
 pub fn wait_for_expiry(admin: &Admin, suffixes: &[&str]) {
@@ -37,13 +36,23 @@ pub fn wait_for_expiry(admin: &Admin, suffixes: &[&str]) {
 
 /// Lists results as release a530c8f does. The declaration fails if the index has an expiry.
 pub fn append_as_a530c8f(admin: &Admin, entries: &[&str]) {
+    append(admin, FieldTable::new(), entries);
+}
+
+/// Creates the index as release 7be5546 does.
+pub fn create_expiring(admin: &Admin, entries: &[&str]) {
+    let expires = ("x-expires".to_owned(), AmqpValue::LongLongInt(3_600_000));
+    append(admin, FieldTable::from([expires]), entries);
+}
+
+fn append(admin: &Admin, mut table: FieldTable, entries: &[&str]) {
     let arguments = [
         ("x-queue-type", AmqpValue::LongString("classic".to_owned())),
         ("x-single-active-consumer", AmqpValue::Boolean(true)),
         ("x-max-length", AmqpValue::LongLongInt(10_000)),
         ("x-max-length-bytes", AmqpValue::LongLongInt(1 << 20)),
     ];
-    let arguments = arguments.map(|(name, value)| (name.to_owned(), value));
-    admin.declare_with(&name(admin, PERMANENT), FieldTable::from(arguments));
-    admin.publish_to(&name(admin, PERMANENT), entries);
+    table.extend(arguments.map(|(name, value)| (name.to_owned(), value)));
+    admin.declare_with(&name(admin, INDEX), table);
+    admin.publish_to(&name(admin, INDEX), entries);
 }

@@ -88,7 +88,7 @@ fn a_collector_with_the_documented_permissions_deletes_the_index() {
     run(queue, &["--exit-when-empty", "--", "true"]).expect(0);
     let has_index = || run(queue, &["delete"]).stdout.contains(".index.results");
     assert!(has_index());
-    let collects = Permissions::of("new_task --collect`, to delete `Q.index.results*", queue);
+    let collects = Permissions::of("new_task --collect`, to delete `Q.index.results", queue);
     let users = Users::new(broker, std::slice::from_ref(&collects));
     users
         .run(&collects, queue, &["new_task", "--collect", "r"])
