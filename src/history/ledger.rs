@@ -1,11 +1,10 @@
 //! Counts each task of a history once, compares that with what was sent, and finds the gaps.
 
+use super::gap::Gap;
 use super::record::{Attempt, Header, Outcome, batch_of};
-use crate::base::counted;
 use crate::control::WorkerStatus;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::fmt;
 use std::ops::ControlFlow;
 
 /// The numbers of tasks, by their last outcome.
@@ -27,72 +26,6 @@ impl Totals {
     /// The tasks without a final outcome.
     pub fn unfinished(&self) -> u64 {
         self.sent - self.done - self.dead - self.dropped - self.cancelled
-    }
-}
-
-/// A reason why the history is incomplete. Names are not escaped.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Gap {
-    Trimmed,
-    Unreadable(u64),
-    /// A worker without its last message is not among those that replied.
-    WorkerGone(String),
-    /// This many records of a worker were dropped or lost.
-    Lost(String, u64),
-    /// This many records of a running worker have not arrived.
-    Late(String, u64),
-    NotRecording(String),
-    SenderUnfinished(String),
-    /// This many tasks have no record from their sender.
-    NoSender(u64),
-    /// This many tasks were published, but neither confirmed nor seen by a worker.
-    Unconfirmed(u64),
-    /// This many outcomes belong to tasks without a unique ID that had one already.
-    Ambiguous(u64),
-}
-
-impl Gap {
-    /// Whether outcomes may be missing. Otherwise only the number of sent tasks is in doubt.
-    pub fn hides_outcomes(&self) -> bool {
-        !matches!(
-            self,
-            Self::SenderUnfinished(_) | Self::NoSender(_) | Self::Unconfirmed(_)
-        )
-    }
-}
-
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let records = |count: &u64| counted(*count, "record");
-        let tasks = |count: &u64| counted(*count, "task");
-        f.write_str(&match self {
-            Self::Trimmed => "the oldest records were trimmed to keep the size limit".to_owned(),
-            Self::Unreadable(count) => {
-                format!("{} invalid or from a later version", records(count))
-            }
-            Self::WorkerGone(name) => {
-                format!("worker {name} ended or fell silent without its last record")
-            }
-            Self::Lost(name, count) => format!("{} of worker {name} lost", records(count)),
-            Self::Late(name, count) => {
-                format!("{} of worker {name} not stored yet", records(count))
-            }
-            Self::NotRecording(name) => format!("worker {name} runs without --history"),
-            Self::SenderUnfinished(name) => {
-                format!("sender {name} is still sending, or was killed")
-            }
-            Self::NoSender(count) => format!(
-                "no record of sending {}; new_task needs --history too",
-                tasks(count)
-            ),
-            Self::Unconfirmed(count) => {
-                format!("{} not confirmed, but perhaps sent", tasks(count))
-            }
-            Self::Ambiguous(count) => format!(
-                "{} not counted: equal tasks without a unique ID count once",
-                counted(*count, "outcome")
-            ),
-        })
     }
 }
 

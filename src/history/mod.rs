@@ -4,18 +4,20 @@
 //! - `writer` sends the records of one worker or sender, which wait in a `buffer`.
 //! - `reader` reads the stream, and later only what is new.
 //! - `senders` reads only its end, to find out who is still sending.
-//! - `ledger` counts the tasks in the records, and finds what is missing.
+//! - `ledger` counts the tasks in the records, and finds each `gap`.
 //!
 //! No task depends on the history. Records may be lost, but the ledger must then be able to say so.
 
 mod buffer;
+mod gap;
 mod ledger;
 mod reader;
 mod record;
 mod senders;
 mod writer;
 
-pub use ledger::{Gap, Ledger, Totals};
+pub use gap::Gap;
+pub use ledger::{Ledger, Totals};
 pub use reader::Reader;
 pub use record::{Attempt, Batch, Header, Outcome, body_start, now_ms};
 pub use senders::{SENDER_TIMEOUT, active_senders};

@@ -5,6 +5,7 @@ mod display;
 mod group;
 pub mod headers;
 mod message;
+pub mod stderr;
 mod template;
 mod trace;
 mod user_header;

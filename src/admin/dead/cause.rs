@@ -1,5 +1,6 @@
 //! Why a task failed, in a form that is equal for tasks that failed alike.
 
+use crate::task::stderr::error_line;
 use crate::task::{Task, headers};
 
 /// Stands for text that varies from task to task.
@@ -128,17 +129,6 @@ fn skip_variable<'a>(text: &'a str, fragments: &[&str]) -> Option<&'a str> {
 
 fn bounded(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes.get(..MAX_TEXT).unwrap_or(bytes)).into_owned()
-}
-
-/// The last line of `stderr` that is not a stack frame or a runtime's closing remark.
-fn error_line(stderr: &str) -> Option<&str> {
-    const SKIPPED: [&str; 4] = [" ", "\t", "Node.js v", "note: run with `RUST_BACKTRACE"];
-    let mut lines = stderr
-        .rsplit(['\n', '\r'])
-        .filter(|line| line.contains(char::is_alphanumeric));
-    let last = lines.clone().next();
-    let message = lines.find(|line| !SKIPPED.iter().any(|prefix| line.starts_with(prefix)));
-    message.or(last).map(str::trim)
 }
 
 /// The parts of a task that a message may quote: the ID, the body and its fields, and what the path

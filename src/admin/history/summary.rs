@@ -1,18 +1,22 @@
 //! `worker history`: how a job went, on one screen.
 
+mod json;
+mod remarks;
+
 use super::balance::Balance;
 use super::statistics::{Host, Span, Statistics};
 use super::{precise, read, time};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column};
 use crate::admin::status::{task_label, terminal_size};
-use crate::base::{Fault, counted, escape};
+use crate::base::{Fault, counted};
 use crate::completion::observe::Count;
-use crate::output::{Fields, Report};
+use crate::output::Report;
 use crate::queues::QueueName;
 use anstyle::Style;
-use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
-use serde_json::json;
+use humantime::format_rfc3339_seconds;
+use json::fields;
+use remarks::remarks;
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -21,9 +25,6 @@ const CHART_WIDTH: usize = 28;
 
 /// A host is marked if its median time is this many times that of the typical host.
 const SLOW_FACTOR: f64 = 1.5;
-
-/// The text lists this many gaps, and counts the rest.
-const MAX_GAPS: usize = 4;
 
 pub fn summarize(config: &Config, report: &mut Report) -> Result<(), Fault> {
     let mut statistics = Statistics::default();
@@ -174,84 +175,6 @@ fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     lines.extend(columns::render(columns, rows, width));
     lines
-}
-
-/// What the numbers do not say, and where the history is incomplete.
-fn remarks(balance: &Balance, alert: Style) -> Vec<String> {
-    let mut alerts = Vec::new();
-    let gaps = &balance.gaps;
-    alerts.extend(
-        gaps.iter()
-            .take(MAX_GAPS)
-            .map(|gap| format!("incomplete: {gap}")),
-    );
-    if gaps.len() > MAX_GAPS {
-        let more = gaps.len() - MAX_GAPS;
-        alerts.push(format!(
-            "incomplete: and {more} more; --log-format json lists all"
-        ));
-    }
-    if balance.unaccounted.minimum() > 0 {
-        alerts.push(
-            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
-        );
-    }
-    let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
-    let mut lines: Vec<_> = alerts
-        .map(|text| format!("{alert}! {text}{alert:#}"))
-        .collect();
-    if let Some(count) = balance
-        .dead_letters
-        .filter(|count| *count < balance.totals.dead)
-    {
-        lines.push(format!(
-            "the dead-letter queue holds {count} now; replays and drops are not recorded"
-        ));
-    }
-    if !lines.is_empty() {
-        lines.insert(0, String::new());
-    }
-    lines
-}
-
-/// The JSON event. An unknown value is `null`.
-fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
-    let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
-    let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();
-    let hosts = statistics.hosts.iter().map(|(name, host)| {
-        json!({ "host": name, "done": host.done(), "failed": host.failed, "median_ms": ms(host.median_us()) })
-    });
-    let slowest = statistics.slowest.iter().map(|task| {
-        json!({ "id": task.id, "body": task.body, "host": task.host, "duration_ms": ms(Some(task.duration_us)) })
-    });
-    let (totals, span) = (&balance.totals, statistics.span);
-    json!({
-        "queue": queue.as_str(),
-        "sent": balance.sent().exact(),
-        "done": totals.done,
-        "dead": totals.dead,
-        "dropped": totals.dropped,
-        "cancelled": totals.cancelled,
-        "left": balance.left.exact(),
-        "unaccounted": balance.unaccounted.exact(),
-        "at_least": {
-            "sent": totals.sent,
-            "left": balance.left.minimum(),
-            "unaccounted": balance.unaccounted.minimum(),
-        },
-        "incomplete": balance.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "dead_letters": balance.dead_letters,
-        "attempts": statistics.attempts,
-        "failed": statistics.failed(),
-        "retried": totals.retried,
-        "started": span.map(|span| at(span.start_ms)),
-        "ended": span.map(|span| at(span.end_ms)),
-        "wall_ms": span.map(|span| span.end_ms - span.start_ms),
-        "median_ms": ms(statistics.percentile_us(50)),
-        "p95_ms": ms(statistics.percentile_us(95)),
-        "hosts": hosts.collect::<Vec<_>>(),
-        "slowest": slowest.collect::<Vec<_>>(),
-    })
 }
 
 #[cfg(test)]

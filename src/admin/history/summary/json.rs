@@ -1,0 +1,49 @@
+//! The summary as a JSON event.
+
+use crate::admin::history::balance::Balance;
+use crate::admin::history::statistics::Statistics;
+use crate::admin::history::time;
+use crate::output::Fields;
+use crate::queues::QueueName;
+use humantime::format_rfc3339_millis;
+use serde_json::json;
+
+/// The JSON event. An unknown value is `null`.
+pub fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
+    let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
+    let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();
+    let hosts = statistics.hosts.iter().map(|(name, host)| {
+        json!({ "host": name, "done": host.done(), "failed": host.failed, "median_ms": ms(host.median_us()) })
+    });
+    let slowest = statistics.slowest.iter().map(|task| {
+        json!({ "id": task.id, "body": task.body, "host": task.host, "duration_ms": ms(Some(task.duration_us)) })
+    });
+    let (totals, span) = (&balance.totals, statistics.span);
+    json!({
+        "queue": queue.as_str(),
+        "sent": balance.sent().exact(),
+        "done": totals.done,
+        "dead": totals.dead,
+        "dropped": totals.dropped,
+        "cancelled": totals.cancelled,
+        "left": balance.left.exact(),
+        "unaccounted": balance.unaccounted.exact(),
+        "at_least": {
+            "sent": totals.sent,
+            "left": balance.left.minimum(),
+            "unaccounted": balance.unaccounted.minimum(),
+        },
+        "incomplete": balance.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
+        "dead_letters": balance.dead_letters,
+        "attempts": statistics.attempts,
+        "failed": statistics.failed(),
+        "retried": totals.retried,
+        "started": span.map(|span| at(span.start_ms)),
+        "ended": span.map(|span| at(span.end_ms)),
+        "wall_ms": span.map(|span| span.end_ms - span.start_ms),
+        "median_ms": ms(statistics.percentile_us(50)),
+        "p95_ms": ms(statistics.percentile_us(95)),
+        "hosts": hosts.collect::<Vec<_>>(),
+        "slowest": slowest.collect::<Vec<_>>(),
+    })
+}
