@@ -9,10 +9,11 @@ use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
 use super::slots::{LogDir, Slots, TaskCommand};
 use crate::amqp::connector::RetryFor;
-use crate::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal, spawn};
+use crate::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
 use crate::output::Report;
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
+use std::path::Path;
 
 /// Runs tasks until the worker stops.
 pub fn run(
@@ -40,9 +41,12 @@ pub fn run(
     if let Some(hint) = logs.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
         report.warn_always(hint);
     }
-    let logs = logs
-        .map(|path| LogDir::open(path, outbox.clone()))
-        .transpose()?;
+    let open = |path: &Path| {
+        let (path, outbox) = (path.to_owned(), outbox.clone());
+        let interrupt = &config.connector.options.when_interrupted;
+        interruptible(interrupt, move || LogDir::open(&path, outbox))
+    };
+    let logs = logs.map(open).transpose()?;
     let executor = start_executor(&config, command, logs, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, outbox, &inbox)?.run()?)
 }

@@ -155,7 +155,7 @@ impl Slots {
 
     /// Puts tasks in the ready queue. Returns whether the queue holds any.
     pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
-        !self.shared.output.shares_terminal() && self.shared.ready.offer(jobs)
+        !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
     }
 
     /// Sleeps for at most `limit` while slots work through the ready queue.

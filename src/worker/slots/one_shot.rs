@@ -81,7 +81,8 @@ fn run(
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };
     let mut deadline = Deadline::for_task(command.limits());
-    let mut read_at = Some(Instant::now() + read_delay);
+    // Two pipes show the order of their lines only to a reader that is never late.
+    let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
     let mut unwritten = body;
     let mut has_warned = false;
     while !child.has_exited() {

@@ -1,7 +1,7 @@
 //! A slot as its own thread sees it.
 
 use super::command::TaskCommand;
-use super::output::{Capture, OutputPlan};
+use super::output::{Capture, LogDir, OutputPlan};
 use super::process::child::{Child, Stdin};
 use super::process::control::Control;
 use super::ready::ReadyQueue;
@@ -116,7 +116,15 @@ impl Slot {
 
     /// Creates the collector for a job's output.
     pub fn capture(&self, job: &Job) -> Capture<'_> {
-        Capture::new(&self.shared.output, self.index, job)
+        let plan = &self.shared.output;
+        let timeout = self.command().limits().timeout;
+        let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
+        Capture::new(plan, job, plan.logs().and_then(begin))
+    }
+
+    /// Whether output goes to a log file too.
+    pub fn has_logs(&self) -> bool {
+        self.shared.output.logs().is_some()
     }
 
     /// Starts the command. Its stdout is a pipe unless it inherits one of the worker's streams.

@@ -1,6 +1,7 @@
 //! `worker --log-dir`.
 
-use crate::env::{self, Admin, Ended, Gate, Kind, shared};
+use crate::env::{self, Admin, Ended, Gate, Kind, Running, shared};
+use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -131,4 +132,98 @@ fn a_limit_on_the_file_size_costs_a_warning_and_not_the_task() {
     let ended = env::spawn(limited).ended().expect(0);
     let ended = ended.says("cannot write a log").says("1 done");
     assert!(ended.stdout.contains(&env::numbered(10_000)));
+}
+
+#[test]
+fn a_line_that_was_written_earlier_comes_first() {
+    let admin = Admin::with_queue(shared(), "log-order", Kind::Plain);
+    admin.publish(&["a", "b", "c"]);
+    let folder = tempfile::tempdir().unwrap();
+    let logs = folder.path().to_str().unwrap();
+    let script = "echo error >&2; sleep 0.2; echo step; sleep 0.2; echo late >&2";
+    let options = ["--exit-when-empty", "--log-dir", logs, "--", "sh", "-c"];
+    run(&admin, &[&options[..], &[script]].concat()).expect(0);
+    assert_eq!(contents(folder.path()), ["error\nstep\nlate\n"; 3]);
+}
+
+/// A directory on which calls hang or fail, as on NFS, while a file with the fault's name exists.
+#[cfg(target_os = "linux")]
+struct FaultyDisk(tempfile::TempDir);
+
+#[cfg(target_os = "linux")]
+impl FaultyDisk {
+    fn with(fault: &str) -> Self {
+        let disk = Self(tempfile::tempdir().unwrap());
+        let mut compile = Command::new("cc");
+        compile
+            .args(["-shared", "-fPIC", "-o", "disk.so"])
+            .arg(env::root().join("tests/it/worker/faulty_disk.c"))
+            .current_dir(disk.0.path());
+        env::spawn(compile).ended().expect(0);
+        fs::write(disk.0.path().join(fault), "").unwrap();
+        disk
+    }
+
+    fn worker(&self, admin: &Admin, options: &str, script: &str) -> Running {
+        let mut worker = env::on("worker", &shared().url, &admin.queue);
+        worker
+            .current_dir(self.0.path())
+            .env("LD_PRELOAD", self.0.path().join("disk.so"))
+            .args(["--log-format", "json", "--log-dir", "logs"])
+            .args(options.split(' '))
+            .args(["--", "sh", "-c", script]);
+        env::spawn(worker)
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn timeouts_cancellations_and_stopping_do_not_wait_for_a_hanging_disk() {
+    let admin = Admin::with_queue(shared(), "log-hangs", Kind::Plain);
+    let disk = FaultyDisk::with("write-hangs");
+    admin.publish(&["a"]);
+    let script = "head -c 2000000 /dev/zero; exec sleep 600";
+    let options = "--exit-when-empty --retries 0 --timeout 500ms";
+    let ended = disk.worker(&admin, options, script).ended().expect(0);
+    let failed = ended.says("does not respond").events("failed").remove(0);
+    assert_eq!(failed["error"], "took longer than 500ms (--timeout)");
+
+    let mut worker = disk.worker(&admin, "--grace 0s", script);
+    for body in ["b", "c"] {
+        env::new_task(shared(), &admin.queue, &["--id", body, body]).expect(0);
+    }
+    worker.event_of("received", "b");
+    run(&admin, &["cancel", "b"]).expect(0);
+    worker.event_of("cancelled", "b");
+    worker.event_of("received", "c");
+    worker.signal(Signal::TERM);
+    worker.ended().expect(130);
+    admin.wait_for_ready(1);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn logs_are_written_when_the_disk_is_back_unless_they_were_too_large() {
+    let admin = Admin::with_queue(shared(), "log-returns", Kind::Plain);
+    let disk = FaultyDisk::with("write-hangs");
+    admin.publish(&["10", "20", "9000000"]);
+    let mut worker = disk.worker(&admin, "-j 1", "head -c $(cat) /dev/zero");
+    worker.event_of("done", "9000000");
+    fs::remove_file(disk.0.path().join("write-hangs")).unwrap();
+    admin.publish(&["30"]);
+    worker.event_of("done", "30");
+    worker.stopped().expect(0).says("does not respond");
+    let logs = contents(&disk.0.path().join("logs"));
+    let sizes: Vec<_> = logs.iter().map(String::len).collect();
+    assert!(matches!(sizes[..], [10, 20, 30, 1..9_000_000]), "{sizes:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn an_error_at_close_is_reported() {
+    let admin = Admin::with_queue(shared(), "log-close", Kind::Plain);
+    admin.publish(&["a"]);
+    let disk = FaultyDisk::with("close-fails");
+    let worker = disk.worker(&admin, "--exit-when-empty", "echo output");
+    worker.ended().expect(0).says("quota exceeded");
 }

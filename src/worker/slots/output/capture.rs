@@ -49,7 +49,11 @@ pub struct Capture<'a> {
 }
 
 impl<'a> Capture<'a> {
-    pub fn new(plan: &'a OutputPlan, slot: usize, job: &Job) -> Self {
+    pub(in crate::worker::slots) fn new(
+        plan: &'a OutputPlan,
+        job: &Job,
+        log: Option<AttemptLog<'a>>,
+    ) -> Self {
         let wants_result = plan.wants_result(&job.task);
         Self {
             plan,
@@ -59,7 +63,7 @@ impl<'a> Capture<'a> {
             stderr: Relay::default(),
             run: ExitStatus::Exit(0).into(),
             is_stderr_truncated: false,
-            log: plan.logs().and_then(|logs| logs.begin(slot, &job.task)),
+            log,
         }
     }
 
@@ -140,7 +144,7 @@ impl<'a> Capture<'a> {
         let outcome = &mut self.run.outcome;
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
-        outcome.log = self.log.map(AttemptLog::finish);
+        outcome.log = self.log.and_then(AttemptLog::finish);
         if self.is_stderr_truncated {
             outcome.stderr.splice(..0, *b"[beginning cut] ");
         }

@@ -1,27 +1,39 @@
 //! `--log-dir`: a file per attempt, which receives stdout and stderr as they are produced.
+//!
+//! A slot waits for its writer as it would for the disk, so that a file is complete when its task is
+//! reported. It stops waiting if the disk stalls, or the attempt has timed out or is interrupted.
 
+use super::log_writer::{Directory, LogPath, LogWriter, Operation};
 use crate::base::{Fault, Kind};
 use crate::task::{Task, headers};
 use crate::worker::inbox::Outbox;
 use crate::worker::slots::lock;
+use crate::worker::slots::process::control::Control;
 use std::collections::HashMap;
-use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::fs;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
-use uuid::Uuid;
+use std::time::{Duration, Instant};
 
 /// How many characters of a task's ID a file name holds.
 const MAX_ID_LENGTH: usize = 64;
 
+/// With this many bytes unwritten, a slow disk slows the command down.
+const THROTTLE_BYTES: usize = 1 << 20;
+
+/// With this many bytes unwritten, the rest of the output is not logged.
+const MAX_BACKLOG_BYTES: usize = 8 << 20;
+
+/// How long the file of a terminated command may take to be closed before the slot moves on.
+const CLOSE_GRACE: Duration = Duration::from_millis(250);
+
+const NO_RESPONSE: &str = "the disk does not respond";
+
 pub struct LogDir {
-    path: PathBuf,
-    outbox: Outbox,
+    directory: Arc<Directory>,
+    writers: Mutex<HashMap<usize, LogWriter>>,
     /// The file that each slot is writing, for `worker status`.
-    open: Mutex<HashMap<usize, String>>,
-    /// A warning was printed, and no file has been written in full since.
-    is_failing: AtomicBool,
+    open: Mutex<HashMap<usize, LogPath>>,
 }
 
 impl LogDir {
@@ -39,95 +51,124 @@ impl LogDir {
         // With a handler, a write beyond `ulimit -f` fails instead of killing the worker.
         let _ = signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default());
         Ok(Self {
-            path,
-            outbox,
+            directory: Arc::new(Directory::new(path, outbox)),
+            writers: Mutex::default(),
             open: Mutex::default(),
-            is_failing: AtomicBool::new(false),
         })
     }
 
     /// The file of the attempt that runs in `slot`.
     pub fn file_in(&self, slot: usize) -> Option<String> {
-        lock(&self.open).get(&slot).cloned()
+        lock(&self.open).get(&slot)?.get().cloned()
     }
 
     /// Starts the file of an attempt. Returns `None` after a warning if that is impossible.
-    pub(super) fn begin(&self, slot: usize, task: &Task) -> Option<AttemptLog<'_>> {
-        let stem = format!("{}.{}", safe_name(task.id()), headers::attempt(task));
-        let created = self.create(&stem).or_else(|error| match error.kind() {
-            // A redelivery, a replay or another task with this ID has had the name.
-            io::ErrorKind::AlreadyExists => self.create(&format!("{stem}.{}", random_suffix())),
-            // The user has cleaned up.
-            io::ErrorKind::NotFound => {
-                fs::create_dir_all(&self.path).and_then(|()| self.create(&stem))
-            }
-            _ => Err(error),
+    pub(in crate::worker::slots) fn begin<'a>(
+        &'a self,
+        slot: usize,
+        task: &Task,
+        control: &'a Control,
+        timeout: Option<Duration>,
+    ) -> Option<AttemptLog<'a>> {
+        let writer = self.writer(slot);
+        let writer = writer.inspect_err(|why| self.directory.warn(why)).ok()?;
+        if writer.wait(THROTTLE_BYTES, || control.is_interrupted()) > MAX_BACKLOG_BYTES {
+            self.directory.warn(NO_RESPONSE);
+            return None;
+        }
+        let path = LogPath::default();
+        lock(&self.open).insert(slot, Arc::clone(&path));
+        writer.send(Operation::Create {
+            stem: format!("{}.{}", safe_name(task.id()), headers::attempt(task)),
+            path: Arc::clone(&path),
         });
-        let (path, file) = created.inspect_err(|error| self.warn(error)).ok()?;
-        lock(&self.open).insert(slot, path.to_string_lossy().into_owned());
+        writer.wait(0, || control.is_interrupted());
         Some(AttemptLog {
-            directory: self,
+            logs: self,
             slot,
+            writer,
             path,
-            file: Some(file),
+            control,
+            timeout_at: timeout.map(|timeout| Instant::now() + timeout),
             is_empty: true,
-            is_finished: false,
+            is_closed: false,
         })
     }
 
-    /// Never opens an existing file or follows a link, so workers can share the directory.
-    fn create(&self, stem: &str) -> io::Result<(PathBuf, File)> {
-        let path = self.path.join(format!("{stem}.log"));
-        File::create_new(&path).map(|file| (path, file))
-    }
-
-    fn warn(&self, error: &io::Error) {
-        if !self.is_failing.swap(true, Ordering::Relaxed) {
-            self.outbox.warn_always(format!(
-                "cannot write a log in {}: {error}; tasks still run, with incomplete logs",
-                self.path.display()
-            ));
+    fn writer(&self, slot: usize) -> Result<LogWriter, Fault> {
+        let mut writers = lock(&self.writers);
+        if let Some(writer) = writers.get(&slot) {
+            return Ok(writer.clone());
         }
+        let writer = LogWriter::start(Arc::clone(&self.directory))?;
+        writers.insert(slot, writer.clone());
+        Ok(writer)
     }
 }
 
 /// The file of a running attempt.
-pub(super) struct AttemptLog<'a> {
-    directory: &'a LogDir,
+pub(in crate::worker::slots) struct AttemptLog<'a> {
+    logs: &'a LogDir,
     slot: usize,
-    path: PathBuf,
-    /// `None` after an error: a file with a hole in the middle would mislead.
-    file: Option<File>,
+    writer: LogWriter,
+    path: LogPath,
+    control: &'a Control,
+    /// The earliest time at which `--timeout` can be due.
+    timeout_at: Option<Instant>,
     is_empty: bool,
-    is_finished: bool,
+    is_closed: bool,
 }
 
 impl AttemptLog<'_> {
     pub fn write(&mut self, bytes: &[u8]) {
-        self.is_empty &= bytes.is_empty();
-        if let Some(Err(error)) = self.file.as_mut().map(|file| file.write_all(bytes)) {
-            self.file = None;
-            self.directory.warn(&error);
+        if self.is_closed || bytes.is_empty() {
+            return;
+        }
+        self.is_empty = false;
+        if self.writer.wait(THROTTLE_BYTES, || self.is_urgent()) > MAX_BACKLOG_BYTES {
+            self.logs.directory.warn(NO_RESPONSE);
+            self.close_with(Operation::Close);
+        } else {
+            self.writer.send(Operation::Write(bytes.to_vec()));
         }
     }
 
-    /// Closes the file and returns its path.
-    pub fn finish(mut self) -> String {
-        self.is_finished = true;
-        if self.file.is_some() && !self.is_empty {
-            self.directory.is_failing.store(false, Ordering::Relaxed);
+    /// Closes the file. Returns its path, unless it could not be created yet.
+    pub fn finish(mut self) -> Option<String> {
+        self.close_with(Operation::Close);
+        let began = Instant::now();
+        let gives_up = || began.elapsed() >= CLOSE_GRACE && self.is_urgent();
+        if self.writer.wait(0, gives_up) > 0 {
+            self.logs.directory.warn(NO_RESPONSE);
         }
-        self.path.to_string_lossy().into_owned()
+        self.path.get().cloned()
+    }
+
+    /// Whether the slot has a command to terminate or to reap.
+    fn is_urgent(&self) -> bool {
+        self.control.is_interrupted() || self.timeout_at.is_some_and(|at| at <= Instant::now())
+    }
+
+    fn close_with(&mut self, operation: Operation) {
+        if !std::mem::replace(&mut self.is_closed, true) {
+            self.writer.send(operation);
+        }
     }
 }
 
 impl Drop for AttemptLog<'_> {
     fn drop(&mut self) {
-        lock(&self.directory.open).remove(&self.slot);
-        // A command that cannot be started is tried again and again, which is no attempt.
-        if self.is_empty && !self.is_finished {
-            let _ = fs::remove_file(&self.path);
+        lock(&self.logs.open).remove(&self.slot);
+        if self.is_closed {
+            return;
         }
+        // A command that cannot be started is tried again and again, which is no attempt.
+        self.close_with(if self.is_empty {
+            Operation::Remove
+        } else {
+            Operation::Close
+        });
+        self.writer.wait(0, || self.is_urgent());
     }
 }
 
@@ -149,16 +190,9 @@ fn safe_name(id: &str) -> String {
     }
 }
 
-/// The last 48 bits of a UUID v7, in which two calls differ.
-fn random_suffix() -> String {
-    format!("{:012x}", Uuid::now_v7().as_u128() % (1 << 48))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::worker::core::testing::task;
-    use crate::worker::inbox::Incoming;
 
     #[test]
     fn any_id_gives_a_harmless_name() {
@@ -166,23 +200,5 @@ mod tests {
         assert_eq!(safe_name("-rf a-b\0\n*ä"), "_rf_a-b____");
         assert_eq!(safe_name(&"x".repeat(255)).len(), MAX_ID_LENGTH);
         assert_eq!(safe_name(""), "task");
-    }
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn a_full_disk_costs_one_warning() {
-        let folder = tempfile::tempdir().unwrap();
-        let (outbox, inbox) = Outbox::new();
-        let directory = LogDir::open(folder.path(), outbox).unwrap();
-        for _ in 0..2 {
-            let mut log = directory.begin(0, &task("a")).unwrap();
-            log.file = File::options().write(true).open("/dev/full").ok();
-            log.write(b"output");
-            log.finish();
-        }
-        let warnings: Vec<_> = inbox.try_iter().collect();
-        assert!(
-            matches!(&warnings[..], [Incoming::UrgentWarning(text)] if text.contains("No space"))
-        );
     }
 }

@@ -2,6 +2,7 @@
 
 mod capture;
 mod log;
+mod log_writer;
 mod plan;
 
 pub(super) use capture::Capture;

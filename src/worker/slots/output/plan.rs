@@ -98,6 +98,12 @@ impl OutputPlan {
         !self.buffers_stdout() && !self.inherits_stdout()
     }
 
+    /// Whether a task must be announced before it starts, because its output cannot wait for that: it
+    /// goes straight to the terminal, or to a log that would lose the order of stdout and stderr.
+    pub fn needs_announcement_first(&self) -> bool {
+        self.shares_terminal() || (self.logs.is_some() && self.relays_stdout())
+    }
+
     /// Whether commands write directly to the terminal on which the worker prints its lines.
     pub fn shares_terminal(&self) -> bool {
         self.inherits_stdout() && self.prints_lines
