@@ -19,7 +19,7 @@ pub use crate::completion::core::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
-pub use dead::Selection;
+pub use dead::{Selection, Terminator};
 pub use history::Filter;
 pub use steer::Steering;
 
@@ -37,6 +37,7 @@ pub enum Action {
     Cancel(CancelTarget, CancelSyntax),
     SummarizeDead(Selection),
     ListDead(Selection),
+    ListDeadBodies(Selection, Terminator),
     ReplayDead(Selection),
     DropDead(Selection, Consent),
     SummarizeHistory,
@@ -47,6 +48,10 @@ pub enum Action {
 
 /// Carries out `action`.
 pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
+    if report.is_json() && matches!(action, Action::ListDeadBodies(..)) {
+        let text = "--bodies cannot be combined with --log-format json";
+        return Err(Fault::new(Kind::Config, text));
+    }
     let result = match action {
         Action::Status(refresh) => status::run(config, refresh, report),
         Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
@@ -55,6 +60,9 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
         Action::SummarizeDead(selection) => dead::summarize(config, &selection, report),
         Action::ListDead(selection) => dead::list(config, &selection, report),
+        Action::ListDeadBodies(selection, end) => {
+            dead::list_bodies(config, &selection, end, report)
+        }
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),
         Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
         Action::SummarizeHistory => history::summarize(config, report),

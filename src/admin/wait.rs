@@ -1,6 +1,7 @@
 //! `worker wait`: blocks until no task is waiting, running or delayed.
 
 use super::config::Config;
+use super::dead::describe_ages;
 use super::management::StatsPoller;
 use crate::base::{Fault, Kind, counted};
 use crate::completion::core::{Completion, OnUnknown, Role};
@@ -87,7 +88,11 @@ fn finish(
         }
         Count::AtLeast(0) => format!("{idle}, but its dead letters cannot be counted"),
         Count::AtLeast(count) => format!("{idle}, with at least {}", counted(count, "dead letter")),
-        Count::Exactly(count) => format!("{idle}, with {}", counted(count, "dead letter")),
+        Count::Exactly(count) => {
+            let ages = describe_ages(config, count, report);
+            let ages = ages.map(|ages| format!(", {ages}")).unwrap_or_default();
+            format!("{idle}, with {}{ages}", counted(count, "dead letter"))
+        }
     };
     let hint = config
         .queue

@@ -16,4 +16,16 @@ impl Task {
             body => body,
         }
     }
+
+    /// The items of a group without their terminators, or else the whole body.
+    pub fn items(&self) -> Vec<&[u8]> {
+        match &self.body[..] {
+            [items @ .., end @ (b'\n' | b'\0')]
+                if self.properties.header(headers::GROUP).is_some() =>
+            {
+                items.split(|byte| byte == end).collect()
+            }
+            body => vec![body],
+        }
+    }
 }

@@ -5,6 +5,7 @@ use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome as RunOutcom
 use super::inbox::Outbox;
 use crate::base::{Fault, milliseconds};
 use crate::history::{Attempt, Origin, Outcome, Writer, now_ms};
+use crate::task::stderr::visible_lines;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -235,8 +236,12 @@ impl Recorder {
 
 /// The last lines of stderr after a failure, and otherwise the last one.
 fn stderr_end(outcome: &RunOutcome) -> Option<String> {
+    let stderr = String::from_utf8_lossy(&outcome.stderr);
     let (text, limit) = match outcome.status {
-        ExitStatus::Exit(0) => (outcome.last_stderr_line()?, STDERR_BYTES),
+        ExitStatus::Exit(0) => {
+            let last = visible_lines(&stderr).rfind(|line| !line.is_empty())?;
+            (last.as_bytes(), STDERR_BYTES)
+        }
         _ => (outcome.stderr.trim_ascii_end(), FAILURE_STDERR_BYTES),
     };
     let cut = text.len().saturating_sub(limit);

@@ -4,6 +4,7 @@ use super::batch::batch_id;
 use super::history::HistoryCommand;
 use crate::admin::{
     Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
+    Terminator,
 };
 use crate::cli::positive;
 use crate::control::Target;
@@ -123,7 +124,17 @@ pub struct ManagementArgs {
 #[derive(Clone, Debug, Subcommand)]
 pub enum DeadCommand {
     /// List each dead letter with its cause
-    List,
+    ///
+    /// A terminal shows the last lines of each letter's stderr, or all of it for a single letter.
+    List {
+        /// Print only the bodies, one per line, as `new_task --file` reads them
+        #[arg(long)]
+        bodies: bool,
+
+        /// With --bodies: end each with NUL, so that it may contain newlines
+        #[arg(short = '0', long, requires = "bodies")]
+        null: bool,
+    },
     /// Send dead letters to the work queue again
     Replay,
     /// Discard dead letters
@@ -210,7 +221,13 @@ impl AdminCommand {
                 };
                 match command {
                     None => Action::SummarizeDead(selection),
-                    Some(DeadCommand::List) => Action::ListDead(selection),
+                    Some(DeadCommand::List { bodies: false, .. }) => Action::ListDead(selection),
+                    Some(DeadCommand::List { null: false, .. }) => {
+                        Action::ListDeadBodies(selection, Terminator::Newline)
+                    }
+                    Some(DeadCommand::List { .. }) => {
+                        Action::ListDeadBodies(selection, Terminator::Nul)
+                    }
                     Some(DeadCommand::Replay) => Action::ReplayDead(selection),
                     Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
                 }

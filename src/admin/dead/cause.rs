@@ -49,7 +49,8 @@ impl Cause {
         }
         // A command that was killed has printed progress, not an error message.
         let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
-        if let Some(line) = error_line(stderr).filter(|line| !was_killed && !error.contains(line)) {
+        let line = error_line(stderr.as_bytes()).map(String::from_utf8_lossy);
+        if let Some(line) = line.filter(|line| !was_killed && !error.contains(&**line)) {
             message = format!("{message}: {}", bounded(line.as_bytes()));
         }
         Self {
@@ -71,18 +72,41 @@ impl Cause {
 
     /// The cause with `{}` in place of the task's text, memory addresses and timestamps.
     pub(super) fn pattern(&self) -> String {
+        self.replace_variables(|_| PLACEHOLDER)
+    }
+
+    /// For each `{}` of the pattern, the text that it replaces if that could be an ordinary word of
+    /// the message, such as the folder `in`.
+    pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
+        let mut words = Vec::new();
+        self.replace_variables(|text| {
+            let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
+            words.push(is_word.then(|| text.into()));
+            ""
+        });
+        words
+    }
+
+    /// The pattern with the given [`Self::words`] put back.
+    pub(super) fn pattern_with(&self, words: &[Option<Box<str>>]) -> String {
+        let mut words = words.iter().map(Option::as_deref);
+        self.replace_variables(|_| words.next().flatten().unwrap_or(PLACEHOLDER))
+    }
+
+    fn replace_variables<'a>(&self, mut replacement: impl FnMut(&str) -> &'a str) -> String {
         let fragments = fragments(&self.body, &self.id);
         let mut pattern = self.status.to_string();
         let mut rest = &*self.message;
         while let Some(next) = rest.chars().next() {
-            let is_inside_word = next.is_alphanumeric() && pattern.ends_with(char::is_alphanumeric);
+            let before = &self.message[..self.message.len() - rest.len()];
+            let is_inside_word = next.is_alphanumeric() && before.ends_with(char::is_alphanumeric);
             let after_variable = if is_inside_word {
                 None
             } else {
                 skip_variable(rest, &fragments)
             };
             if let Some(after) = after_variable {
-                pattern.push_str(PLACEHOLDER);
+                pattern.push_str(replacement(&rest[..rest.len() - after.len()]));
                 rest = after;
             } else {
                 pattern.push(next);

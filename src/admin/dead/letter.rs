@@ -70,12 +70,15 @@ pub(super) fn exit_code(task: &Task) -> Option<u8> {
         .ok()
 }
 
+/// The time of the last failure, by its worker's clock.
+pub(super) fn failed_at(task: &Task) -> Option<SystemTime> {
+    humantime::parse_rfc3339(&task.properties.header(headers::FAILED_AT)?).ok()
+}
+
 /// Whether the letter says that it failed between `began` and now. A time in the future shows only
 /// that its worker's clock is wrong, which must not make the letter impossible to remove.
 pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
-    let failed_at = task.properties.header(headers::FAILED_AT);
-    let failed_at = failed_at.and_then(|text| humantime::parse_rfc3339(&text).ok());
-    failed_at.is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
+    failed_at(task).is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
 }
 
 /// Counts the copies of each letter, which arise when a worker resends one that was not confirmed.

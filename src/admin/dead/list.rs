@@ -4,10 +4,16 @@ use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Purpose;
 use super::session::Session;
 use crate::admin::config::Config;
+use crate::admin::status::columns::without_middle;
+use crate::admin::status::terminal_size;
 use crate::base::{Fault, counted, escape};
 use crate::output::Report;
+use crate::task::stderr::visible_lines;
 use crate::task::{Task, headers};
 use serde_json::json;
+
+/// How many lines of stderr a terminal shows for each of several letters.
+const LAST_LINES: usize = 3;
 
 /// Lists the selected dead letters and leaves them in their queue.
 pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
@@ -33,23 +39,42 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
         report.result()?;
     }
     letters.requeue()?;
-    for (key, Entry { heading, details }) in entries {
-        let line = match copies.count(key) {
-            1 => heading + &details,
-            times => format!("{heading} (×{times}){details}"),
-        };
-        report.event("dead_letter", || Some(line), || json!({}));
+    let detail = match terminal_size() {
+        None => Detail::Pipe,
+        Some(_) if entries.len() == 1 => Detail::Whole,
+        Some((_, width)) => Detail::LastLines { width },
+    };
+    for (key, entry) in &entries {
+        let text = || Some(entry.text(copies.count(*key), detail));
+        report.event("dead_letter", text, || json!({}));
         report.flush();
+    }
+    if matches!(detail, Detail::LastLines { .. }) && entries.iter().any(|(_, it)| it.has_more()) {
+        report.note("for all of a letter's stderr and its log file, add --id ID");
     }
     let total = counted(letters.total().into(), "dead letter");
     report.note(&format!("{total} in queue `{}`", config.dead_letters));
     letters.finish(report)
 }
 
-/// The text of a dead letter, split where the number of copies goes.
+/// How a letter's stderr is shown.
+#[derive(Clone, Copy)]
+enum Detail {
+    /// All of it on one line, which scripts expect.
+    Pipe,
+    Whole,
+    LastLines {
+        width: usize,
+    },
+}
+
+/// The text of a dead letter. All but `stderr` is escaped.
 struct Entry {
+    /// The number of copies follows this.
     heading: String,
     details: String,
+    stderr: String,
+    log: Option<String>,
 }
 
 impl Entry {
@@ -59,14 +84,47 @@ impl Entry {
         let host = header(headers::HOST).unwrap_or_default();
         let error = header(headers::ERROR).unwrap_or_else(|| "no reason given".to_owned());
         let attempts = counted(headers::count(task, headers::ATTEMPTS), "attempt");
-        let mut details = format!(" after {attempts} on {host}: {error}\n    {}", task.line());
-        if let Some(stderr) = header(headers::STDERR).filter(|text| !text.is_empty()) {
-            details = format!("{details}\n    stderr: {stderr}");
+        let stderr = task.properties.header(headers::STDERR).unwrap_or_default();
+        Self {
+            heading: format!("{failed_at} {}", escape(task.id().as_bytes())),
+            details: format!(" after {attempts} on {host}: {error}\n    {}", task.line()),
+            stderr: stderr.trim_end().to_owned(),
+            log: header(headers::LOG),
         }
-        if let Some(log) = header(headers::LOG) {
-            details = format!("{details}\n    log: {log}");
+    }
+
+    /// Whether [`Detail::LastLines`] leaves anything out.
+    fn has_more(&self) -> bool {
+        self.log.is_some() || visible_lines(&self.stderr).nth(LAST_LINES).is_some()
+    }
+
+    fn text(&self, copies: u32, detail: Detail) -> String {
+        let Self {
+            heading, details, ..
+        } = self;
+        let mut lines = vec![match copies {
+            1 => format!("{heading}{details}"),
+            _ => format!("{heading} (×{copies}){details}"),
+        }];
+        let stderr = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
+        let log = self.log.iter().map(|log| format!("log: {log}"));
+        match detail {
+            Detail::Pipe if self.stderr.is_empty() => lines.extend(log),
+            Detail::Pipe => {
+                lines.push(format!("stderr: {}", escape(self.stderr.as_bytes())));
+                lines.extend(log);
+            }
+            Detail::Whole => lines.extend(stderr.map(|line| format!("| {line}")).chain(log)),
+            Detail::LastLines { width } => {
+                let stderr: Vec<_> = stderr.filter(|line| !line.is_empty()).collect();
+                let last = &stderr[stderr.len().saturating_sub(LAST_LINES)..];
+                let room = width.saturating_sub("    | ".len());
+                lines.extend(
+                    last.iter()
+                        .map(|line| format!("| {}", without_middle(line, room))),
+                );
+            }
         }
-        let heading = format!("{failed_at} {}", escape(task.id().as_bytes()));
-        Self { heading, details }
+        lines.join("\n    ")
     }
 }

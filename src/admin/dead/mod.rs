@@ -3,6 +3,8 @@
 //! A command opens a `session`, waits there until no other command is among the queue's `readers`,
 //! and gets the `letters`, which a `cursor` fetches.
 
+mod age;
+mod bodies;
 mod cause;
 mod cursor;
 mod discard;
@@ -10,10 +12,14 @@ mod letter;
 mod letters;
 mod list;
 mod owner;
+mod pending;
 mod replay;
 mod session;
 mod summary;
 
+pub(super) use age::describe_ages;
+pub use bodies::Terminator;
+pub(super) use bodies::list_bodies;
 pub(super) use discard::discard;
 pub use letter::Selection;
 pub(super) use list::list;

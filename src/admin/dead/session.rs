@@ -5,11 +5,11 @@ use super::letter::Selection;
 use super::letters::{Letters, Purpose, Scope};
 use crate::admin::config::Config;
 use crate::amqp::connector::{Connector, RetryFor};
-use crate::amqp::{Channel, Connection, Properties};
+use crate::amqp::{BrokerVersion, Channel, Connection, Properties};
 use crate::base::{Fault, Kind, jittered};
 use crate::completion::observe::readers;
 use crate::output::Report;
-use crate::queues::{QueueName, inspect};
+use crate::queues::{Declare, Destination, QueueName, QueueType, inspect};
 use std::time::{Duration, Instant, SystemTime};
 
 /// After a signal, the broker has this long to confirm replayed tasks and to settle the letters.
@@ -20,6 +20,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// An empty queue is counted again after this time. A reader cancels its consumer one round trip
 /// before it requeues its last letter.
 const RECOUNT_DELAY: Duration = Duration::from_millis(200);
+
+/// From this version on, a nack does not count towards a quorum queue's delivery limit.
+const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
 
 /// The start of a command's turn at the letters.
 #[derive(Default)]
@@ -116,6 +119,19 @@ impl<'a> Session<'a> {
         Ok(self
             .cursor(channel)?
             .and_then(|cursor| cursor.peek().cloned()))
+    }
+
+    /// Whether reading the letters cannot lose them. Before RabbitMQ 4.3, a quorum queue counts each
+    /// look towards a `delivery-limit` policy, which no client can see.
+    pub(super) fn can_look_harmlessly(&self) -> bool {
+        let is_classic = |channel: Channel| {
+            let arguments = Destination::Dead(self.queue.clone())
+                .arguments(&self.config.queue, QueueType::Classic);
+            channel.declare(self.queue.as_str(), &arguments).is_ok()
+        };
+        let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
+        self.connection.version() >= FIRST_WITH_FREE_REQUEUES
+            || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
     }
 
     pub(super) fn has_readers(&self) -> Result<bool, Fault> {

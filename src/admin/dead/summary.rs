@@ -3,6 +3,7 @@
 use super::cause::Cause;
 use super::letter::{Copies, Letter, Selection, exit_code};
 use super::letters::{Letters, Purpose};
+use super::pending::point_to_retries;
 use super::session::Session;
 use crate::admin::config::Config;
 use crate::base::{Fault, counted, escape};
@@ -25,7 +26,9 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
     let mut letters = session.letters(selection, Purpose::Look, report)?;
     let groups = group_by_pattern(&mut letters)?;
     let total = counted(letters.total().into(), "dead letter");
+    let is_empty = letters.total() == 0;
     letters.finish(report)?;
+    drop(session);
     let groups = merged(groups);
     for (rank, group) in groups.iter().enumerate() {
         let text = || (rank < MAX_CAUSES).then(|| group.text());
@@ -42,6 +45,9 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
         report.note(&format!("not shown: {tasks} with {causes}; see `{hint}`"));
     }
     report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    if is_empty {
+        point_to_retries(config, report);
+    }
     Ok(())
 }
 
@@ -59,10 +65,17 @@ fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
                 .entry(Rc::clone(&group.pattern))
                 .or_insert(groups.len());
             match groups.get_mut(position) {
-                Some(existing) => existing.absorb(&mut group),
+                Some(existing) => {
+                    existing.keep_common_words(&group);
+                    existing.absorb(&mut group);
+                }
                 None => groups.push(group),
             }
         }
+    }
+    // A word that all tasks of a group have in one place does not vary.
+    for group in groups.iter_mut().filter(|group| group.count > 1) {
+        group.pattern = group.cause.pattern_with(&group.words).into();
     }
     Ok(groups)
 }
@@ -91,6 +104,8 @@ fn merged(mut groups: Vec<Group>) -> Vec<Group> {
 struct Group {
     pattern: Rc<str>,
     cause: Cause,
+    /// The [`Cause::words`] that all tasks share.
+    words: Vec<Option<Box<str>>>,
     exit_code: Option<u8>,
     count: u64,
     /// The tasks by host, in the order of the names. A map would take hundreds of bytes.
@@ -105,6 +120,7 @@ impl Group {
         let host = task.properties.header(headers::HOST);
         Self {
             pattern: cause.pattern().into(),
+            words: cause.words(),
             cause,
             exit_code: exit_code(task),
             count: 1,
@@ -116,6 +132,14 @@ impl Group {
     /// Larger groups come first.
     fn rank(&self) -> (Reverse<u64>, &str) {
         (Reverse(self.count), &self.pattern)
+    }
+
+    fn keep_common_words(&mut self, other: &Self) {
+        for (position, word) in self.words.iter_mut().enumerate() {
+            if other.words.get(position) != Some(word) {
+                *word = None;
+            }
+        }
     }
 
     fn absorb(&mut self, other: &mut Self) {

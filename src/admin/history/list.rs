@@ -6,6 +6,7 @@ use crate::base::{Fault, escape};
 use crate::history::{Attempt, Header, Outcome, body_start};
 use crate::output::{Fields, Report};
 use crate::task::line;
+use crate::task::stderr::{error_line, visible_lines};
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use serde_json::json;
 use std::time::SystemTime;
@@ -92,14 +93,14 @@ fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
         if attempt.size.is_some() { "…" } else { "" },
     )];
     let (error, stderr) = (attempt.error.as_deref(), attempt.stderr.as_deref());
-    let stderr = stderr.unwrap_or_default().lines();
+    let stderr = stderr.unwrap_or_default();
     if has_details {
         parts.extend(error.unwrap_or_default().lines().map(escaped));
-        parts.extend(stderr.map(|line| format!("| {}", escaped(line))));
+        parts.extend(visible_lines(stderr).map(|line| format!("| {}", escaped(line))));
     } else {
         parts.extend(error.map(escaped));
-        let last_line = stderr.last().filter(|_| attempt.outcome != Outcome::Done);
-        parts.extend(last_line.map(escaped));
+        let last_line = error_line(stderr.as_bytes()).filter(|_| attempt.outcome != Outcome::Done);
+        parts.extend(last_line.map(escape));
     }
     parts.extend(
         attempt

@@ -94,7 +94,8 @@ pub fn without_end(text: &str, width: usize) -> String {
     truncate_str(text, width.max(1), "…").into_owned()
 }
 
-fn without_middle(text: &str, width: usize) -> String {
+/// Shortens `text` to `width` columns, and keeps most of its end.
+pub fn without_middle(text: &str, width: usize) -> String {
     if measure_text_width(text) <= width {
         return text.to_owned();
     }

@@ -1,6 +1,7 @@
 //! How an attempt ended, or why it could not start.
 
 use crate::base::Fault;
+use crate::task::stderr::error_line;
 use humantime::format_duration;
 use std::time::Duration;
 
@@ -82,10 +83,9 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// The last line of stderr that is not empty, which usually names the error.
+    /// The line of stderr that names the error.
     pub fn last_stderr_line(&self) -> Option<&[u8]> {
-        let mut lines = self.stderr.rsplit(|byte| *byte == b'\n');
-        lines.find(|line| !line.is_empty())
+        error_line(&self.stderr)
     }
 }
 

@@ -6,5 +6,8 @@ mod actions;
 /// Several commands at the same letters.
 mod concurrency;
 
+/// What `worker dead` and `worker wait` print about the letters.
+mod output;
+
 /// `worker dead`: grouping and selection.
 mod selection;
