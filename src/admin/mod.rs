@@ -20,7 +20,7 @@ pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
 pub use dead::{Selection, Terminator};
-pub use history::Filter;
+pub use history::{Filter, Period};
 pub use steer::Steering;
 
 use crate::base::{ExitCode, Fault, Kind, is_interrupted};
@@ -40,16 +40,24 @@ pub enum Action {
     ListDeadBodies(Selection, Terminator),
     ReplayDead(Selection),
     DropDead(Selection, Consent),
-    SummarizeHistory,
+    SummarizeHistory(Period),
     ListHistory(Filter),
+    ListHistoryAsCsv(Filter),
+    /// The log of the task with this ID, body or part of a body.
+    PrintLog(Vec<u8>),
     Purge(Consent),
     Delete(Consent),
 }
 
 /// Carries out `action`.
 pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
-    if report.is_json() && matches!(action, Action::ListDeadBodies(..)) {
-        let text = "--bodies cannot be combined with --log-format json";
+    if report.is_json()
+        && matches!(
+            action,
+            Action::ListDeadBodies(..) | Action::ListHistoryAsCsv(_)
+        )
+    {
+        let text = "--bodies and --csv cannot be combined with --log-format json";
         return Err(Fault::new(Kind::Config, text));
     }
     let result = match action {
@@ -65,8 +73,10 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         }
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),
         Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
-        Action::SummarizeHistory => history::summarize(config, report),
+        Action::SummarizeHistory(period) => history::summarize(config, &period, report),
         Action::ListHistory(filter) => history::list(config, &filter, report),
+        Action::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
+        Action::PrintLog(text) => history::print_log(config, &text, report),
         Action::Purge(consent) => purge::run(config, consent, report),
         Action::Delete(consent) => delete::run(config, consent, report),
     };

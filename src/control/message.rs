@@ -2,7 +2,7 @@
 //!
 //! Both are untrusted input. Unknown fields are ignored, so fields can be added within a version.
 
-use super::status::WorkerStatus;
+use super::status::{FailedAttempt, WorkerStatus};
 use crate::base::{Limit, escape};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -179,6 +179,18 @@ impl Reply {
             task.log.iter_mut().for_each(truncate);
             task.age_ms = task.age_ms.min(MAX_NUMBER);
         }
+        status.failures.truncate(FailedAttempt::MAX_LISTED);
+        status.failures.shrink_to_fit();
+        for failure in &mut status.failures {
+            let FailedAttempt {
+                id,
+                body,
+                host,
+                error,
+                ..
+            } = failure;
+            [id, body, host, error].into_iter().for_each(truncate);
+        }
         self.terminated.truncate(MAX_LISTED_TASKS);
         self.terminated.shrink_to_fit();
         for task in &mut self.terminated {
@@ -262,6 +274,14 @@ mod tests {
             ..RunningTask::default()
         };
         reply.status.tasks = vec![running; 1000];
+        let failure = FailedAttempt {
+            id: text.clone(),
+            body: text.clone(),
+            host: text.clone(),
+            error: text.clone(),
+            ..FailedAttempt::default()
+        };
+        reply.status.failures = vec![failure; 1000];
         reply.terminated = vec![
             TerminatedTask {
                 id: text.clone(),

@@ -14,5 +14,7 @@ mod timeouts;
 pub use client::{Client, Survey};
 pub use headcount::LostNode;
 pub use message::{MAX_TARGETS, Reply, Request, Target, TerminatedTask};
-pub use status::{ConnectionReport, InterruptionReport, RunningTask, WorkerState, WorkerStatus};
+pub use status::{
+    ConnectionReport, FailedAttempt, InterruptionReport, RunningTask, WorkerState, WorkerStatus,
+};
 pub use timeouts::{Awaited, Distance};

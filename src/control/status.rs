@@ -55,6 +55,8 @@ pub struct WorkerStatus {
     pub settling: u64,
     /// The running tasks, oldest first. A reply may list fewer than `running`.
     pub tasks: Vec<RunningTask>,
+    /// The latest failures, each of another task, latest first.
+    pub failures: Vec<FailedAttempt>,
 }
 
 impl WorkerStatus {
@@ -126,4 +128,23 @@ pub struct RunningTask {
     pub slot: usize,
     /// The file under `--log-dir`.
     pub log: Option<String>,
+}
+
+/// An attempt that has failed. No text is escaped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailedAttempt {
+    pub id: String,
+    /// The start of the body.
+    pub body: String,
+    pub attempt: u64,
+    pub age_ms: u64,
+    pub host: String,
+    /// The exit status, and the error message from stderr.
+    pub error: String,
+}
+
+impl FailedAttempt {
+    /// How many failures a status lists.
+    pub const MAX_LISTED: usize = 5;
 }

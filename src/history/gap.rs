@@ -16,6 +16,8 @@ pub enum Gap {
     Late(String, u64),
     NotRecording(String),
     SenderUnfinished(String),
+    /// A sender was sending at the time of `--since`.
+    SenderBeganEarlier(String),
     /// This many tasks have no record from their sender.
     NoSender(u64),
     /// This many tasks were published, but neither confirmed nor seen by a worker.
@@ -29,7 +31,10 @@ impl Gap {
     pub fn hides_outcomes(&self) -> bool {
         !matches!(
             self,
-            Self::SenderUnfinished(_) | Self::NoSender(_) | Self::Unconfirmed(_)
+            Self::SenderUnfinished(_)
+                | Self::SenderBeganEarlier(_)
+                | Self::NoSender(_)
+                | Self::Unconfirmed(_)
         )
     }
 }
@@ -53,6 +58,9 @@ impl fmt::Display for Gap {
             Self::NotRecording(name) => format!("worker {name} runs without --history"),
             Self::SenderUnfinished(name) => {
                 format!("sender {name} is still sending, or was killed")
+            }
+            Self::SenderBeganEarlier(name) => {
+                format!("sender {name} began earlier; its tasks count once they have run")
             }
             Self::NoSender(count) => format!(
                 "no record of sending {}; new_task needs --history too",

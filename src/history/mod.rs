@@ -4,21 +4,25 @@
 //! - `writer` sends the records of one worker or sender, which wait in a `buffer`.
 //! - `reader` reads the stream, and later only what is new.
 //! - `senders` reads only its end, to find out who is still sending.
-//! - `ledger` counts the tasks in the records, and finds each `gap`.
+//! - `ledger` counts the tasks in a `scope`, finds each `gap`, and keeps the latest `failures`.
 //!
 //! No task depends on the history. Records may be lost, but the ledger must then be able to say so.
 
 mod buffer;
+mod failures;
 mod gap;
 mod ledger;
 mod reader;
 mod record;
+mod scope;
 mod senders;
 mod writer;
 
+pub use failures::LatestFailures;
 pub use gap::Gap;
 pub use ledger::{Ledger, Totals};
 pub use reader::Reader;
-pub use record::{Attempt, Batch, Header, Outcome, body_start, now_ms};
+pub use record::{Attempt, Batch, Header, Outcome, RecordedBody, body_start, now_ms};
+pub use scope::Scope;
 pub use senders::{SENDER_TIMEOUT, active_senders};
 pub use writer::{Origin, Writer};

@@ -2,6 +2,7 @@
 
 use super::ledger::Ledger;
 use super::record::{Attempt, Header};
+use super::scope::Scope;
 use crate::amqp::Connection;
 use crate::base::Fault;
 use crate::control::stream::read_from;
@@ -25,10 +26,10 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(work: &QueueName) -> Self {
+    pub fn new(work: &QueueName, scope: Scope) -> Self {
         Self {
             stream: Auxiliary::History.name(work),
-            ledger: Ledger::default(),
+            ledger: Ledger::new(scope),
             position: None,
         }
     }
@@ -58,7 +59,7 @@ impl Reader {
     }
 
     fn forget(&mut self) {
-        self.ledger = Ledger::default();
+        self.ledger.clear();
         self.position = None;
     }
 

@@ -4,6 +4,7 @@
 
 use crate::base::milliseconds;
 use crate::task::{Task, headers};
+use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -24,6 +25,9 @@ const MAX_NUMBER: u64 = 1 << 44;
 
 /// The low bits of a generated task ID, which are its batch ID.
 pub(super) const BATCH_BITS: u32 = 48;
+
+/// The high bits of a generated task ID, which are its time in milliseconds.
+const TIME_BITS: u32 = 48;
 
 /// The first line of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -103,6 +107,9 @@ pub struct Attempt<'a> {
     /// The size of the body in bytes, if the record holds only its start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub size: Option<u64>,
+    /// A digest of the body, if the record holds only its start or it is not UTF-8.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub digest: Option<String>,
     pub attempt: u64,
     /// How often the task had been replayed from the dead-letter queue.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -151,7 +158,11 @@ impl Header {
 impl<'a> Attempt<'a> {
     /// A record that names `task` and says nothing else yet.
     pub fn of(task: &'a Task) -> Self {
-        let (body, size) = body_start(&task.body);
+        let RecordedBody {
+            start,
+            size,
+            digest,
+        } = RecordedBody::of(&task.body);
         let key = task.properties.header(headers::KEY);
         let key = key
             .filter(|key| Uuid::try_parse(key).is_ok())
@@ -159,8 +170,9 @@ impl<'a> Attempt<'a> {
         Self {
             id: task.id().into(),
             key,
-            body,
+            body: start,
             size,
+            digest,
             attempt: headers::attempt(task),
             replays: headers::count(task, headers::REPLAYS),
             ..Self::default()
@@ -175,7 +187,7 @@ impl<'a> Attempt<'a> {
 
     /// A number that all attempts of one task share. It ends in the batch ID, or in zeros if the
     /// task has no batch. Equal tasks without a batch share their number too.
-    pub(super) fn task_number(&self) -> u128 {
+    pub fn task_number(&self) -> u128 {
         let key = self.key.as_deref().unwrap_or(&self.id);
         Uuid::try_parse(key).map_or_else(
             |_| u128::from(stable_hash(key)) << BATCH_BITS,
@@ -189,6 +201,34 @@ impl<'a> Attempt<'a> {
         (batch != 0).then(|| format!("{batch:012x}"))
     }
 
+    /// The batch, and the time at which the task was sent: both are parts of a generated ID.
+    pub fn origin(&self) -> Option<(u64, u64)> {
+        let number = self.task_number();
+        let sent_ms = u64::try_from(number >> (128 - TIME_BITS)).ok()?;
+        let batch = batch_of(number);
+        (batch != 0 && sent_ms <= MAX_NUMBER).then_some((batch, sent_ms))
+    }
+
+    /// Orders the attempts of one task. The workers' clocks decide only where the counts are equal.
+    pub fn sequence(&self) -> (u64, u64, u64) {
+        (self.replays, self.attempt, self.start_ms)
+    }
+
+    /// Whether the task ran and failed.
+    pub fn has_failed(&self) -> bool {
+        self.outcome.is_failure() && self.duration_us.is_some()
+    }
+
+    /// The exit code, including the 0 of a success.
+    pub fn exit_status(&self) -> Option<i32> {
+        self.exit_code
+            .or((self.outcome == Outcome::Done).then_some(0))
+    }
+
+    pub fn end_ms(&self) -> u64 {
+        self.start_ms + self.duration_ms()
+    }
+
     pub fn duration_ms(&self) -> u64 {
         self.duration_us.unwrap_or(0) / 1000
     }
@@ -198,11 +238,40 @@ pub(super) fn batch_of(task_number: u128) -> u64 {
     u64::try_from(task_number % (1 << BATCH_BITS)).unwrap_or_default()
 }
 
-/// The part of `body` that a record holds, and the size of the body if that is not all.
-pub fn body_start(body: &[u8]) -> (Cow<'_, str>, Option<u64>) {
-    let size = (body.len() > BODY_BYTES).then_some(body.len() as u64);
-    let start = &body[..body.len().min(BODY_BYTES)];
-    (String::from_utf8_lossy(start), size)
+/// The part of `body` that a record holds.
+pub fn body_start(body: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(&body[..body.len().min(BODY_BYTES)])
+}
+
+/// What a record holds of a body. The fields are those of [`Attempt`].
+pub struct RecordedBody<'a> {
+    pub start: Cow<'a, str>,
+    pub size: Option<u64>,
+    pub digest: Option<String>,
+}
+
+impl<'a> RecordedBody<'a> {
+    pub fn of(body: &'a [u8]) -> Self {
+        let start = body_start(body);
+        let digest = (start.as_bytes() != body).then(|| {
+            let bytes = digest(&SHA256, body);
+            let first = bytes.as_ref().first_chunk().copied().unwrap_or_default();
+            format!("{:016x}", u64::from_be_bytes(first))
+        });
+        Self {
+            start,
+            size: (body.len() > BODY_BYTES).then_some(body.len() as u64),
+            digest,
+        }
+    }
+
+    /// Whether `attempt` has this body. The records of release 0.2.0 have no digest, and match by
+    /// their start and size.
+    pub fn matches(&self, attempt: &Attempt<'_>) -> bool {
+        self.start == attempt.body
+            && self.size == attempt.size
+            && (attempt.digest.is_none() || self.digest == attempt.digest)
+    }
 }
 
 /// The milliseconds since 1970.

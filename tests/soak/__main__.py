@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import bad_hosts
 import plan
+import records
 import trouble
 from broker import ROOT, Site
 from job import Job
@@ -45,6 +46,7 @@ class Soak:
         self.folder.mkdir(parents=True)
         self.say(f"seed {self.seed}; logs: {self.folder}")
         self.site = Site(3 if options.cluster else 1, self.folder)
+        records.cap_some_histories(self.site)
 
     def chance(self, part):
         return random.Random(f"{self.seed} {part}")

@@ -1,12 +1,22 @@
 """Compares a job's history with its ledger.
 
-Rule 5: the history claims nothing that did not happen. It misses nothing either, unless it says so.
+Rule 5: the history claims nothing that did not happen. It misses nothing either, unless it says so. Once it
+is trimmed, each figure is a lower bound or unknown.
 """
 
 from collections import Counter
 
 import subcommands
 from ledger import SHARED
+
+# The histories of jobs with these numbers are trimmed to about a hundred records.
+CAPPED = r"^job[0-9]*[258]\.history$"
+CAP = '{"max-length-bytes": 20000, "stream-max-segment-size-bytes": 4000}'
+FIGURES = ("sent", "done", "dead", "dropped", "cancelled", "attempts", "failed", "retried", "unaccounted")
+
+
+def cap_some_histories(site):
+    site.ctl("set_policy", "--apply-to", "queues", "capped", CAPPED, CAP)
 
 
 def read(job, *words):
@@ -20,10 +30,21 @@ def read(job, *words):
     return None
 
 
+def check_trimmed(summary, attempts):
+    """The violations in the summary of a trimmed history, of which `attempts` were left a moment earlier."""
+    faults = [f"a trimmed history knows `{name}`: {summary}" for name in FIGURES if summary[name] is not None]
+    outcomes = Counter(attempt["outcome"] for attempt in attempts)
+    most = {name: outcomes[name] for name in ("done", "dead", "dropped", "cancelled")}
+    most |= {"attempts": len(attempts), "retried": outcomes["failed"], "unaccounted": 0}
+    too_high = [name for name, count in most.items() if summary["at_least"][name] > count]
+    return faults + [f"a trimmed history has no evidence for its `{name}`: {summary}" for name in too_high]
+
+
 def check(job):
     """Returns counts and the violations of rule 5. All workers and senders have exited."""
     ledger = job.ledger
-    summaries, attempts = read(job), read(job, "list")
+    # The broker trims when it likes, so only the later reader knows whether the earlier one may have missed records.
+    attempts, summaries = read(job, "list"), read(job)
     # A deletion takes earlier records with it, and the history starts anew.
     deletions = [call for call in job.calls if call.words == ["delete", "--yes"]]
     was_deleted = any(call.code != 1 or call.events("deleted") for call in deletions)
@@ -34,8 +55,10 @@ def check(job):
     named = {attempt["body"].split()[0] for attempt in done} - {SHARED}
     if invented := named - set(ledger.done):
         faults.append(f"the history says that {min(invented)} is done")
-    if summary["done"] > len(ledger.done) or summary["at_least"]["sent"] > len(ledger.sent):
+    if summary["at_least"]["done"] > len(ledger.done) or summary["at_least"]["sent"] > len(ledger.sent):
         faults.append(f"the history counts too many of {len(ledger.sent)} sent, {len(ledger.done)} done: {summary}")
+    if any("trimmed" in gap for gap in summary["incomplete"]):
+        return Counter(histories=1, trimmed_histories=1), faults + check_trimmed(summary, attempts)
     # Few jobs escape all kills, so each worker is also checked by itself.
     stored = Counter(attempt["pid"] for attempt in done)
     known = {attempt["pid"] for attempt in attempts}

@@ -15,13 +15,25 @@ from tasks import kind_of
 # The command lines by feature, and how likely each is within it. A word in capitals is drawn too.
 # A new subcommand belongs here.
 FEATURES = [
-    {"status": 2, "status --watch": 1, "--status": 1, "wait": 2, "history": 1, "history list --failed": 1},
+    {
+        "status": 4,
+        "status --watch": 2,
+        "--status": 2,
+        "wait": 4,
+        "history": 1,
+        "history --since 2s": 0.5,
+        "history --batch BATCH": 0.5,
+        "history list --failed": 1,
+        "history list --csv": 0.5,
+        "logs BODY": 0.5,
+    },
     {"pause": 2, "resume": 3},
     {"concurrency SLOTS": 2, "stop": 1},
     {"cancel ID": 4, "cancel --body BODY": 4, "cancel --batch BATCH": 1},
     {
         "dead": 4,
-        "dead list": 4,
+        "dead list": 3,
+        "dead list --bodies": 1,
         "dead replay": 8,
         "dead replay --exit-code CODE": 2,
         "dead drop": 1,
@@ -59,7 +71,9 @@ class Call:
 
 def run(job, words, interrupt_after=None, url=None):
     """Runs a subcommand on the job's queue, and records it."""
-    command = [BIN / "worker", *words, "--url", url or job.site.url, "--queue", job.queue, "--log-format", "json"]
+    command = [BIN / "worker", *words, "--url", url or job.site.url, "--queue", job.queue]
+    if not {"--csv", "--bodies"} & set(words):
+        command += ["--log-format", "json"]
     begun = time.time()
     process = subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, env=ENVIRONMENT

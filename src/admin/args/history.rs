@@ -1,11 +1,34 @@
-//! The subcommand of `worker history`.
+//! The options and the subcommand of `worker history`.
 
 use super::batch::batch_id;
-use crate::admin::{Action, Filter};
-use crate::base::duration;
-use clap::Subcommand;
+use super::since::{Since, since};
+use crate::admin::{Action, Filter, Period};
+use crate::history::Scope;
+use clap::{Args, Subcommand};
 use std::ffi::OsString;
-use std::time::SystemTime;
+
+#[derive(Args, Clone, Debug)]
+pub struct PeriodArgs {
+    /// Only this batch, using the ID that `new_task` printed; may be repeated
+    #[arg(long = "batch", value_name = "BATCH", value_parser = batch_id, global = true)]
+    batches: Vec<String>,
+
+    /// Only what happened since WHEN: `2h` ago, or a time such as `2026-01-31 22:00` (UTC)
+    ///
+    /// A date, a time of day and the output of `date -Is` work too. A time without a zone is UTC.
+    #[arg(long, value_name = "WHEN", value_parser = since, global = true)]
+    since: Option<Since>,
+}
+
+impl From<PeriodArgs> for Period {
+    fn from(PeriodArgs { batches, since }: PeriodArgs) -> Self {
+        let since_ms = since.as_ref().map(|since| since.time_ms);
+        Self {
+            scope: Scope { batches, since_ms },
+            note: since.and_then(|since| since.note),
+        }
+    }
+}
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum HistoryCommand {
@@ -13,10 +36,6 @@ pub enum HistoryCommand {
     ///
     /// With a single --id or --body, each error is followed by the last lines of its stderr.
     List {
-        /// Only this batch, using the ID that `new_task` printed; may be repeated
-        #[arg(long = "batch", value_name = "BATCH", value_parser = batch_id)]
-        batches: Vec<String>,
-
         /// Only attempts on HOST; may be repeated
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
@@ -25,11 +44,6 @@ pub enum HistoryCommand {
         #[arg(long)]
         failed: bool,
 
-        /// Only attempts that ended within a duration such as `2h`, or after a UTC time such as
-        /// `2026-01-31T22:00:00Z`
-        #[arg(long, value_name = "WHEN", value_parser = since)]
-        since: Option<SystemTime>,
-
         /// Only the task with this ID; may be repeated
         #[arg(long = "id", value_name = "ID")]
         ids: Vec<String>,
@@ -37,21 +51,24 @@ pub enum HistoryCommand {
         /// Only the tasks whose body is exactly TEXT; may be repeated
         #[arg(long = "body", value_name = "TEXT")]
         bodies: Vec<OsString>,
+
+        /// Print CSV for a spreadsheet: a header, and a row per attempt
+        #[arg(long)]
+        csv: bool,
     },
 }
 
 impl HistoryCommand {
-    pub fn into_action(self) -> Action {
+    pub fn into_action(self, period: Period) -> Action {
         let Self::List {
-            batches,
             hosts,
             failed,
-            since,
             ids,
             bodies,
+            csv,
         } = self;
-        Action::ListHistory(Filter {
-            batches,
+        let filter = Filter {
+            period,
             hosts,
             ids,
             bodies: bodies
@@ -59,16 +76,11 @@ impl HistoryCommand {
                 .map(OsString::into_encoded_bytes)
                 .collect(),
             only_failures: failed,
-            since,
-        })
+        };
+        if csv {
+            Action::ListHistoryAsCsv(filter)
+        } else {
+            Action::ListHistory(filter)
+        }
     }
-}
-
-fn since(text: &str) -> Result<SystemTime, String> {
-    humantime::parse_rfc3339_weak(text).or_else(|_| {
-        let ago = duration(text).map_err(|why| format!("{why}; or as `2026-01-31T22:00:00Z`"))?;
-        Ok(SystemTime::now()
-            .checked_sub(ago)
-            .unwrap_or(SystemTime::UNIX_EPOCH))
-    })
 }

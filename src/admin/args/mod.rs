@@ -3,6 +3,7 @@
 mod batch;
 mod flags;
 mod history;
+mod since;
 mod subcommands;
 
 pub use flags::AdminFlags;

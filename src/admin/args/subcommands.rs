@@ -1,7 +1,7 @@
 //! The subcommands of `worker`.
 
 use super::batch::batch_id;
-use super::history::HistoryCommand;
+use super::history::{HistoryCommand, PeriodArgs};
 use crate::admin::{
     Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
     Terminator,
@@ -15,7 +15,7 @@ use std::num::NonZeroU16;
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum AdminCommand {
-    /// Show progress, workers and running tasks
+    /// Show progress, the latest errors, workers and running tasks
     ///
     /// A number that is unknown is shown as `?`, and a lower bound as `5+`.
     Status {
@@ -97,6 +97,19 @@ pub enum AdminCommand {
     History {
         #[command(subcommand)]
         command: Option<HistoryCommand>,
+
+        #[command(flatten)]
+        period: PeriodArgs,
+    },
+
+    /// Print the log file of a task's last attempt
+    ///
+    /// The job must run with --history and --log-dir. If several tasks match, they are listed. If the
+    /// file cannot be read here, its host and path are named.
+    Logs {
+        /// The task's ID, its body, or a part of its body
+        #[arg(value_name = "TEXT")]
+        text: OsString,
     },
 
     /// Discard the waiting tasks
@@ -232,9 +245,11 @@ impl AdminCommand {
                     Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
                 }
             }
-            Self::History { command } => {
-                command.map_or(Action::SummarizeHistory, HistoryCommand::into_action)
-            }
+            Self::History { command, period } => match command {
+                None => Action::SummarizeHistory(period.into()),
+                Some(command) => command.into_action(period.into()),
+            },
+            Self::Logs { text } => Action::PrintLog(text.into_encoded_bytes()),
             Self::Purge(args) => Action::Purge(consent(args.yes)),
             Self::Delete(args) => Action::Delete(consent(args.yes)),
         }

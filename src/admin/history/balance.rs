@@ -27,7 +27,9 @@ impl Balance {
             Some(snapshot) => Count::AtLeast(snapshot.remaining()),
             None => Count::AtLeast(0),
         };
+        // The outcome of a task may be among the trimmed records.
         let is_countable = left.exact().is_some()
+            && !gaps.contains(&Gap::Trimmed)
             && snapshot.is_some_and(is_at_rest)
             && totals.sent == sent_before
             && !gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
@@ -48,6 +50,19 @@ impl Balance {
             left,
             unaccounted,
             dead_letters: snapshot.and_then(|snapshot| snapshot.dead.exact()),
+        }
+    }
+
+    pub fn is_trimmed(&self) -> bool {
+        self.gaps.contains(&Gap::Trimmed)
+    }
+
+    /// A number that was counted in the records, of which the oldest may be gone.
+    pub fn counted(&self, number: u64) -> Count {
+        if self.is_trimmed() {
+            Count::AtLeast(number)
+        } else {
+            Count::Exactly(number)
         }
     }
 

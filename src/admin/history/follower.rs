@@ -1,15 +1,23 @@
-//! The number of done tasks for `worker status`, from a history that it reads bit by bit.
+//! The done tasks and the failures for `worker status`, from a history that it reads bit by bit.
 
 use super::balance::Balance;
 use crate::amqp::Connection;
 use crate::completion::observe::{Count, Snapshot};
-use crate::history::{Gap, Reader};
+use crate::history::{Gap, LatestFailures, Reader, Scope};
 use crate::queues::QueueName;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 /// How often a missing history is looked for. Each look leaves a line in the broker's log.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What all workers have done so far, according to the history.
+pub struct Recorded {
+    pub done: Count,
+    /// Failed attempts.
+    pub failed: Count,
+    pub failures: LatestFailures,
+}
 
 pub struct Follower {
     reader: Reader,
@@ -21,15 +29,15 @@ pub struct Follower {
 impl Follower {
     pub fn new(queue: &QueueName) -> Self {
         Self {
-            reader: Reader::new(queue),
+            reader: Reader::new(queue, Scope::default()),
             missed_at: None,
             sent: None,
         }
     }
 
-    /// The tasks done by all workers so far, or `None` without a history. A status does not fail
+    /// Returns `None` without a history. A status does not fail
     /// because the history cannot be read.
-    pub fn done(&mut self, connection: &mut Connection, snapshot: &Snapshot) -> Option<Count> {
+    pub fn read(&mut self, connection: &mut Connection, snapshot: &Snapshot) -> Option<Recorded> {
         let workers = &snapshot.workers;
         let is_expected = workers.iter().any(|it| it.history_records.is_some());
         if !is_expected
@@ -69,10 +77,22 @@ impl Follower {
         let is_exact = balance.unaccounted.minimum() == 0
             && balance.gaps.iter().all(is_harmless)
             && snapshot.is_complete();
-        Some(if is_exact && read.is_ok() {
-            Count::Exactly(done)
-        } else {
-            Count::AtLeast(done)
+        let count = |number, is_exact| {
+            if is_exact && read.is_ok() {
+                Count::Exactly(number)
+            } else {
+                Count::AtLeast(number)
+            }
+        };
+        // A lost record may be that of a failure, whatever became of its task.
+        let has_all_records = balance
+            .gaps
+            .iter()
+            .all(|gap| matches!(gap, Gap::Late(..)) || !gap.hides_outcomes());
+        Some(Recorded {
+            done: count(done, is_exact),
+            failed: count(ledger.failed_attempts(workers), is_exact && has_all_records),
+            failures: ledger.failures().clone(),
         })
     }
 }

@@ -1,48 +1,84 @@
 //! `worker history list`: a line per attempt.
 
-use super::{precise, read, time};
+use super::balance::Balance;
+use super::{Period, precise, read, time};
 use crate::admin::config::Config;
-use crate::base::{Fault, escape};
-use crate::history::{Attempt, Header, Outcome, body_start};
+use crate::base::{Fault, counted, escape};
+use crate::history::{Attempt, Header, Outcome, RecordedBody};
 use crate::output::{Fields, Report};
 use crate::task::line;
 use crate::task::stderr::{error_line, visible_lines};
 use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 use serde_json::json;
-use std::time::SystemTime;
 
 const LINES_PER_WRITE: u64 = 100;
 
 /// Which attempts are listed. An attempt must match every criterion that is given.
 #[derive(Clone, Debug, Default)]
 pub struct Filter {
-    pub batches: Vec<String>,
+    pub period: Period,
     pub hosts: Vec<String>,
     pub ids: Vec<String>,
     pub bodies: Vec<Vec<u8>>,
     pub only_failures: bool,
-    /// The attempt ended at this time or later.
-    pub since: Option<SystemTime>,
 }
 
 impl Filter {
-    fn matches(&self, header: &Header, attempt: &Attempt<'_>) -> bool {
-        let end = time(attempt.start_ms + attempt.duration_ms());
-        (!self.only_failures || attempt.outcome.is_failure())
-            && self.since.is_none_or(|since| since <= end)
-            && allows(&self.hosts, |host| *host == header.host)
-            && allows(&self.ids, |id| *id == attempt.id)
-            && allows(&self.batches, |batch| {
-                attempt.batch().as_ref() == Some(batch)
-            })
-            && allows(&self.bodies, |body| {
-                let (start, size) = body_start(body);
-                start == attempt.body && size == attempt.size
-            })
-    }
-
     fn names_one_task(&self) -> bool {
         self.ids.len() == 1 || self.bodies.len() == 1
+    }
+}
+
+/// Applies a filter, and then says how far its result can be trusted.
+pub(super) struct Selector<'a> {
+    filter: &'a Filter,
+    bodies: Vec<RecordedBody<'a>>,
+    selected: u64,
+    /// The selected attempts whose records hold only the start of the body, and no digest.
+    uncertain: u64,
+}
+
+impl<'a> Selector<'a> {
+    pub fn new(filter: &'a Filter) -> Self {
+        Self {
+            filter,
+            bodies: filter
+                .bodies
+                .iter()
+                .map(|it| RecordedBody::of(it))
+                .collect(),
+            selected: 0,
+            uncertain: 0,
+        }
+    }
+
+    pub fn selects(&mut self, header: &Header, attempt: &Attempt<'_>) -> bool {
+        let filter = self.filter;
+        let is_selected = (!filter.only_failures || attempt.outcome.is_failure())
+            && filter.period.scope.has_attempt(attempt)
+            && allows(&filter.hosts, |host| *host == header.host)
+            && allows(&filter.ids, |id| *id == attempt.id)
+            && allows(&self.bodies, |body| body.matches(attempt));
+        let is_uncertain =
+            !self.bodies.is_empty() && attempt.size.is_some() && attempt.digest.is_none();
+        self.selected += u64::from(is_selected);
+        self.uncertain += u64::from(is_selected && is_uncertain);
+        is_selected
+    }
+
+    pub fn finish(self, balance: &Balance, report: &Report) {
+        if self.selected == 0 {
+            report.note("no recorded attempt matches");
+        }
+        if self.uncertain > 0 {
+            report.warn(&format!(
+                "{} may be of other tasks: release 0.2.0 recorded only the start and size of a long body",
+                counted(self.uncertain, "attempt")
+            ));
+        }
+        for gap in balance.gaps.iter().filter(|gap| gap.hides_outcomes()) {
+            report.warn(&format!("the history is incomplete: {gap}"));
+        }
     }
 }
 
@@ -52,25 +88,19 @@ fn allows<T>(wanted: &[T], matches: impl Fn(&T) -> bool) -> bool {
 
 /// Prints the selected attempts in the order in which they were stored.
 pub fn list(config: &Config, filter: &Filter, report: &mut Report) -> Result<(), Fault> {
-    let mut count = 0;
-    let balance = read(config, report, |report, header, attempt| {
-        if !filter.matches(header, attempt) {
+    let mut selector = Selector::new(filter);
+    let reading = read(config, &filter.period, report, |report, header, attempt| {
+        if !selector.selects(header, attempt) {
             return;
         }
         let text = || Some(text(header, attempt, filter.names_one_task()));
         report.event("attempt", text, || fields(header, attempt));
-        count += 1;
-        if count % LINES_PER_WRITE == 0 {
+        if selector.selected % LINES_PER_WRITE == 0 {
             report.flush();
         }
     })?;
     report.flush();
-    if count == 0 {
-        report.note("no recorded attempt matches");
-    }
-    for gap in balance.gaps.iter().filter(|gap| gap.hides_outcomes()) {
-        report.warn(&format!("the history is incomplete: {gap}"));
-    }
+    selector.finish(&reading.balance, report);
     Ok(())
 }
 
@@ -112,7 +142,6 @@ fn text(header: &Header, attempt: &Attempt<'_>, has_details: bool) -> String {
 }
 
 fn fields(header: &Header, attempt: &Attempt<'_>) -> Fields {
-    let succeeded = (attempt.outcome == Outcome::Done).then_some(0);
     json!({
         "id": attempt.id,
         "batch": attempt.batch(),
@@ -126,7 +155,7 @@ fn fields(header: &Header, attempt: &Attempt<'_>) -> Fields {
         "slot": attempt.slot,
         "started": format_rfc3339_millis(time(attempt.start_ms)).to_string(),
         "duration_ms": attempt.duration_us.map(|it| it as f64 / 1000.0),
-        "exit_code": attempt.exit_code.or(succeeded),
+        "exit_code": attempt.exit_status(),
         "signal": attempt.signal,
         "error": attempt.error,
         "stderr": attempt.stderr,

@@ -1,14 +1,20 @@
-//! `worker history`: the record of a job, as a summary or as a list of attempts.
+//! `worker history`: the record of a job, as a summary or as a list of attempts. `worker logs`
+//! searches that record too.
 
 mod balance;
 mod follower;
 mod list;
+mod logs;
+mod runs;
+mod spreadsheet;
 mod statistics;
 mod summary;
 
-pub(super) use follower::Follower;
+pub(super) use follower::{Follower, Recorded};
 pub use list::Filter;
 pub(super) use list::list;
+pub(super) use logs::print_log;
+pub(super) use spreadsheet::list_csv;
 pub(super) use summary::summarize;
 
 use super::config::Config;
@@ -18,7 +24,8 @@ use crate::base::{Fault, Kind};
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
 use crate::completion::observe::Observer;
-use crate::history::{Attempt, Gap, Header, Reader};
+use crate::control::WorkerStatus;
+use crate::history::{Attempt, Gap, Header, Reader, Scope};
 use crate::output::Report;
 use balance::Balance;
 use std::cell::RefCell;
@@ -29,16 +36,32 @@ use std::time::{Duration, Instant};
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Passes each attempt to `on_attempt`, and then compares the history with the queue as it is now.
+/// `--batch` and `--since`.
+#[derive(Clone, Debug, Default)]
+pub struct Period {
+    pub scope: Scope,
+    /// Says how `--since` was understood, if that may surprise.
+    pub note: Option<String>,
+}
+
+struct Reading {
+    balance: Balance,
+    /// The workers that replied.
+    workers: Vec<WorkerStatus>,
+}
+
+/// Passes every attempt to `on_attempt`, and then compares those of `period` with the queue as it is now.
 fn read(
     config: &Config,
+    period: &Period,
     report: &mut Report,
     mut on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
-) -> Result<Balance, Fault> {
+) -> Result<Reading, Fault> {
+    period.note.iter().for_each(|note| report.note(note));
     let queue = &config.queue.name;
     let queues = config.job_queues();
     let report = RefCell::new(report);
-    let mut reader = Reader::new(queue);
+    let mut reader = Reader::new(queue, period.scope.clone());
     let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
         let exists = reader.read(connection, |header, attempt| {
             let mut report = report.borrow_mut();
@@ -78,27 +101,29 @@ fn read(
             let balance = Balance::new(reader.ledger(), snapshot.as_ref(), sent_before);
             let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
             if !is_late || Instant::now() >= deadline {
-                return Ok(balance);
+                let workers = snapshot.map(|it| it.workers).unwrap_or_default();
+                return Ok(Reading { balance, workers });
             }
             config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
         }
     };
-    let balance = |mut connection: Connection| {
-        let mut balance = compare(&mut connection)?;
+    let reading = |mut connection: Connection| {
+        let mut reading = compare(&mut connection)?;
         // A worker that is just starting or exiting has records but does not reply.
-        if balance
+        if reading
+            .balance
             .gaps
             .iter()
             .any(|gap| matches!(gap, Gap::WorkerGone(_)))
         {
             config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
-            balance = compare(&mut connection)?;
+            reading = compare(&mut connection)?;
         }
         let _ = connection.close();
-        Ok(balance)
+        Ok(reading)
     };
     let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
-    config.connector.connect_with(None, balance, retrying)
+    config.connector.connect_with(None, reading, retrying)
 }
 
 /// A duration with about three digits.

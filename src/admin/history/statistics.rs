@@ -1,5 +1,6 @@
 //! The times of a job: its span, its slowest tasks, and the work of each host.
 
+use super::runs::Runs;
 use crate::history::{Attempt, Header, Outcome};
 use std::collections::BTreeMap;
 
@@ -32,8 +33,16 @@ pub struct Span {
     pub end_ms: u64,
 }
 
+impl Span {
+    pub fn include(&mut self, other: Self) {
+        self.start_ms = self.start_ms.min(other.start_ms);
+        self.end_ms = self.end_ms.max(other.end_ms);
+    }
+}
+
 #[derive(Default)]
 pub struct Statistics {
+    pub runs: Runs,
     pub hosts: BTreeMap<String, Host>,
     /// The longest successful attempts, longest first.
     pub slowest: Vec<SlowTask>,
@@ -44,10 +53,10 @@ pub struct Statistics {
 
 impl Statistics {
     pub fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
-        let (start_ms, end_ms) = (attempt.start_ms, attempt.start_ms + attempt.duration_ms());
-        let span = self.span.get_or_insert(Span { start_ms, end_ms });
-        span.start_ms = span.start_ms.min(start_ms);
-        span.end_ms = span.end_ms.max(end_ms);
+        let (start_ms, end_ms) = (attempt.start_ms, attempt.end_ms());
+        let span = Span { start_ms, end_ms };
+        self.span.get_or_insert(span).include(span);
+        self.runs.add(attempt);
         let Some(duration_us) = attempt.duration_us else {
             return;
         };

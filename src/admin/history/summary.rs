@@ -5,7 +5,7 @@ mod remarks;
 
 use super::balance::Balance;
 use super::statistics::{Host, Span, Statistics};
-use super::{precise, read, time};
+use super::{Period, Reading, precise, read, time};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column};
 use crate::admin::status::{task_label, terminal_size};
@@ -16,7 +16,7 @@ use crate::queues::QueueName;
 use anstyle::Style;
 use humantime::format_rfc3339_seconds;
 use json::fields;
-use remarks::remarks;
+use remarks::{remarks, several_runs};
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -26,23 +26,39 @@ const CHART_WIDTH: usize = 28;
 /// A host is marked if its median time is this many times that of the typical host.
 const SLOW_FACTOR: f64 = 1.5;
 
-pub fn summarize(config: &Config, report: &mut Report) -> Result<(), Fault> {
+pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Result<(), Fault> {
     let mut statistics = Statistics::default();
-    let balance = read(config, report, |_, header, attempt| {
-        statistics.add(header, attempt);
+    let Reading { balance, .. } = read(config, period, report, |_, header, attempt| {
+        if period.scope.has_attempt(attempt) {
+            statistics.add(header, attempt);
+        }
     })?;
     let queue = &config.queue.name;
     let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
     let alert = report.highlight_style();
     let text = || {
         let mut lines = counts(queue, &balance);
-        lines.extend(times(&statistics, balance.totals.retried));
-        lines.extend(host_table(&statistics, width, alert));
+        lines.extend(times(&statistics, &balance));
+        lines.extend(host_table(
+            &statistics,
+            |it| balance.counted(it),
+            width,
+            alert,
+        ));
         lines.extend(slowest_table(&statistics, width));
-        lines.extend(remarks(&balance, alert));
+        let mut remarks = remarks(&balance, &statistics, alert);
+        if period.scope.is_everything() {
+            remarks.extend(several_runs(queue, &statistics.runs.list()));
+        }
+        lines.extend((!remarks.is_empty()).then(String::new));
+        lines.extend(remarks);
         Some(lines.join("\n"))
     };
     report.event("history", text, || fields(queue, &balance, &statistics));
+    if balance.totals.sent == 0 && !period.scope.is_everything() {
+        report.flush();
+        report.note("no recorded task matches");
+    }
     Ok(())
 }
 
@@ -54,30 +70,39 @@ fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
     };
     let dropped = match totals.dropped {
         0 => String::new(),
-        count => format!(", dropped {count}"),
+        count => format!(", dropped {}", balance.counted(count)),
     };
     let outcomes = format!(
         "sent {}, done {}, dead {}{dropped}, cancelled {}, unaccounted for {}",
         balance.sent(),
-        totals.done,
-        totals.dead,
-        totals.cancelled,
+        balance.counted(totals.done),
+        balance.counted(totals.dead),
+        balance.counted(totals.cancelled),
         balance.unaccounted
     );
     vec![format!("queue {queue}: {left}"), outcomes]
 }
 
-fn times(statistics: &Statistics, retried: u64) -> Vec<String> {
+fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
     let Some(Span { start_ms, end_ms }) = statistics.span else {
         return Vec::new();
     };
-    let [start, end] = [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)));
-    let wall = precise((end_ms - start_ms) * 1000);
-    let attempts = counted(statistics.attempts, "attempt");
-    let retried = counted(retried, "task");
+    let [mut start, end] =
+        [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
+    let mut wall = precise((end_ms - start_ms) * 1000);
+    if balance.is_trimmed() {
+        "?".clone_into(&mut start);
+        wall.push('+');
+    }
+    let of = |number, noun| match balance.counted(number) {
+        Count::Exactly(number) => counted(number, noun),
+        count @ Count::AtLeast(_) => format!("{count} {noun}s"),
+    };
     let mut attempts = format!(
-        "{attempts}, {} failed, {retried} retried",
-        statistics.failed()
+        "{}, {} failed, {} retried",
+        of(statistics.attempts, "attempt"),
+        balance.counted(statistics.failed()),
+        of(balance.totals.retried, "task"),
     );
     if let [Some(median), Some(slow)] = [50, 95].map(|it| statistics.percentile_us(it).map(precise))
     {
@@ -86,7 +111,12 @@ fn times(statistics: &Statistics, retried: u64) -> Vec<String> {
     vec![format!("from {start} to {end}, wall time {wall}"), attempts]
 }
 
-fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String> {
+fn host_table(
+    statistics: &Statistics,
+    count: impl Fn(u64) -> Count,
+    width: usize,
+    alert: Style,
+) -> Vec<String> {
     let Some(span) = statistics.span.filter(|_| !statistics.hosts.is_empty()) else {
         return Vec::new();
     };
@@ -110,8 +140,8 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
         .map(|(((name, host), chart), fault)| {
             [
                 name.clone(),
-                host.done().to_string(),
-                host.failed.to_string(),
+                count(host.done() as u64).to_string(),
+                count(host.failed).to_string(),
                 host.median_us().map_or_else(|| "-".to_owned(), precise),
                 chart.iter().map(|tasks| bar(tasks / peak)).collect(),
                 fault.clone().unwrap_or_default(),
@@ -204,7 +234,7 @@ mod tests {
                 statistics.add(&header, &attempt);
             }
         }
-        host_table(&statistics, 80, Style::new()).split_off(2)
+        host_table(&statistics, Count::Exactly, 80, Style::new()).split_off(2)
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::view::View;
 use crate::admin::not_obeying;
-use crate::control::{RunningTask, WorkerStatus};
+use crate::control::{FailedAttempt, RunningTask, WorkerStatus};
 use crate::output::Fields;
 use serde_json::json;
 
@@ -25,12 +25,14 @@ pub fn fields(view: &View) -> Fields {
         "delayed": snapshot.delayed().exact(),
         "dead": snapshot.dead.exact(),
         "done": view.seen.done().exact(),
+        "failed": view.seen.failed().exact(),
         "at_least": {
             "waiting": snapshot.waiting().minimum(),
             "running": snapshot.running().minimum(),
             "delayed": snapshot.delayed().minimum(),
             "dead": snapshot.dead.minimum(),
             "done": view.seen.done().minimum(),
+            "failed": view.seen.failed().minimum(),
         },
         "unacknowledged": snapshot.stats.map(|stats| stats.unacknowledged),
         "done_per_second": view.throughput(),
@@ -41,6 +43,7 @@ pub fn fields(view: &View) -> Fields {
         "warnings": warnings,
         "workers": workers,
         "tasks": tasks,
+        "errors": view.seen.latest_failures().iter().map(failure_fields).collect::<Vec<_>>(),
     })
 }
 
@@ -58,6 +61,17 @@ fn worker_fields(worker: &WorkerStatus) -> Fields {
         "state": worker.state,
         "reason": worker.reason,
         "simulated": worker.simulated,
+    })
+}
+
+fn failure_fields(failure: &FailedAttempt) -> Fields {
+    json!({
+        "id": failure.id,
+        "body": failure.body,
+        "attempt": failure.attempt,
+        "age_ms": failure.age_ms,
+        "host": failure.host,
+        "error": failure.error,
     })
 }
 

@@ -1,6 +1,7 @@
 //! `worker status`: progress, workers and running tasks, once or as a live view.
 
 pub(super) mod columns;
+mod failures;
 mod json;
 mod layout;
 mod screen;
@@ -19,6 +20,7 @@ use crate::completion::display_snapshot;
 use crate::completion::observe::{Observer, Poller};
 use crate::output::Report;
 use console::Term;
+use failures::failure_log_line;
 use layout::Layout;
 use seen_workers::SeenWorkers;
 use std::time::Instant;
@@ -40,16 +42,17 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
     let mut follower = Follower::new(&config.queue.name);
     let mut outages = Outages::new(Instant::now());
     let mut is_first = true;
+    let mut shown_failures = 0;
     let alert = report.highlight_style();
     refresh.repeat(config, || {
         let snapshot = poller.poll(&|text| report.warn(text), |connection| {
             let mut snapshot = display_snapshot(&mut observer, &mut outages, connection)?;
             snapshot.stats = stats.fetch(config, report)?;
-            let recorded = follower.done(connection, &snapshot);
-            seen.set_recorded(recorded);
+            let recorded = follower.read(connection, &snapshot);
             if recorded.is_some() && snapshot.waiting().minimum() == 0 {
                 snapshot.senders = observer.senders();
             }
+            seen.set_recorded(recorded);
             Ok(snapshot)
         })?;
         seen.update(&snapshot, Instant::now());
@@ -63,6 +66,9 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             (Refresh::Once, Some((_, width))) => {
                 screen::render(&view, Layout::Scrolling { width }, alert).join("\n")
             }
+            (Refresh::Watch, None) if seen.failed().minimum() > shown_failures => {
+                [screen::log_line(&view), failure_log_line(&view)].join("\n")
+            }
             (Refresh::Watch, None) => screen::log_line(&view),
             (Refresh::Watch, Some((height, width))) => {
                 // Scrolling preserves the terminal's earlier contents. No terminal mode is changed,
@@ -75,6 +81,7 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
         };
         report.event("status", || Some(text()), || json::fields(&view));
         is_first = false;
+        shown_failures = seen.failed().minimum();
         report.flush();
         report.result()
     })

@@ -1,6 +1,7 @@
-//! The status as text: a summary, a table of workers and a table of running tasks.
+//! The status as text: a summary, the latest errors, a table of workers and a table of running tasks.
 
 use super::columns::{self, TABLE_OVERHEAD, compact};
+use super::failures::failure_lines;
 use super::layout::Layout;
 use super::task_table::task_table;
 use super::view::View;
@@ -11,6 +12,9 @@ use anstyle::Style;
 
 /// A status that scrolls on a terminal lists this many tasks, so that the summary stays in sight.
 const SCROLLING_TASKS: usize = 10;
+
+/// A terminal shows this many of the latest errors.
+const TERMINAL_ERRORS: usize = 3;
 
 /// The lines of the status. Problems are printed in the `alert` style.
 pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
@@ -26,16 +30,21 @@ pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
     let workers = worker_rows(view, layout);
     match layout {
         Layout::Unlimited => {
+            lines.extend(failure_lines(view, usize::MAX, usize::MAX));
             lines.extend(worker_table(workers, layout, usize::MAX, alert));
             lines.extend(task_table(view, layout, usize::MAX));
         }
-        Layout::Scrolling { .. } => {
+        Layout::Scrolling { width } => {
+            lines.extend(failure_lines(view, TERMINAL_ERRORS, width));
             lines.extend(worker_table(workers, layout, usize::MAX, alert));
             lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
         }
         Layout::Live { width, height } => {
             let errors = error_lines(&workers, width).into_iter();
             lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
+            // An error takes two lines, and all of them at most a third of the free ones.
+            let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
+            lines.extend(failure_lines(view, max_errors, width));
             let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
             let for_tasks = view.tasks().len().min(room * 2 / 5);
             lines.extend(worker_table(workers, layout, room - for_tasks, alert));

@@ -1,7 +1,9 @@
 //! What a live view remembers about workers that no longer reply.
 
+use crate::admin::history::Recorded;
 use crate::completion::observe::{Count, Snapshot};
-use crate::control::{WorkerState, WorkerStatus};
+use crate::control::{FailedAttempt, WorkerState, WorkerStatus};
+use crate::history::{LatestFailures, now_ms};
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
@@ -11,16 +13,22 @@ pub struct LastReply {
     pub at: Instant,
 }
 
+struct Tally {
+    done: u64,
+    failed: u64,
+    failures: LatestFailures,
+}
+
 #[derive(Default)]
 pub struct SeenWorkers {
     replying: Vec<LastReply>,
     unresponsive: Vec<LastReply>,
     /// Silent consumers that have never replied.
     anonymous: usize,
-    /// Finished tasks by worker ID, so that progress does not fall back when a worker exits.
-    done: HashMap<String, u64>,
-    /// The done tasks according to `--history`.
-    recorded: Option<Count>,
+    /// By worker ID, so that progress does not fall back when a worker exits.
+    tallies: HashMap<String, Tally>,
+    /// The figures of `--history`.
+    recorded: Option<Recorded>,
 }
 
 impl SeenWorkers {
@@ -36,8 +44,22 @@ impl SeenWorkers {
         self.unresponsive
             .truncate(silent.saturating_sub(self.anonymous));
         self.anonymous = silent - self.unresponsive.len();
+        let now_ms = now_ms();
         for worker in &snapshot.workers {
-            self.done.insert(worker.id.clone(), worker.done);
+            let mut failures = LatestFailures::default();
+            // Oldest first, which keeps the order of those within one millisecond.
+            for failure in worker.failures.iter().rev() {
+                failures.add(failure.clone(), now_ms);
+            }
+            let (done, failed) = (worker.done, worker.failed);
+            self.tallies.insert(
+                worker.id.clone(),
+                Tally {
+                    done,
+                    failed,
+                    failures,
+                },
+            );
             self.replying.push(LastReply {
                 status: worker.clone(),
                 at: now,
@@ -50,19 +72,43 @@ impl SeenWorkers {
         &self.unresponsive
     }
 
-    pub fn set_recorded(&mut self, done: Option<Count>) {
-        self.recorded = done;
+    pub fn set_recorded(&mut self, recorded: Option<Recorded>) {
+        self.recorded = recorded;
     }
 
-    /// The done tasks of the job if it has a history, or else of all workers that were ever seen.
     pub fn done(&self) -> Count {
-        let done = self.done.values().copied().fold(0, u64::saturating_add);
-        let all_reply = self.anonymous == 0 && self.done.len() == self.replying.len();
-        match self.recorded {
-            Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(done)),
+        self.total(|it| it.done, |it| it.done)
+    }
+
+    /// The failed attempts.
+    pub fn failed(&self) -> Count {
+        self.total(|it| it.failed, |it| it.failed)
+    }
+
+    /// The latest failures that the workers or the history know of, latest first.
+    pub fn latest_failures(&self) -> Vec<FailedAttempt> {
+        let (mut all, now) = (LatestFailures::default(), now_ms());
+        let of_workers = self.tallies.values().map(|it| &it.failures);
+        let lists = of_workers.chain(self.recorded.iter().map(|it| &it.failures));
+        for failure in lists.flat_map(|list| list.list(now).into_iter().rev()) {
+            all.add(failure, now);
+        }
+        all.list(now)
+    }
+
+    /// A figure of the job if it has a history, or else of all workers that were ever seen.
+    fn total(&self, of_worker: fn(&Tally) -> u64, of_history: fn(&Recorded) -> Count) -> Count {
+        let sum = self
+            .tallies
+            .values()
+            .map(of_worker)
+            .fold(0, u64::saturating_add);
+        let all_reply = self.anonymous == 0 && self.tallies.len() == self.replying.len();
+        match self.recorded.as_ref().map(of_history) {
+            Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(sum)),
             Some(recorded) => recorded,
-            None if all_reply && !self.done.is_empty() => Count::Exactly(done),
-            None => Count::AtLeast(done),
+            None if all_reply && !self.tallies.is_empty() => Count::Exactly(sum),
+            None => Count::AtLeast(sum),
         }
     }
 }

@@ -1,10 +1,12 @@
 use super::*;
 use crate::base::fuzz;
 use crate::history::buffer::Buffer;
-use crate::history::record::{Batch, VERSION};
+use crate::history::gap::Gap;
+use crate::history::record::{Batch, VERSION, push_line};
 use proptest::prelude::*;
 
 const BATCH: &str = "29fb9ab6ea20";
+const MINUTE: u64 = 60_000;
 
 fn buffer(writer: &str) -> Buffer {
     Buffer::new(Header {
@@ -116,6 +118,72 @@ fn equal_tasks_without_a_unique_id_are_a_gap() {
     let (totals, gaps, _) = read(&worker("a", &[foreign.clone(), foreign]));
     assert_eq!(totals.done, 1);
     assert_eq!(gaps, [Gap::NoSender(1), Gap::Ambiguous(1)]);
+}
+
+/// A trimmed history that begins at minute 10. Then `BATCH` is sent in the given minutes, and one of
+/// its two tasks is done in the last of them.
+fn trimmed(minutes: [u64; 2], scope: Scope) -> (Totals, Vec<Gap>) {
+    let mut ledger = Ledger::new(scope);
+    ledger.mark_trimmed();
+    let mut add = |writer: &str, minute: u64, last, batch, attempts: &[Attempt<'_>]| {
+        let header = Header {
+            version: VERSION,
+            writer: writer.to_owned(),
+            time_ms: minute * MINUTE,
+            last,
+            batch,
+            ..Header::default()
+        };
+        let mut message = Vec::new();
+        push_line(&mut message, &header);
+        attempts.iter().for_each(|it| push_line(&mut message, it));
+        let _ = ledger.add(&message, |_, _| ControlFlow::Continue(()));
+    };
+    add("killed", 10, false, None, &[]);
+    for (confirmed, minute) in (1..).zip(minutes) {
+        let batch = Batch {
+            id: BATCH.to_owned(),
+            published: confirmed,
+            confirmed,
+        };
+        add("sender", minute, confirmed == 2, Some(batch), &[]);
+    }
+    let done = Attempt {
+        start_ms: minutes[1] * MINUTE,
+        ..attempt(1, Outcome::Done, 0)
+    };
+    add("worker", minutes[1], true, None, &[done]);
+    ledger.account(&[])
+}
+
+#[test]
+fn a_scope_is_exact_only_where_it_holds_whole_batches_and_nothing_was_trimmed() {
+    let batch = || Scope {
+        batches: vec![BATCH.to_owned()],
+        since_ms: None,
+    };
+    let since = |minute| Scope {
+        batches: Vec::new(),
+        since_ms: Some(minute * MINUTE),
+    };
+    for (minutes, scope, sent, is_exact, is_trimmed) in [
+        ([20, 30], Scope::default(), 2, false, true),
+        ([20, 30], batch(), 2, true, false),
+        ([10, 30], batch(), 2, false, true),
+        ([20, 30], since(15), 2, true, false),
+        ([20, 30], since(25), 1, false, false),
+        // The sender may have begun before minute 5.
+        ([10, 30], since(5), 1, false, true),
+    ] {
+        let (totals, gaps) = trimmed(minutes, scope.clone());
+        let found = (
+            totals.sent,
+            totals.knows_all_sent,
+            gaps.contains(&Gap::Trimmed),
+        );
+        assert_eq!(found, (sent, is_exact, is_trimmed), "{scope:?} {gaps:?}");
+        assert_eq!(gaps.is_empty(), is_exact, "{scope:?} {gaps:?}");
+    }
 }
 
 #[test]

@@ -2,17 +2,19 @@
 
 use super::EventLoop;
 use crate::base::{Fault, milliseconds};
-use crate::control::WorkerStatus;
+use crate::control::{FailedAttempt, WorkerStatus};
+use crate::history::{LatestFailures, body_start, now_ms};
 use crate::output::progress::TICK;
 use crate::task::headers;
+use crate::task::stderr::describe_failure;
 use crate::worker::connection::Subscription;
-use crate::worker::core::{Event, Job, Outcome, TaskEvent};
+use crate::worker::core::{Event, ExitStatus, Job, Outcome, TaskEvent};
 use crate::worker::counters::{Counters, Throughput};
 use crate::worker::fleet::core::Notice;
 use crate::worker::monitoring::Snapshot;
 use crate::worker::reporter::Progress;
 use crate::worker::run_output::RunOutput;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 /// How often the queue length on the terminal is updated. One request costs the broker about 0.1 ms.
@@ -26,6 +28,9 @@ pub(super) struct Statistics {
     /// The delays for which this worker has put tasks in delay queues.
     used_delays: BTreeSet<Duration>,
     queue_length: Option<QueueLength>,
+    /// The stderr of each slot's latest failed command, for the event that follows.
+    stderr: HashMap<usize, Vec<u8>>,
+    failures: LatestFailures,
 }
 
 #[derive(Clone, Copy)]
@@ -43,6 +48,8 @@ impl Statistics {
             throughput: Throughput::default(),
             used_delays: BTreeSet::new(),
             queue_length: None,
+            stderr: HashMap::new(),
+            failures: LatestFailures::default(),
         }
     }
 
@@ -54,11 +61,27 @@ impl Statistics {
         self.queue_length = None;
     }
 
-    fn record(&mut self, event: &TaskEvent) {
+    fn record(&mut self, job: &Job, event: &TaskEvent, host: &str) {
         self.counters.record(event);
         match event {
             TaskEvent::Received => self.throughput.sample(self.counters.done, Instant::now()),
-            TaskEvent::Failed { disposition, .. } => self.used_delays.extend(disposition.delay()),
+            TaskEvent::Failed {
+                disposition,
+                status,
+                ..
+            } => {
+                self.used_delays.extend(disposition.delay());
+                let stderr = job.slot.and_then(|slot| self.stderr.remove(&slot));
+                let failure = FailedAttempt {
+                    id: job.task.id().to_owned(),
+                    body: body_start(&job.task.body).into_owned(),
+                    attempt: headers::attempt(&job.task),
+                    age_ms: 0,
+                    host: host.to_owned(),
+                    error: describe_failure(&status.describe(), &stderr.unwrap_or_default()),
+                };
+                self.failures.add(failure, now_ms());
+            }
             _ => {}
         }
     }
@@ -68,7 +91,7 @@ impl EventLoop<'_> {
     pub(super) fn report(&mut self, event: Event) {
         match &event {
             Event::Task(job, event) => {
-                self.statistics.record(event);
+                self.statistics.record(job, event, &self.config.core.host);
                 self.monitoring.record(&job.task, event);
             }
             Event::Consuming { is_first } => {
@@ -106,6 +129,11 @@ impl EventLoop<'_> {
         self.report_pending_events();
         if let Some(recorder) = &mut self.recorder {
             recorder.command_ended(slot, &output.outcome);
+        }
+        if output.outcome.status != ExitStatus::Exit(0) {
+            self.statistics
+                .stderr
+                .insert(slot, output.outcome.stderr.clone());
         }
         self.reporter.command_output(slot, output)
     }
@@ -210,6 +238,7 @@ impl EventLoop<'_> {
             delays_ms: delays.into_iter().map(milliseconds).collect(),
             dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
             history_records: self.recorder.as_ref().map(|it| it.writer().count()),
+            failures: statistics.failures.list(now_ms()),
             rate_outage: self
                 .rate_limiter
                 .as_ref()

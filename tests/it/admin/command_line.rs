@@ -33,6 +33,7 @@ fn a_mistake_consumes_no_task() {
     }
     // After `--`, the name of a subcommand is a program.
     run(&admin, "-- concurrency").expect(78).says("not found");
+    run(&admin, "-- logs").expect(78).says("not found");
     assert_eq!(admin.ready(), 1);
 }
 
@@ -41,7 +42,7 @@ fn each_subcommand_has_a_short_help_and_a_manual_section() {
     let admin = new_queue("helps");
     let manual = run(&admin, "--generate man").expect(0).stdout;
     for name in
-        "status,wait,pause,resume,concurrency,stop,cancel,dead,dead drop,history,history list,purge,delete".split(',')
+        "status,wait,pause,resume,concurrency,stop,cancel,dead,dead drop,history,history list,logs,purge,delete".split(',')
     {
         let help = run(&admin, &format!("{name} -h")).expect(0).stdout;
         assert!(help.contains(&format!("Usage: worker {name} ")), "{help}");

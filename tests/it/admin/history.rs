@@ -3,6 +3,7 @@
 use super::{new_queue, run, send, start, status_when};
 use crate::env::{self, Admin, Broker, Gate, Kind, Running, Terminal};
 use serde_json::{Value, json};
+use std::collections::HashMap;
 
 /// Fails for the body `bad`, and in the first attempt for `flaky`.
 const COMMAND: &str =
@@ -185,16 +186,144 @@ fn foreign_messages_and_trimmed_records_are_reported() {
     admin.publish_to(&stream, &["{\"version\":2}", "\x1b[2J"]);
     let gaps = json!({ "sent": null, "incomplete": ["2 records invalid or from a later version"] });
     expect(&summary(&admin), &gaps);
+    send(&admin, "--history bad");
+    work_off(&admin, "--history");
     let large = "x".repeat(2_000_000);
     for _ in 0..36 {
         admin.publish_to(&stream, &[&large]);
     }
-    env::wait_until("the stream to be trimmed", || {
-        let text = run(&admin, "history").expect(0).stdout;
-        text.contains("records were trimmed")
-            .then_some(())
-            .ok_or(text)
+    // The sender's record outlasts those of its first tasks.
+    let sender = json!({
+        "version": 1, "writer": "s", "host": "h", "pid": 1, "time_ms": 1, "first": 0, "last": true,
+        "batch": { "id": "29fb9ab6ea20", "published": 9, "confirmed": 9 },
     });
+    admin.publish_to(&stream, &[&sender.to_string()]);
+    send(&admin, "--history b");
+    work_off(&admin, "--history");
+    let text = env::wait_until("the stream to be trimmed", || {
+        let text = run(&admin, "history").expect(0).stdout;
+        let is_trimmed = text.contains("records were trimmed");
+        is_trimmed.then(|| text.clone()).ok_or(text)
+    });
+    for part in [
+        "sent 10+, done 1+, dead ?, cancelled ?, unaccounted for ?\nfrom ? to",
+        "1+ attempts, ? failed",
+        "the dead-letter queue holds 1 now",
+    ] {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+    let summary = summary(&admin);
+    expect(
+        &summary,
+        &json!({ "done": null, "dead": null, "started": null }),
+    );
+    expect(
+        &summary["at_least"],
+        &json!({ "done": 1, "unaccounted": 0 }),
+    );
+}
+
+#[test]
+fn one_run_of_several_is_selected_as_the_summary_suggests() {
+    let admin = new_queue("runs");
+    let text = |options: &str| run(&admin, &format!("history {options}")).expect(0).stdout;
+    let last_run = |option: &str| {
+        let all = text("-v");
+        let (_, value) = all.rsplit_once(&format!(" history {option} ")).expect(&all);
+        text(&format!("{option} {}", value.trim_end()))
+    };
+    send(&admin, "--history --each good bad");
+    send(&admin, "--history good");
+    work_off(&admin, "--history");
+    assert!(!text("-v").contains("--since"));
+
+    send(&admin, "--history --each a b");
+    work_off(&admin, "--history");
+    let second = last_run("--batch");
+    let counts = "sent 2, done 2, dead 0, cancelled 0, unaccounted for 0";
+    assert!(
+        second.contains(counts) && second.contains("2 attempts, 0 failed"),
+        "{second}"
+    );
+
+    send(&admin, "--history --each purged too");
+    run(&admin, "purge --yes").expect(0);
+    expect(&summary(&admin), &json!({ "runs": 2, "unaccounted": 2 }));
+    send(&admin, "--history flaky");
+    send(&admin, "--history c");
+    work_off(&admin, "--history");
+    let third = last_run("--since");
+    assert!(
+        third.contains(counts) && third.contains("3 attempts, 1 failed"),
+        "{third}"
+    );
+
+    let mut local = env::on("worker", &env::shared().url, &admin.queue);
+    local
+        .args(["history", "--since", "2100-01-01"])
+        .env("TZ", "CET-1");
+    let local = env::spawn(local).ended().expect(0);
+    local
+        .says("is UTC, which is 2100-01-01 01:00 here")
+        .says("no recorded task");
+}
+
+#[test]
+fn a_spreadsheet_gets_a_row_per_attempt() {
+    let admin = new_queue("csv");
+    send(&admin, "--history --each flaky bad =1+1,\"x\"");
+    work_off(&admin, "--history");
+    let rows = |options: &str| {
+        let text = run(&admin, &format!("history list --csv {options}"))
+            .expect(0)
+            .stdout;
+        let mut reader = csv::Reader::from_reader(text.as_bytes());
+        let rows = reader.deserialize().map(|row| {
+            let row: HashMap<String, String> = row.unwrap();
+            assert!(row["duration_s"].parse::<f64>().unwrap() < 60.0);
+            ["body", "attempt", "outcome", "last", "stderr"]
+                .map(|it| &*row[it])
+                .join(" ")
+        });
+        let mut rows: Vec<_> = rows.collect();
+        rows.sort();
+        rows
+    };
+    let failed = [
+        r"bad 1 failed false \x1b[2Jlast",
+        r"bad 2 dead true \x1b[2Jlast",
+        r"flaky 1 failed false \x1b[2Jlast",
+    ];
+    assert_eq!(rows("--failed"), failed);
+    let all = rows("--quiet");
+    assert_eq!(
+        [&all[0], &all[4]],
+        ["'=1+1,\"x\" 1 done true ", "flaky 2 done true "]
+    );
+}
+
+#[test]
+fn a_long_body_matches_only_itself_and_a_progress_bar_is_no_error() {
+    let admin = new_queue("long");
+    let start = "a".repeat(300);
+    send(&admin, &format!("--history --each {start}1 {start}2"));
+    let options = ["--history", "--exit-when-empty", "--retries", "0"];
+    let command = env::sh(r"printf '\r%s%%' $(seq 99) >&2; printf '\rno quota\n' >&2; exit 1");
+    env::worker_with(env::shared(), &admin.queue, &options, &command)
+        .ended()
+        .expect(0);
+    for (end, count) in [(1, 1), (3, 0)] {
+        assert_eq!(listed(&admin, &format!("--body {start}{end}")).len(), count);
+    }
+    for (options, end) in [
+        ("--failed", "; exit code 1; no quota\n"),
+        (&format!("--body {start}2"), "exit code 1\n    | no quota\n"),
+    ] {
+        let text = run(&admin, &format!("history list {options}"))
+            .expect(0)
+            .stdout;
+        assert!(text.ends_with(end), "{text}");
+    }
 }
 
 #[test]

@@ -12,8 +12,14 @@ mod delay_index;
 /// `worker purge` and `worker delete`.
 mod delete;
 
+/// Failures while a job runs.
+mod failures;
+
 /// `--history` and `worker history`.
 mod history;
+
+/// `worker logs`.
+mod logs;
 
 /// `worker --status --management URL`: the counts that AMQP does not report.
 mod management;

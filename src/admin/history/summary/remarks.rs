@@ -1,14 +1,19 @@
 //! The lines below the tables of a summary.
 
 use crate::admin::history::balance::Balance;
+use crate::admin::history::runs::Run;
+use crate::admin::history::statistics::Statistics;
+use crate::admin::history::time;
 use crate::base::escape;
+use crate::queues::QueueName;
 use anstyle::Style;
+use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
 
 /// The text lists this many gaps, and counts the rest.
 const MAX_GAPS: usize = 4;
 
 /// What the numbers do not say, and where the history is incomplete.
-pub fn remarks(balance: &Balance, alert: Style) -> Vec<String> {
+pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<String> {
     let mut alerts = Vec::new();
     let gaps = &balance.gaps;
     alerts.extend(
@@ -31,16 +36,39 @@ pub fn remarks(balance: &Balance, alert: Style) -> Vec<String> {
     let mut lines: Vec<_> = alerts
         .map(|text| format!("{alert}! {text}{alert:#}"))
         .collect();
-    if let Some(count) = balance
-        .dead_letters
-        .filter(|count| *count < balance.totals.dead)
-    {
+    if let Some(span) = statistics.span.filter(|_| balance.is_trimmed()) {
+        let start = format_rfc3339_seconds(time(span.start_ms));
         lines.push(format!(
-            "the dead-letter queue holds {count} now; replays and drops are not recorded"
+            "medians, charts and slowest tasks are those since {start}"
         ));
     }
-    if !lines.is_empty() {
-        lines.insert(0, String::new());
+    let dead = balance.totals.dead;
+    if let Some(count) = balance.dead_letters.filter(|count| *count != dead) {
+        let reason = if count < dead {
+            "replays and drops are not recorded"
+        } else {
+            "not all are in these records"
+        };
+        lines.push(format!("the dead-letter queue holds {count} now; {reason}"));
     }
     lines
+}
+
+/// Says how to select a run, if there are several.
+pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
+    let [_, .., last] = runs else {
+        return Vec::new();
+    };
+    let option = match last.batches[..] {
+        [batch] => format!("--batch {batch:012x}"),
+        _ => format!(
+            "--since {}",
+            format_rfc3339_millis(time(last.span.start_ms))
+        ),
+    };
+    let count = runs.len();
+    vec![
+        format!("this adds up {count} runs; --since or --batch selects one. For the last:"),
+        format!("  {}", queue.hint("worker", &format!("history {option}"))),
+    ]
 }

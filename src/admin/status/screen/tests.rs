@@ -2,7 +2,7 @@ use super::*;
 use crate::admin::status::seen_workers::SeenWorkers;
 use crate::base::fuzz;
 use crate::completion::observe::Snapshot;
-use crate::control::{RunningTask, WorkerState, WorkerStatus};
+use crate::control::{FailedAttempt, RunningTask, WorkerState, WorkerStatus};
 use proptest::prelude::*;
 use std::time::Instant;
 
@@ -142,6 +142,14 @@ fn fuzz_any_reply_fits_any_screen() {
     fuzz::check(&inputs, |(text, number, width, height)| {
         let mut snapshot = fleet(3);
         for worker in &mut snapshot.workers {
+            worker.failed = number;
+            worker.failures = vec![FailedAttempt {
+                body: text.clone(),
+                host: text.clone(),
+                error: text.clone(),
+                age_ms: number,
+                ..FailedAttempt::default()
+            }];
             let task = &mut worker.tasks[0];
             for field in [
                 &mut worker.host,

@@ -1,7 +1,7 @@
 //! What `worker dead` and `worker wait` print about the letters.
 
 use crate::admin::{new_queue, run, send};
-use crate::env::{self, Admin, Kind, Terminal};
+use crate::env::{self, Admin, Kind, Shell, Terminal};
 use amiquip::{AmqpProperties, AmqpValue};
 use std::time::{Duration, SystemTime};
 
@@ -38,9 +38,13 @@ fn bodies_are_listed_as_new_task_reads_them() {
     let lines = lines.says("left out 1 task").says("-0").stdout;
     assert_eq!(lines, "one\ttab\n\x1b[2J\nfirst\nsecond\n");
 
-    let list = run(&admin, "dead list --bodies -0").expect(0).stdout;
-    let list = env::Scratch::file("bodies", list);
-    send(&admin, &format!("-0 --file {}", list.as_str()));
+    let copy = "worker dead list --bodies -0 | new_task -0 --file -";
+    assert_eq!(
+        Shell::new()
+            .run(&format!("TASK_QUEUE={}; {copy}", admin.queue))
+            .code,
+        0
+    );
     let expected = ["one\ttab", "\x1b[2J", "first", "second", "two\nlines"];
     assert_eq!(admin.bodies(), expected.map(str::as_bytes));
     run(&admin, "dead list --bodies --log-format json").expect(78);
@@ -83,7 +87,8 @@ fn wait_says_how_old_the_letters_are_where_looking_cannot_lose_them() {
         dead.publish_all(&dead.queue, letters.into_iter());
         let waited = run(&admin, &format!("wait --dead-letter-queue {}", dead.queue));
         let waited = waited.expect(1).says("with 2 dead letters");
-        let is_safe = matches!(kind, Kind::Plain) || env::shared().version() >= env::Version(4, 3);
+        let is_safe =
+            matches!(kind, Kind::Plain) || env::shared().version() >= env::Version(4, 3, 0);
         let has_ages = waited.stderr.contains("m to 7d00h old; see");
         assert_eq!(has_ages, is_safe, "{waited}");
         dead.wait_for_ready(2);

@@ -1,0 +1,210 @@
+//! Compares the tasks in a ledger's scope with what was sent, and finds the gaps.
+
+use super::{Ledger, WriterState};
+use crate::control::WorkerStatus;
+use crate::history::gap::Gap;
+use crate::history::record::{Batch, Outcome, batch_of};
+use std::collections::{HashMap, HashSet};
+
+/// Whatever began this long after the oldest message has lost nothing to trimming. That allows for
+/// the intervals of the writers, and for their clocks.
+const TRIM_MARGIN_MS: u64 = 60_000;
+
+/// The numbers of tasks, by their last outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// The tasks that a sender recorded as confirmed, or that a worker has seen.
+    pub sent: u64,
+    /// Whether `sent` is all: every task has a sender that has finished.
+    pub knows_all_sent: bool,
+    pub done: u64,
+    pub dead: u64,
+    pub dropped: u64,
+    pub cancelled: u64,
+    /// The tasks that have had a failed attempt with a retry.
+    pub retried: u64,
+}
+
+impl Totals {
+    /// The tasks without a final outcome.
+    pub fn unfinished(&self) -> u64 {
+        self.sent - self.done - self.dead - self.dropped - self.cancelled
+    }
+}
+
+impl Ledger {
+    /// The totals, and all gaps, given the `workers` that are running now.
+    ///
+    /// With `--since`, the totals cover the batches that began since then, and every other task that
+    /// has had an attempt since.
+    pub fn account(&self, workers: &[WorkerStatus]) -> (Totals, Vec<Gap>) {
+        let (mut totals, mut seen) = self.count_tasks();
+        let start_ms = self.scope_start_ms();
+        let is_trimmed = self.may_be_trimmed(start_ms);
+        let mut gaps = self.worker_gaps(workers, start_ms);
+        let mut unconfirmed = 0_u64;
+        for (sender, batch) in self.senders() {
+            let header = &sender.header;
+            let seen = number(batch).and_then(|id| seen.remove(&id)).unwrap_or(0);
+            let mut sent = seen;
+            if self.covers_batch_of(sender) {
+                sent = sent.max(batch.confirmed);
+                if header.last {
+                    unconfirmed = unconfirmed.saturating_add(batch.published.saturating_sub(sent));
+                } else {
+                    gaps.push(Gap::SenderUnfinished(name(&header.host, header.pid)));
+                }
+            } else if self.scope.has_time(header.time_ms) {
+                gaps.push(Gap::SenderBeganEarlier(name(&header.host, header.pid)));
+            }
+            totals.sent = totals.sent.saturating_add(sent);
+        }
+        let without_sender: u64 = seen.into_values().sum();
+        totals.sent = totals.sent.saturating_add(without_sender);
+        let counted_gaps = [
+            // The trimmed records may have named the sender.
+            (without_sender > 0 && !is_trimmed).then_some(Gap::NoSender(without_sender)),
+            (unconfirmed > 0).then_some(Gap::Unconfirmed(unconfirmed)),
+            (self.ambiguous > 0).then_some(Gap::Ambiguous(self.ambiguous)),
+            (self.unreadable > 0).then_some(Gap::Unreadable(self.unreadable)),
+            is_trimmed.then_some(Gap::Trimmed),
+        ];
+        gaps.extend(counted_gaps.into_iter().flatten());
+        gaps.sort();
+        totals.knows_all_sent = totals.sent > 0
+            && !is_trimmed
+            && self.unreadable == 0
+            && gaps.iter().all(Gap::hides_outcomes);
+        (totals, gaps)
+    }
+
+    /// The outcomes of the tasks in the scope, and the number of these tasks by batch.
+    fn count_tasks(&self) -> (Totals, HashMap<u64, u64>) {
+        let covered: HashSet<u64> = self
+            .senders()
+            .filter(|(sender, _)| self.covers_batch_of(sender))
+            .filter_map(|(_, batch)| number(batch))
+            .collect();
+        let mut totals = Totals::default();
+        let mut seen: HashMap<u64, u64> = HashMap::new();
+        for (number, task) in &self.tasks {
+            if !task.is_in_scope && !covered.contains(&batch_of(*number)) {
+                continue;
+            }
+            *seen.entry(batch_of(*number)).or_default() += 1;
+            totals.retried += u64::from(task.was_retried);
+            match task.outcome {
+                Outcome::Done => totals.done += 1,
+                Outcome::Dead => totals.dead += 1,
+                Outcome::Dropped => totals.dropped += 1,
+                Outcome::Cancelled => totals.cancelled += 1,
+                Outcome::Failed | Outcome::Interrupted => {}
+            }
+        }
+        (totals, seen)
+    }
+
+    /// The senders of the scope's batches, whenever they sent.
+    fn senders(&self) -> impl Iterator<Item = (&WriterState, &Batch)> {
+        let writers = self.writers.values();
+        let senders = writers.filter_map(|writer| Some((writer, writer.header.batch.as_ref()?)));
+        senders.filter(|(_, batch)| self.scope.has_batch(&batch.id))
+    }
+
+    /// Whether all tasks of this sender are in the scope.
+    fn covers_batch_of(&self, sender: &WriterState) -> bool {
+        self.scope.since_ms.is_none()
+            || (self.scope.has_time(sender.first_ms) && !self.may_be_trimmed(sender.first_ms))
+    }
+
+    /// The time before which nothing in the scope has happened.
+    fn scope_start_ms(&self) -> u64 {
+        let start_of = |id: &String| {
+            let sender = self.senders().find(|(_, batch)| batch.id == *id);
+            sender.map_or(0, |(sender, _)| sender.first_ms)
+        };
+        let batches = self.scope.batches.iter().map(start_of).min();
+        let batches = batches.map(|at| self.earliest_attempt_ms.map_or(at, |other| other.min(at)));
+        batches.max(self.scope.since_ms).unwrap_or(0)
+    }
+
+    /// Whether records from `time_ms` or later may be gone.
+    fn may_be_trimmed(&self, time_ms: u64) -> bool {
+        self.is_trimmed
+            && self
+                .oldest_ms
+                .is_none_or(|oldest| time_ms <= oldest + TRIM_MARGIN_MS)
+    }
+
+    /// Leaves out the workers whose last message precedes `start_ms`.
+    fn worker_gaps(&self, workers: &[WorkerStatus], start_ms: u64) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        for (id, WriterState { header, lost, .. }) in &self.writers {
+            if header.time_ms < start_ms {
+                continue;
+            }
+            let is_open = !header.last && header.batch.is_none();
+            if is_open && !workers.iter().any(|worker| worker.id == *id) {
+                gaps.push(Gap::WorkerGone(name(&header.host, header.pid)));
+            }
+            if *lost > 0 {
+                gaps.push(Gap::Lost(name(&header.host, header.pid), *lost));
+            }
+        }
+        for worker in workers {
+            let name = name(&worker.host, worker.pid);
+            match self.late_records(worker) {
+                None => gaps.push(Gap::NotRecording(name)),
+                Some(0) => {}
+                Some(count) => gaps.push(Gap::Late(name, count)),
+            }
+        }
+        gaps
+    }
+
+    /// How many records of a running worker are on their way, or `None` if it records nothing.
+    fn late_records(&self, worker: &WorkerStatus) -> Option<u64> {
+        let recorded = worker.history_records?;
+        Some(match self.writers.get(&worker.id) {
+            Some(writer) => recorded.saturating_sub(writer.next),
+            // An idle worker writes nothing, so all its records may have been trimmed.
+            None if self.is_trimmed => 0,
+            None => recorded,
+        })
+    }
+
+    /// The successes that running `workers` have reported, and whose records are still on their way.
+    pub fn late_successes(&self, workers: &[WorkerStatus]) -> u64 {
+        let late = workers.iter().filter_map(|worker| {
+            let stored = self.writers.get(&worker.id).map_or(0, |writer| writer.done);
+            Some(
+                worker
+                    .done
+                    .saturating_sub(stored)
+                    .min(self.late_records(worker)?),
+            )
+        });
+        late.fold(0, u64::saturating_add)
+    }
+
+    /// The failed attempts of the whole history, where running `workers` know their own best.
+    pub fn failed_attempts(&self, workers: &[WorkerStatus]) -> u64 {
+        let stored = self.writers.values().map(|writer| writer.failed);
+        let unstored = workers.iter().map(|worker| {
+            let stored = self
+                .writers
+                .get(&worker.id)
+                .map_or(0, |writer| writer.failed);
+            worker.failed.saturating_sub(stored)
+        });
+        stored.chain(unstored).fold(0, u64::saturating_add)
+    }
+}
+
+fn number(batch: &Batch) -> Option<u64> {
+    u64::from_str_radix(&batch.id, 16).ok()
+}
+
+fn name(host: &str, pid: u32) -> String {
+    format!("{host}:{pid}")
+}

@@ -1,0 +1,79 @@
+//! `worker logs`.
+
+use super::{new_queue, run, send};
+use crate::env::{self, Admin, Gate};
+use serde_json::json;
+
+/// Prints the task and its attempt, and fails for `bad.mov`.
+const SCRIPT: &str = "task=$(cat); echo $task $TASK_ATTEMPT; test $task != bad.mov";
+
+fn work_off(admin: &Admin, options: &str) {
+    let options = format!("--history --exit-when-empty --retries 1 --backoff 50ms {options}");
+    let options: Vec<_> = options.split(' ').collect();
+    env::worker_with(env::shared(), &admin.queue, &options, &env::sh(SCRIPT))
+        .ended()
+        .expect(0);
+}
+
+#[test]
+fn a_task_is_found_by_its_id_or_a_part_of_its_body() {
+    let admin = new_queue("logs");
+    let folder = tempfile::tempdir().unwrap();
+    let logs = folder.path().to_str().unwrap();
+    run(&admin, "logs a")
+        .expect(73)
+        .says("--history")
+        .says("--log-dir");
+    send(&admin, "unlogged");
+    work_off(&admin, "-j 1");
+    run(&admin, "logs unlogged").expect(1).says("--log-dir");
+
+    send(&admin, "--each 1.mov 11.mov bad.mov");
+    send(&admin, "--id named x");
+    work_off(&admin, &format!("--log-dir {logs}"));
+    for (text, log) in [
+        ("bad", "bad.mov 2\n"),
+        ("1.mov", "1.mov 1\n"),
+        ("named", "x 1\n"),
+    ] {
+        let printed = run(&admin, &format!("logs --quiet {text}")).expect(0);
+        assert_eq!(printed.stdout, log);
+    }
+    let several = run(&admin, "logs .mov").expect(1).says("3 tasks match");
+    let row = several.stdout.lines().find(|row| row.contains("bad.mov"));
+    let id = row.unwrap().rsplit(' ').next().unwrap();
+    let found = run(&admin, &format!("logs {id} --log-format json")).expect(0);
+    assert_eq!(found.events("log")[0]["log"], format!("{logs}/{id}.2.log"));
+    run(&admin, "logs other").expect(1).says("no task");
+
+    // A running attempt has no record yet.
+    let gate = Gate::new();
+    let mut command = gate.before("true");
+    command[2].insert_str(0, "echo again; ");
+    let options = ["--history", "--log-dir", logs];
+    let _worker = env::worker_with(env::shared(), &admin.queue, &options, &command);
+    run(&admin, "dead replay").expect(0);
+    env::wait_until("the running attempt", || {
+        let printed = run(&admin, "logs bad");
+        (printed.stdout == "again\n").then_some(()).ok_or(printed)
+    });
+}
+
+#[test]
+fn a_file_that_is_not_here_or_is_no_log_is_only_named() {
+    let admin = new_queue("far-logs");
+    send(&admin, "--history a");
+    let header = json!({ "version": 1, "writer": "w", "host": "node2", "pid": 1, "time_ms": 1, "first": 0, "last": true });
+    let other = env::Scratch::file("other", "not for the terminal");
+    let attempt = |id: &str, log: &str| json!({ "id": id, "body": "", "attempt": 1, "outcome": "done", "start_ms": 1, "duration_us": 1, "log": log });
+    let (far, odd) = (
+        attempt("far", "/missing/far.1.log"),
+        attempt("odd", other.as_str()),
+    );
+    let stream = format!("{}.history", admin.queue);
+    admin.publish_to(&stream, &[&format!("{header}\n{far}\n{odd}\n")]);
+    let named = run(&admin, "logs --quiet far").expect(74);
+    named.says("/missing/far.1.log on host node2");
+    let refused = run(&admin, "logs odd").expect(74).says("not a log file");
+    assert_eq!(refused.stdout, "");
+}
