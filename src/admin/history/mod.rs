@@ -6,6 +6,7 @@ mod follower;
 mod list;
 mod logs;
 mod runs;
+mod span;
 mod spreadsheet;
 mod statistics;
 mod summary;

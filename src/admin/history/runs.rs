@@ -1,6 +1,6 @@
 //! Tells the runs in a history apart. A run ends when all tasks sent so far have had their attempts.
 
-use super::statistics::Span;
+use super::span::Span;
 use crate::history::Attempt;
 use std::collections::HashMap;
 

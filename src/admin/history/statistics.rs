@@ -1,6 +1,7 @@
 //! The times of a job: its span, its slowest tasks, and the work of each host.
 
 use super::runs::Runs;
+use super::span::Span;
 use crate::history::{Attempt, Header, Outcome};
 use std::collections::BTreeMap;
 
@@ -24,20 +25,6 @@ pub struct SlowTask {
     pub id: String,
     pub body: String,
     pub host: String,
-}
-
-/// From the first record to the last, in milliseconds since 1970.
-#[derive(Clone, Copy)]
-pub struct Span {
-    pub start_ms: u64,
-    pub end_ms: u64,
-}
-
-impl Span {
-    pub fn include(&mut self, other: Self) {
-        self.start_ms = self.start_ms.min(other.start_ms);
-        self.end_ms = self.end_ms.max(other.end_ms);
-    }
 }
 
 #[derive(Default)]

@@ -4,7 +4,8 @@ mod json;
 mod remarks;
 
 use super::balance::Balance;
-use super::statistics::{Host, Span, Statistics};
+use super::span::Span;
+use super::statistics::{Host, Statistics};
 use super::{Period, Reading, precise, read, time};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column};

@@ -136,7 +136,9 @@ fn trimmed(minutes: [u64; 2], scope: Scope) -> (Totals, Vec<Gap>) {
         };
         let mut message = Vec::new();
         push_line(&mut message, &header);
-        attempts.iter().for_each(|it| push_line(&mut message, it));
+        for attempt in attempts {
+            push_line(&mut message, attempt);
+        }
         let _ = ledger.add(&message, |_, _| ControlFlow::Continue(()));
     };
     add("killed", 10, false, None, &[]);

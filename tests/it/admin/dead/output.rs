@@ -56,7 +56,7 @@ fn a_terminal_shows_the_last_lines_unless_one_letter_is_selected() {
     for id in ["a", "b", "c"] {
         send(&admin, &format!("--id {id} {id}.mov"));
     }
-    let script = r#"{ seq -f 'banner %g' 15; printf '1%%\r2%%\r%0200d: bad data\n' 0; } >&2"#;
+    let script = r"{ seq -f 'banner %g' 15; printf '1%%\r2%%\r%0200d: bad data\n' 0; } >&2";
     fail_all(&admin, script);
     let screen = |options: &[&str]| {
         let mut list = env::on("worker", &env::shared().url, &admin.queue);

@@ -1,0 +1,15 @@
+//! A stretch of time in a history.
+
+/// From the first record to the last, in milliseconds since 1970.
+#[derive(Clone, Copy)]
+pub struct Span {
+    pub start_ms: u64,
+    pub end_ms: u64,
+}
+
+impl Span {
+    pub fn include(&mut self, other: Self) {
+        self.start_ms = self.start_ms.min(other.start_ms);
+        self.end_ms = self.end_ms.max(other.end_ms);
+    }
+}
