@@ -10,6 +10,7 @@ pub mod management;
 mod not_obeying;
 mod purge;
 mod recording;
+mod stats_poller;
 mod status;
 mod status_line;
 mod steer;

@@ -1,7 +1,7 @@
 //! `worker --status`: the broker's counts on one line, in a format that scripts rely on.
 
 use super::config::{Config, Refresh};
-use super::management::StatsPoller;
+use super::stats_poller::StatsPoller;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::completion::observe::{

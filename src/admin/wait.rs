@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::dead::describe_ages;
-use super::management::StatsPoller;
+use super::stats_poller::StatsPoller;
 use crate::base::{Fault, Kind, counted};
 use crate::completion::core::{Completion, OnUnknown, Role};
 use crate::completion::observe::{Count, QueueStats, Snapshot};

@@ -19,7 +19,7 @@ pub(super) use spreadsheet::list_csv;
 pub(super) use summary::summarize;
 
 use super::config::Config;
-use super::management::StatsPoller;
+use super::stats_poller::StatsPoller;
 use crate::amqp::Connection;
 use crate::base::{Fault, Kind};
 use crate::completion::core::Outages;

@@ -5,7 +5,6 @@
 
 mod address;
 mod client;
-mod poller;
 mod tls;
 
 pub use address::Address;
@@ -18,7 +17,6 @@ use crate::completion::observe::QueueStats;
 use crate::queues::QueueName;
 use client::{Client, TIMED_OUT};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-pub(super) use poller::StatsPoller;
 use serde_json::Value;
 use std::time::{Duration, Instant};
 

@@ -13,7 +13,7 @@ mod worker_table;
 
 use super::config::{Config, Refresh};
 use super::history::Follower;
-use super::management::StatsPoller;
+use super::stats_poller::StatsPoller;
 use crate::base::Fault;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
