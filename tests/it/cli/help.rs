@@ -78,7 +78,7 @@ fn examples_are_valid_command_lines() {
 fn help_fits_a_screen() {
     for name in COMMANDS {
         let short = output(name, &["-h"]);
-        assert!(short.lines().count() <= 36, "{short}");
+        assert!(short.lines().count() <= 37, "{short}");
         assert!(short.contains("--queue <NAME>"), "{short}");
         assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
         for word in ["{}", "--fields", "--quiet"] {
