@@ -10,6 +10,7 @@ pub mod management;
 mod not_obeying;
 mod purge;
 mod recording;
+mod stats_poller;
 mod status;
 mod status_line;
 mod steer;
@@ -19,8 +20,8 @@ pub use crate::completion::core::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, Refresh};
-pub use dead::Selection;
-pub use history::Filter;
+pub use dead::{Selection, Terminator};
+pub use history::{Filter, Period};
 pub use steer::Steering;
 
 use crate::base::{ExitCode, Fault, Kind, is_interrupted};
@@ -37,16 +38,29 @@ pub enum Action {
     Cancel(CancelTarget, CancelSyntax),
     SummarizeDead(Selection),
     ListDead(Selection),
+    ListDeadBodies(Selection, Terminator),
     ReplayDead(Selection),
     DropDead(Selection, Consent),
-    SummarizeHistory,
+    SummarizeHistory(Period),
     ListHistory(Filter),
+    ListHistoryAsCsv(Filter),
+    /// The log of the task with this ID, body or part of a body.
+    PrintLog(Vec<u8>),
     Purge(Consent),
     Delete(Consent),
 }
 
 /// Carries out `action`.
 pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
+    if report.is_json()
+        && matches!(
+            action,
+            Action::ListDeadBodies(..) | Action::ListHistoryAsCsv(_)
+        )
+    {
+        let text = "--bodies and --csv cannot be combined with --log-format json";
+        return Err(Fault::new(Kind::Config, text));
+    }
     let result = match action {
         Action::Status(refresh) => status::run(config, refresh, report),
         Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
@@ -55,10 +69,15 @@ pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitC
         Action::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
         Action::SummarizeDead(selection) => dead::summarize(config, &selection, report),
         Action::ListDead(selection) => dead::list(config, &selection, report),
+        Action::ListDeadBodies(selection, end) => {
+            dead::list_bodies(config, &selection, end, report)
+        }
         Action::ReplayDead(selection) => dead::replay(config, &selection, report),
         Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
-        Action::SummarizeHistory => history::summarize(config, report),
+        Action::SummarizeHistory(period) => history::summarize(config, &period, report),
         Action::ListHistory(filter) => history::list(config, &filter, report),
+        Action::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
+        Action::PrintLog(text) => history::print_log(config, &text, report),
         Action::Purge(consent) => purge::run(config, consent, report),
         Action::Delete(consent) => delete::run(config, consent, report),
     };

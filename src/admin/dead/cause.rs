@@ -1,5 +1,6 @@
 //! Why a task failed, in a form that is equal for tasks that failed alike.
 
+use crate::task::stderr::error_line;
 use crate::task::{Task, headers};
 
 /// Stands for text that varies from task to task.
@@ -48,7 +49,8 @@ impl Cause {
         }
         // A command that was killed has printed progress, not an error message.
         let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
-        if let Some(line) = error_line(stderr).filter(|line| !was_killed && !error.contains(line)) {
+        let line = error_line(stderr.as_bytes()).map(String::from_utf8_lossy);
+        if let Some(line) = line.filter(|line| !was_killed && !error.contains(&**line)) {
             message = format!("{message}: {}", bounded(line.as_bytes()));
         }
         Self {
@@ -70,18 +72,41 @@ impl Cause {
 
     /// The cause with `{}` in place of the task's text, memory addresses and timestamps.
     pub(super) fn pattern(&self) -> String {
+        self.replace_variables(|_| PLACEHOLDER)
+    }
+
+    /// For each `{}` of the pattern, the text that it replaces if that could be an ordinary word of
+    /// the message, such as the folder `in`.
+    pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
+        let mut words = Vec::new();
+        self.replace_variables(|text| {
+            let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
+            words.push(is_word.then(|| text.into()));
+            ""
+        });
+        words
+    }
+
+    /// The pattern with the given [`Self::words`] put back.
+    pub(super) fn pattern_with(&self, words: &[Option<Box<str>>]) -> String {
+        let mut words = words.iter().map(Option::as_deref);
+        self.replace_variables(|_| words.next().flatten().unwrap_or(PLACEHOLDER))
+    }
+
+    fn replace_variables<'a>(&self, mut replacement: impl FnMut(&str) -> &'a str) -> String {
         let fragments = fragments(&self.body, &self.id);
         let mut pattern = self.status.to_string();
         let mut rest = &*self.message;
         while let Some(next) = rest.chars().next() {
-            let is_inside_word = next.is_alphanumeric() && pattern.ends_with(char::is_alphanumeric);
+            let before = &self.message[..self.message.len() - rest.len()];
+            let is_inside_word = next.is_alphanumeric() && before.ends_with(char::is_alphanumeric);
             let after_variable = if is_inside_word {
                 None
             } else {
                 skip_variable(rest, &fragments)
             };
             if let Some(after) = after_variable {
-                pattern.push_str(PLACEHOLDER);
+                pattern.push_str(replacement(&rest[..rest.len() - after.len()]));
                 rest = after;
             } else {
                 pattern.push(next);
@@ -128,17 +153,6 @@ fn skip_variable<'a>(text: &'a str, fragments: &[&str]) -> Option<&'a str> {
 
 fn bounded(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes.get(..MAX_TEXT).unwrap_or(bytes)).into_owned()
-}
-
-/// The last line of `stderr` that is not a stack frame or a runtime's closing remark.
-fn error_line(stderr: &str) -> Option<&str> {
-    const SKIPPED: [&str; 4] = [" ", "\t", "Node.js v", "note: run with `RUST_BACKTRACE"];
-    let mut lines = stderr
-        .rsplit(['\n', '\r'])
-        .filter(|line| line.contains(char::is_alphanumeric));
-    let last = lines.clone().next();
-    let message = lines.find(|line| !SKIPPED.iter().any(|prefix| line.starts_with(prefix)));
-    message.or(last).map(str::trim)
 }
 
 /// The parts of a task that a message may quote: the ID, the body and its fields, and what the path

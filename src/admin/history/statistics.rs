@@ -1,5 +1,7 @@
 //! The times of a job: its span, its slowest tasks, and the work of each host.
 
+use super::runs::Runs;
+use super::span::Span;
 use crate::history::{Attempt, Header, Outcome};
 use std::collections::BTreeMap;
 
@@ -25,15 +27,9 @@ pub struct SlowTask {
     pub host: String,
 }
 
-/// From the first record to the last, in milliseconds since 1970.
-#[derive(Clone, Copy)]
-pub struct Span {
-    pub start_ms: u64,
-    pub end_ms: u64,
-}
-
 #[derive(Default)]
 pub struct Statistics {
+    pub runs: Runs,
     pub hosts: BTreeMap<String, Host>,
     /// The longest successful attempts, longest first.
     pub slowest: Vec<SlowTask>,
@@ -44,10 +40,10 @@ pub struct Statistics {
 
 impl Statistics {
     pub fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
-        let (start_ms, end_ms) = (attempt.start_ms, attempt.start_ms + attempt.duration_ms());
-        let span = self.span.get_or_insert(Span { start_ms, end_ms });
-        span.start_ms = span.start_ms.min(start_ms);
-        span.end_ms = span.end_ms.max(end_ms);
+        let (start_ms, end_ms) = (attempt.start_ms, attempt.end_ms());
+        let span = Span { start_ms, end_ms };
+        self.span.get_or_insert(span).include(span);
+        self.runs.add(attempt);
         let Some(duration_us) = attempt.duration_us else {
             return;
         };

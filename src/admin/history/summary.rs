@@ -1,18 +1,23 @@
 //! `worker history`: how a job went, on one screen.
 
+mod json;
+mod remarks;
+
 use super::balance::Balance;
-use super::statistics::{Host, Span, Statistics};
-use super::{precise, read, time};
+use super::span::Span;
+use super::statistics::{Host, Statistics};
+use super::{Period, Reading, precise, read, time};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column};
 use crate::admin::status::{task_label, terminal_size};
-use crate::base::{Fault, counted, escape};
+use crate::base::{Fault, counted};
 use crate::completion::observe::Count;
-use crate::output::{Fields, Report};
+use crate::output::Report;
 use crate::queues::QueueName;
 use anstyle::Style;
-use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
-use serde_json::json;
+use humantime::format_rfc3339_seconds;
+use json::fields;
+use remarks::{remarks, several_runs};
 
 const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -22,26 +27,39 @@ const CHART_WIDTH: usize = 28;
 /// A host is marked if its median time is this many times that of the typical host.
 const SLOW_FACTOR: f64 = 1.5;
 
-/// The text lists this many gaps, and counts the rest.
-const MAX_GAPS: usize = 4;
-
-pub fn summarize(config: &Config, report: &mut Report) -> Result<(), Fault> {
+pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Result<(), Fault> {
     let mut statistics = Statistics::default();
-    let balance = read(config, report, |_, header, attempt| {
-        statistics.add(header, attempt);
+    let Reading { balance, .. } = read(config, period, report, |_, header, attempt| {
+        if period.scope.has_attempt(attempt) {
+            statistics.add(header, attempt);
+        }
     })?;
     let queue = &config.queue.name;
     let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
     let alert = report.highlight_style();
     let text = || {
         let mut lines = counts(queue, &balance);
-        lines.extend(times(&statistics, balance.totals.retried));
-        lines.extend(host_table(&statistics, width, alert));
+        lines.extend(times(&statistics, &balance));
+        lines.extend(host_table(
+            &statistics,
+            |it| balance.counted(it),
+            width,
+            alert,
+        ));
         lines.extend(slowest_table(&statistics, width));
-        lines.extend(remarks(&balance, alert));
+        let mut remarks = remarks(&balance, &statistics, alert);
+        if period.scope.is_everything() {
+            remarks.extend(several_runs(queue, &statistics.runs.list()));
+        }
+        lines.extend((!remarks.is_empty()).then(String::new));
+        lines.extend(remarks);
         Some(lines.join("\n"))
     };
     report.event("history", text, || fields(queue, &balance, &statistics));
+    if balance.totals.sent == 0 && !period.scope.is_everything() {
+        report.flush();
+        report.note("no recorded task matches");
+    }
     Ok(())
 }
 
@@ -53,30 +71,39 @@ fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
     };
     let dropped = match totals.dropped {
         0 => String::new(),
-        count => format!(", dropped {count}"),
+        count => format!(", dropped {}", balance.counted(count)),
     };
     let outcomes = format!(
         "sent {}, done {}, dead {}{dropped}, cancelled {}, unaccounted for {}",
         balance.sent(),
-        totals.done,
-        totals.dead,
-        totals.cancelled,
+        balance.counted(totals.done),
+        balance.counted(totals.dead),
+        balance.counted(totals.cancelled),
         balance.unaccounted
     );
     vec![format!("queue {queue}: {left}"), outcomes]
 }
 
-fn times(statistics: &Statistics, retried: u64) -> Vec<String> {
+fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
     let Some(Span { start_ms, end_ms }) = statistics.span else {
         return Vec::new();
     };
-    let [start, end] = [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)));
-    let wall = precise((end_ms - start_ms) * 1000);
-    let attempts = counted(statistics.attempts, "attempt");
-    let retried = counted(retried, "task");
+    let [mut start, end] =
+        [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
+    let mut wall = precise((end_ms - start_ms) * 1000);
+    if balance.is_trimmed() {
+        "?".clone_into(&mut start);
+        wall.push('+');
+    }
+    let of = |number, noun| match balance.counted(number) {
+        Count::Exactly(number) => counted(number, noun),
+        count @ Count::AtLeast(_) => format!("{count} {noun}s"),
+    };
     let mut attempts = format!(
-        "{attempts}, {} failed, {retried} retried",
-        statistics.failed()
+        "{}, {} failed, {} retried",
+        of(statistics.attempts, "attempt"),
+        balance.counted(statistics.failed()),
+        of(balance.totals.retried, "task"),
     );
     if let [Some(median), Some(slow)] = [50, 95].map(|it| statistics.percentile_us(it).map(precise))
     {
@@ -85,7 +112,12 @@ fn times(statistics: &Statistics, retried: u64) -> Vec<String> {
     vec![format!("from {start} to {end}, wall time {wall}"), attempts]
 }
 
-fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String> {
+fn host_table(
+    statistics: &Statistics,
+    count: impl Fn(u64) -> Count,
+    width: usize,
+    alert: Style,
+) -> Vec<String> {
     let Some(span) = statistics.span.filter(|_| !statistics.hosts.is_empty()) else {
         return Vec::new();
     };
@@ -109,8 +141,8 @@ fn host_table(statistics: &Statistics, width: usize, alert: Style) -> Vec<String
         .map(|(((name, host), chart), fault)| {
             [
                 name.clone(),
-                host.done().to_string(),
-                host.failed.to_string(),
+                count(host.done() as u64).to_string(),
+                count(host.failed).to_string(),
                 host.median_us().map_or_else(|| "-".to_owned(), precise),
                 chart.iter().map(|tasks| bar(tasks / peak)).collect(),
                 fault.clone().unwrap_or_default(),
@@ -176,84 +208,6 @@ fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
     lines
 }
 
-/// What the numbers do not say, and where the history is incomplete.
-fn remarks(balance: &Balance, alert: Style) -> Vec<String> {
-    let mut alerts = Vec::new();
-    let gaps = &balance.gaps;
-    alerts.extend(
-        gaps.iter()
-            .take(MAX_GAPS)
-            .map(|gap| format!("incomplete: {gap}")),
-    );
-    if gaps.len() > MAX_GAPS {
-        let more = gaps.len() - MAX_GAPS;
-        alerts.push(format!(
-            "incomplete: and {more} more; --log-format json lists all"
-        ));
-    }
-    if balance.unaccounted.minimum() > 0 {
-        alerts.push(
-            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
-        );
-    }
-    let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
-    let mut lines: Vec<_> = alerts
-        .map(|text| format!("{alert}! {text}{alert:#}"))
-        .collect();
-    if let Some(count) = balance
-        .dead_letters
-        .filter(|count| *count < balance.totals.dead)
-    {
-        lines.push(format!(
-            "the dead-letter queue holds {count} now; replays and drops are not recorded"
-        ));
-    }
-    if !lines.is_empty() {
-        lines.insert(0, String::new());
-    }
-    lines
-}
-
-/// The JSON event. An unknown value is `null`.
-fn fields(queue: &QueueName, balance: &Balance, statistics: &Statistics) -> Fields {
-    let ms = |microseconds: Option<u64>| microseconds.map(|it| it as f64 / 1000.0);
-    let at = |milliseconds| format_rfc3339_millis(time(milliseconds)).to_string();
-    let hosts = statistics.hosts.iter().map(|(name, host)| {
-        json!({ "host": name, "done": host.done(), "failed": host.failed, "median_ms": ms(host.median_us()) })
-    });
-    let slowest = statistics.slowest.iter().map(|task| {
-        json!({ "id": task.id, "body": task.body, "host": task.host, "duration_ms": ms(Some(task.duration_us)) })
-    });
-    let (totals, span) = (&balance.totals, statistics.span);
-    json!({
-        "queue": queue.as_str(),
-        "sent": balance.sent().exact(),
-        "done": totals.done,
-        "dead": totals.dead,
-        "dropped": totals.dropped,
-        "cancelled": totals.cancelled,
-        "left": balance.left.exact(),
-        "unaccounted": balance.unaccounted.exact(),
-        "at_least": {
-            "sent": totals.sent,
-            "left": balance.left.minimum(),
-            "unaccounted": balance.unaccounted.minimum(),
-        },
-        "incomplete": balance.gaps.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "dead_letters": balance.dead_letters,
-        "attempts": statistics.attempts,
-        "failed": statistics.failed(),
-        "retried": totals.retried,
-        "started": span.map(|span| at(span.start_ms)),
-        "ended": span.map(|span| at(span.end_ms)),
-        "wall_ms": span.map(|span| span.end_ms - span.start_ms),
-        "median_ms": ms(statistics.percentile_us(50)),
-        "p95_ms": ms(statistics.percentile_us(95)),
-        "hosts": hosts.collect::<Vec<_>>(),
-        "slowest": slowest.collect::<Vec<_>>(),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -281,7 +235,7 @@ mod tests {
                 statistics.add(&header, &attempt);
             }
         }
-        host_table(&statistics, 80, Style::new()).split_off(2)
+        host_table(&statistics, Count::Exactly, 80, Style::new()).split_off(2)
     }
 
     #[test]

@@ -124,7 +124,7 @@ impl DelayFinder {
         self.search_in(connection, self.usual_scope())
     }
 
-    /// Makes the next search that guesses try [`round_delays`] too, if the index is unavailable. That
+    /// Makes the next search that guesses try round delays too, if the index is unavailable. That
     /// takes too long for display, but a verdict depends on it.
     pub fn allow_sweep(&mut self) {
         self.may_sweep = true;

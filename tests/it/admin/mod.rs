@@ -12,13 +12,19 @@ mod delay_index;
 /// `worker purge` and `worker delete`.
 mod delete;
 
+/// Failures while a job runs.
+mod failures;
+
 /// `--history` and `worker history`.
 mod history;
+
+/// `worker logs`.
+mod logs;
 
 /// `worker --status --management URL`: the counts that AMQP does not report.
 mod management;
 
-/// The indexes of results last as long as the results, and no longer.
+/// The index of results lasts as long as the results, and goes with their collector.
 mod results_index;
 
 /// A fixture that stops a subcommand halfway.
