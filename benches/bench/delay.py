@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+import time
 from urllib.parse import urlsplit
 
 
@@ -20,10 +21,21 @@ class DelayProxy:
 
     def __enter__(self) -> DelayProxy:
         self.thread.start()
-        server = asyncio.run_coroutine_threadsafe(asyncio.start_server(self.serve, "127.0.0.1", 0), self.loop).result()
-        port = server.sockets[0].getsockname()[1]
-        self.url = f"amqp://{self.user}@127.0.0.1:{port}"
+        self.listen(0)
+        self.url = f"amqp://{self.user}@127.0.0.1:{self.port}"
         return self
+
+    def listen(self, port: int) -> None:
+        starting = asyncio.start_server(self.serve, "127.0.0.1", port)
+        self.server = asyncio.run_coroutine_threadsafe(starting, self.loop).result()
+        self.port: int = self.server.sockets[0].getsockname()[1]
+
+    def interrupt(self, seconds: float) -> None:
+        """Closes all connections, and refuses new ones for this time."""
+        self.loop.call_soon_threadsafe(self.server.close)
+        asyncio.run_coroutine_threadsafe(self.cancel_all(), self.loop).result()
+        time.sleep(seconds)
+        self.listen(self.port)
 
     def __exit__(self, *_exception: object) -> None:
         asyncio.run_coroutine_threadsafe(self.cancel_all(), self.loop).result()

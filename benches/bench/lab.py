@@ -97,6 +97,15 @@ class Lab:
         self._connection = pika.BlockingConnection(pika.URLParameters(self.url))
         return self._connection.channel()
 
+    def control_broker(self, *words: str) -> str:
+        """Runs rabbitmqctl for the private broker, and returns its output."""
+        environment = {name: value for name, value in os.environ.items() if name != "AMQP_URL"}
+        command = [self.script("scripts", "broker"), "ctl", *words]
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+        if result.returncode != 0:
+            raise Skip("needs the private broker")
+        return result.stdout.strip()
+
     def empty(self, queue: str) -> None:
         channel = self.channel()
         channel.queue_declare(queue, durable=True)

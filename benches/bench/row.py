@@ -13,6 +13,7 @@ from .measure import Sample
 METRICS: dict[str, tuple[Callable[[Sample], float | None], str]] = {
     "ms": (lambda s: s.milliseconds, "{:.2f} ms"),
     "s": (lambda s: s.seconds, "{:.2f} s"),
+    "s over": (lambda s: (s.extra or {}).get("s over"), "{:+.1f} s"),
     "tasks/s": (lambda s: s.rate, "{:,.0f}/s"),
     "CPU": (lambda s: s.cpu_us, "{:,.1f} µs"),
     "MiB": (lambda s: None if s.peak_kib is None else s.peak_kib / 1024, "{:.1f} MiB"),

@@ -1,5 +1,5 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py and bad_hosts.py. scripts/soak says how to use it."""
+pauses.py, bad_hosts.py and ordinary.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -16,6 +16,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import bad_hosts
+import ordinary
 import plan
 import records
 import trouble
@@ -24,7 +25,7 @@ from job import Job
 
 # How many short jobs run at once.
 LANES = 3
-# How many jobs with a bad host follow for each started minute.
+# How many jobs with a bad host follow for each started minute, and half as many ordinary ones.
 BAD_HOST_JOBS = 4
 
 
@@ -102,11 +103,12 @@ class Soak:
         self.figures.append(job.run())
         self.jobs.remove(job)
 
-    def run_bad_host_jobs(self, count):
+    def run_jobs_without_faults(self, count):
         draws = bad_hosts.draws(self.chance("bad hosts"), count)
         jobs = [bad_hosts.BadHostJob(self, f"-host{number}", draw) for number, draw in enumerate(draws)]
-        with ThreadPoolExecutor(len(bad_hosts.HEALTH)) as pool:
-            list(pool.map(self.run_job, jobs))
+        others = [ordinary.OrdinaryJob(self, number, has_slow_sender=number % 2 == 0) for number in range(count // 2)]
+        with ThreadPoolExecutor(len(bad_hosts.HEALTH) + 2) as pool:
+            list(pool.map(self.run_job, others + jobs))
 
     def run(self, make_trouble, draw, lanes, bad_host_jobs=0):
         numbers = itertools.count(1)
@@ -120,7 +122,7 @@ class Soak:
         self.say("no more trouble")
         for thread in threads:
             thread.join()
-        self.run_bad_host_jobs(bad_host_jobs)
+        self.run_jobs_without_faults(bad_host_jobs)
         total = Counter()
         for figures in self.figures:
             total.update(figures)

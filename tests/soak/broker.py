@@ -25,33 +25,38 @@ HAND_OVER = (
 )
 
 
-class Links:
-    """A proxy before each port."""
+# The round trips of the links, in seconds, and how likely a process is to get each. `None` is no link.
+DISTANCES = {None: 4, 0: 4, 0.03: 1, 0.12: 1}
 
-    def __init__(self, ports):
+
+class Links:
+    """For each round trip, a proxy before each port."""
+
+    def __init__(self, ports, round_trips):
         self.delay, self.is_silent, self.ends = 0, False, set()
         self.loop = asyncio.new_event_loop()
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
-        self.ports = [self.run(self.listen(port)) for port in ports]
+        self.ports = {trip: [self.run(self.listen(port, trip)) for port in ports] for trip in round_trips}
 
     def run(self, coroutine):
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop).result()
 
-    async def listen(self, port):
-        server = await asyncio.start_server(lambda *client: self.serve(port, *client), "127.0.0.1", 0)
+    async def listen(self, port, round_trip):
+        server = await asyncio.start_server(lambda *client: self.serve(port, round_trip / 2, *client), "127.0.0.1", 0)
         return server.sockets[0].getsockname()[1]
 
-    async def serve(self, port, client_in, client_out):
+    async def serve(self, port, latency, client_in, client_out):
         try:
             broker_in, broker_out = await asyncio.open_connection("127.0.0.1", port)
         except OSError:
             return client_out.close()
         ends = {client_out, broker_out}
         self.ends |= ends
-        await asyncio.gather(self.carry(client_in, broker_out), self.carry(broker_in, client_out))
+        await asyncio.gather(self.carry(client_in, broker_out, latency), self.carry(broker_in, client_out, latency))
         self.ends -= ends
 
-    async def carry(self, source, sink):
+    async def carry(self, source, sink, latency):
+        """`delay` is a fault that also limits the bandwidth, while `latency` only shifts each piece in time."""
         piece = b"-"
         try:
             while piece:
@@ -59,11 +64,20 @@ class Links:
                 await asyncio.sleep(self.delay)
                 while self.is_silent:
                     await asyncio.sleep(0.02)
-                sink.write(piece)
+                if latency:
+                    self.loop.call_later(latency, self.deliver, sink, piece)
+                else:
+                    sink.write(piece)
                 await sink.drain()
         except OSError:
             pass
+        await asyncio.sleep(latency)
         sink.close()
+
+    @staticmethod
+    def deliver(sink, piece):
+        if not sink.is_closing():
+            sink.write(piece)
 
     async def abort(self):
         for end in self.ends:
@@ -85,9 +99,15 @@ class Site:
             options += ["--cluster", "3", "--conf", folder / "conf"]
         self.url = self.broker("start", *options).split()[-1]
         self.ports = [int(url.rpartition(":")[2]) for url in self.url.split(",")]
-        self.links = Links(self.ports)
-        through = ",".join(f"amqp://guest:guest@127.0.0.1:{port}" for port in self.links.ports)
-        self.urls = [self.url, through]
+        self.links = Links(self.ports, [trip for trip in DISTANCES if trip is not None])
+
+    def draw_url(self, random, is_near=False):
+        """The broker's URL, directly or through a link."""
+        chances = {trip: chance for trip, chance in DISTANCES.items() if not (is_near and trip)}
+        [trip] = random.choices(list(chances), list(chances.values()))
+        if trip is None:
+            return self.url
+        return ",".join(f"amqp://guest:guest@127.0.0.1:{port}" for port in self.links.ports[trip])
 
     def broker(self, verb, *words, node=None):
         """Runs scripts/broker for all nodes, or for one."""

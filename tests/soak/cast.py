@@ -21,6 +21,7 @@ EXTRAS = [
     [],
     ["--delay", "100ms"],
     ["--delay", "700ms"],
+    ["--delay", "3s"],  # longer than the settle time of `wait`
     ["--max-backlog", "300", "--backlog-timeout", "5s"],
     ["--header", "soak=yes"],
 ]
@@ -30,12 +31,12 @@ WORKING = (
 ).split()
 
 
-def on_queue(program, job, random):
+def on_queue(program, job, random, is_near=False):
     """The start of a command line for the job's queue, directly or through the links."""
-    url = random.choice(job.site.urls)
+    url = job.site.draw_url(random, is_near)
     line = [BIN / program, "-u", url, "-q", job.queue, "--queue-type", job.plan.queue_type, "--log-format", "json"]
     records = job.plan.history == "all" or (job.plan.history == "some" and random.random() < 0.7)
-    return line + ["--history"] * records
+    return line + ["--history"] * records + ["--max-priority", "5"] * job.plan.has_priorities
 
 
 class Producer(threading.Thread):
@@ -63,9 +64,9 @@ class Producer(threading.Thread):
             number += count
             time.sleep(self.random.uniform(0, 2 if self.is_bulk else 0.3))
 
-    def call(self, *words):
+    def call(self, *words, is_near=False):
         """Runs `new_task`. Returns the completed process, and its last event of each name."""
-        line = [*on_queue("new_task", self.job, self.random), *SENDING, *self.random.choice(EXTRAS), *words]
+        line = [*on_queue("new_task", self.job, self.random, is_near), *SENDING, *self.random.choice(EXTRAS), *words]
         done = subprocess.run(
             line, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=ENVIRONMENT, timeout=180
         )
@@ -104,8 +105,10 @@ class Producer(threading.Thread):
         window = self.random.choice(["1", "7", "100", "1000"])
         results = ["--results", "soak"] if self.job.plan.mode else []
         self.ledger.sending(tasks)
+        options = ["--null"] * (end == "\0") + self.random.choice([[], ["--keep-empty"]])
+        # A window of one costs a round trip per task.
         done, events = self.call(
-            *results, "--file", file, "--unsent", unsent, "--window", window, *(["--null"] if end == "\0" else [])
+            *results, "--file", file, "--unsent", unsent, "--window", window, *options, is_near=window == "1"
         )
         left = {body.split()[0] for body in unsent.read_text().split(end) if body}
         self.ledger.confirm(set(tasks) - left, batch=events.get("summary", {}).get("batch"))

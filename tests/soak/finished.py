@@ -12,8 +12,8 @@ from ledger import SHARED
 
 # How many seconds after the last task and the last fault both must have returned.
 DEADLINE = 60
-# After this warning the verdict is three minutes away. The soak does not wait for it; the simulation does.
-HOLD_WARNING = "for three minutes; waiting that long"
+# After this warning the verdict is six minutes away. The soak does not wait for it; the simulation does.
+HOLD_WARNING = "for six minutes; waiting that long"
 OUTCOMES = ("done", "dead_lettered", "dropped", "cancelled")
 TASK_EVENT = re.compile(rf'{{"time":"[^"]+","event":"(?:received|{"|".join(OUTCOMES)})"[^{{}}\n]*}}')
 

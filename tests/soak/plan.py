@@ -38,6 +38,7 @@ class Plan:
     turns: int = 0  # how often each of them does
     is_awaited: bool = False  # whether `wait` and a worker with --until-done must see its end
     is_abandoned: bool = False  # whether the workers are stopped with tasks left
+    has_priorities: bool = False
     history: str | None = None  # whether "all" or only "some" processes get --history
 
 

@@ -181,4 +181,4 @@ class Operator(threading.Thread):
             interrupt_after = random.uniform(1, 3)
         elif random.random() < 0.1:
             interrupt_after = random.uniform(0.02, 0.5)
-        return self.job, words, interrupt_after, random.choice(self.job.site.urls)
+        return self.job, words, interrupt_after, self.job.site.draw_url(random)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -45,12 +44,9 @@ def one_long_task(lab: Lab, count: int) -> Iterator[Callable[[], None]]:
 
 def broker_stat(lab: Lab) -> Path:
     """The file in /proc with the CPU time of the private broker."""
-    environment = {name: value for name, value in os.environ.items() if name != "AMQP_URL"}
-    command = [lab.script("scripts", "broker"), "ctl", "eval", "list_to_integer(os:getpid())."]
-    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    stat = Path("/proc", result.stdout.strip(), "stat")
-    if result.returncode != 0 or not stat.exists():
-        raise Skip("needs Linux and the private broker")
+    stat = Path("/proc", lab.control_broker("eval", "list_to_integer(os:getpid())."), "stat")
+    if not stat.exists():
+        raise Skip("needs Linux")
     return stat
 
 

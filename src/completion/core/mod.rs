@@ -35,7 +35,7 @@ pub use outages::Outages;
 pub use settling::{Observation, OnUnknown};
 
 use super::observe::{Disruption, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
-use crate::base::Fault;
+use crate::base::{Fault, Kind};
 use crate::control::Request;
 use crate::queues::QueueName;
 use settling::{Depth, JobState, Settling};
@@ -350,6 +350,11 @@ impl Completion {
             Role::Wait(_) => return Err(fault),
             // The tasks that are running do not depend on the watcher.
             Role::Watcher { .. } if self.is_worker_busy => {}
+            // The broker nacks an announcement while the node of some worker is down.
+            Role::Watcher { .. }
+                if self.stage == Stage::Announce
+                    && fault.kind == Kind::NotAccepted
+                    && !fault.is_limit() => {}
             Role::Watcher { .. } => self.visibility.on_fault(fault, now)?,
         }
         if self.stage == Stage::Announce {

@@ -225,6 +225,7 @@ impl Snapshot {
             consumers: 0,
             is_certain: true,
         });
+        let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
         let delay_fault = self.delays.count_fault.as_ref();
         Observation {
             workers: &self.workers,
@@ -236,7 +237,7 @@ impl Snapshot {
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers: u64::from(self.work.consumers)
+            has_unsurveyed_consumers: u64::from(self.work.consumers).saturating_sub(lost_consumers)
                 > self
                     .total(|worker| worker.consumers)
                     .saturating_add(self.silent),

@@ -39,7 +39,7 @@ fn a_bad_task_gets_no_extra_attempt_and_is_tried_on_both_workers() {
 }
 
 #[test]
-fn a_worker_that_never_succeeded_leaves_the_tasks_when_its_peer_has_left() {
+fn a_worker_that_never_succeeded_makes_the_last_attempt_when_its_peer_has_left() {
     let broker = env::shared();
     let admin = Admin::new(broker, "left-behind");
     let queue = &admin.queue;
@@ -49,7 +49,7 @@ fn a_worker_that_never_succeeded_leaves_the_tasks_when_its_peer_has_left() {
         gate.path()
     ));
     let mut healthy = worker_with(broker, queue, &["--max-tasks", "2"], &command);
-    admin.publish(&["quick", "long", "good"]);
+    admin.publish(&["quick", "long", "bad"]);
     healthy.event_of("received", "long");
     let options = [&QUICK_RETRIES[..], &["--exit-when-empty"]].concat();
     let mut failing = worker_with(broker, queue, &options, &sh("exit 1"));
@@ -57,6 +57,5 @@ fn a_worker_that_never_succeeded_leaves_the_tasks_when_its_peer_has_left() {
 
     gate.open();
     healthy.ended().expect(0);
-    failing.ended().expect(75).says("stay in the queue");
-    admin.wait_for_ready(1);
+    assert_eq!(failing.ended().expect(0).bodies("dead_lettered"), ["bad"]);
 }

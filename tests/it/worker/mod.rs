@@ -34,6 +34,7 @@ mod metrics;
 mod notify;
 
 /// Closed or unwritable stdout and stderr.
+mod ordinary_jobs;
 mod output_errors;
 
 /// Slots that start their next task without waiting for the event loop.

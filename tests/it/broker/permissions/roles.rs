@@ -137,11 +137,15 @@ fn senders_and_workers_cannot_do_what_the_page_denies_them() {
         ["sender", "worker", "operator"].map(|role| Role::new(role, &admin));
     operator.succeeds("new_task --results r a");
     operator.succeeds("worker --exit-when-empty --retries 0 -- false");
-    for line in ["worker dead list", "worker history", "worker pause"] {
+    for line in ["worker dead list", "worker pause"] {
         sender.start(line).ended().expect(77);
         worker.start(line).ended().expect(77);
     }
-    for line in ["worker stop", "worker --exit-when-empty -- true"] {
+    for line in [
+        "worker history",
+        "worker stop",
+        "worker --exit-when-empty -- true",
+    ] {
         sender.start(line).ended().expect(77);
     }
     worker.start("new_task --collect r").ended().expect(77);
