@@ -1,7 +1,7 @@
 """Whole jobs in ordinary circumstances: by how many seconds each exceeds its ideal time.
 
-The tasks only sleep. The ideal is their sum divided by the slots, plus any waiting that the user asked for. Our time runs
-from the start of the sender to the exit of the last worker.
+The tasks only sleep. The ideal is their sum divided by the slots, plus any waiting that the user asked for. Our time
+runs from the start of the sender to the exit of the last worker.
 """
 
 from __future__ import annotations
