@@ -265,6 +265,25 @@ impl<'a> RecordedBody<'a> {
         }
     }
 
+    /// The bodies that a user means by `text`: itself, and the group of `new_task -n` with this one item.
+    pub fn named_by(text: &[u8]) -> Vec<Self> {
+        let terminators = [b'\n', b'\0'].into_iter().filter(|end| !text.contains(end));
+        let groups = terminators.map(|end| [text, &[end]].concat());
+        let recorded = |body: Vec<u8>| {
+            let RecordedBody {
+                start,
+                size,
+                digest,
+            } = RecordedBody::of(&body);
+            Self {
+                start: start.into_owned().into(),
+                size,
+                digest,
+            }
+        };
+        groups.chain([text.to_vec()]).map(recorded).collect()
+    }
+
     /// Whether `attempt` has this body. The records of release 0.2.0 have no digest, and match by
     /// their start and size.
     pub fn matches(&self, attempt: &Attempt<'_>) -> bool {

@@ -45,7 +45,7 @@ impl<'a> Selector<'a> {
             bodies: filter
                 .bodies
                 .iter()
-                .map(|it| RecordedBody::of(it))
+                .flat_map(|it| RecordedBody::named_by(it))
                 .collect(),
             selected: 0,
             uncertain: 0,

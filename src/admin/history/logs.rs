@@ -47,7 +47,7 @@ impl Found {
 
 struct Search<'a> {
     text: String,
-    whole: RecordedBody<'a>,
+    wholes: Vec<RecordedBody<'a>>,
     /// By task, with the attempt's [`Attempt::sequence`].
     recorded: HashMap<u128, ((u64, u64, u64), Found)>,
     has_cut_bodies: bool,
@@ -66,7 +66,8 @@ impl Search<'_> {
 
     fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
         self.has_cut_bodies |= attempt.size.is_some();
-        let quality = self.quality(&attempt.id, &attempt.body, self.whole.matches(attempt));
+        let is_whole_body = self.wholes.iter().any(|it| it.matches(attempt));
+        let quality = self.quality(&attempt.id, &attempt.body, is_whole_body);
         let Some(quality) = quality.filter(|_| attempt.duration_us.is_some()) else {
             return;
         };
@@ -94,8 +95,8 @@ impl Search<'_> {
             .iter()
             .flat_map(|it| it.tasks.iter().map(move |task| (it, task)))
         {
-            let Some(quality) = self.quality(&task.id, &task.body, task.body == self.whole.start)
-            else {
+            let is_whole_body = self.wholes.iter().any(|it| it.start == task.body);
+            let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
                 continue;
             };
             // Among tasks that share an ID, one that is done is another task.
@@ -130,7 +131,7 @@ impl Search<'_> {
 pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<(), Fault> {
     let mut search = Search {
         text: String::from_utf8_lossy(text).into_owned(),
-        whole: RecordedBody::of(text),
+        wholes: RecordedBody::named_by(text),
         recorded: HashMap::new(),
         has_cut_bodies: false,
     };

@@ -60,6 +60,24 @@ fn a_task_is_found_by_its_id_or_a_part_of_its_body() {
 }
 
 #[test]
+fn a_group_of_one_is_found_by_its_item() {
+    let admin = new_queue("group-logs");
+    let folder = tempfile::tempdir().unwrap();
+    let long = "x".repeat(300);
+    send(&admin, &format!("-n 1 --each 1.mov 11.mov {long}"));
+    work_off(&admin, &format!("--log-dir {}", folder.path().display()));
+    for item in ["1.mov", &long] {
+        let printed = run(&admin, &format!("logs --quiet {item}")).expect(0);
+        assert_eq!(printed.stdout, format!("{item} 1\n"));
+        let listed = run(
+            &admin,
+            &format!("history list --log-format json --body {item}"),
+        );
+        assert_eq!(listed.expect(0).events("attempt").len(), 1);
+    }
+}
+
+#[test]
 fn a_file_that_is_not_here_or_is_no_log_is_only_named() {
     let admin = new_queue("far-logs");
     send(&admin, "--history a");
