@@ -1,5 +1,6 @@
 //! Output for users and programs: text lines, JSON events and progress bars.
 
+pub mod marked;
 pub mod progress;
 mod report;
 

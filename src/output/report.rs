@@ -1,5 +1,6 @@
 //! Prints events to stdout as text or JSON, and diagnostics to stderr.
 
+use super::marked::{MARK_VARIABLE, Tag};
 use super::to_line;
 use crate::base::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
@@ -57,6 +58,8 @@ pub struct Report {
     worker_id: String,
     /// The `(secret, replacement)` pairs to redact in diagnostics.
     secrets: Vec<(String, String)>,
+    /// Precedes the messages of a worker that `worker -S` has started.
+    mark: Option<String>,
     pending: Vec<u8>,
     failure: Option<Fault>,
 }
@@ -79,6 +82,7 @@ impl Report {
             worker_id: format!("{host}:{}", std::process::id()),
             host,
             secrets,
+            mark: std::env::var(MARK_VARIABLE).ok(),
             pending: Vec::new(),
             failure: None,
         }
@@ -162,7 +166,15 @@ impl Report {
     /// Prints an unlabelled line to stderr, unless quiet.
     pub fn line_on_stderr(&self, line: &str) {
         if self.verbosity > Verbosity::Quiet {
-            let _ = writeln!(io::stderr(), "{}", escape(line.as_bytes()));
+            write_to_stderr(escape(line.as_bytes()));
+        }
+    }
+
+    /// `line`, which is marked if `worker -S` has started this worker.
+    pub fn tagged(&self, tag: Tag, line: &str) -> String {
+        match &self.mark {
+            Some(mark) => format!("{mark}{} {line}", tag.as_ref()),
+            None => line.to_owned(),
         }
     }
 
@@ -204,32 +216,32 @@ impl Report {
 
     /// Prints a note, unless quiet.
     pub fn note(&self, text: &str) {
-        self.message(Verbosity::Normal, "note", AnsiColor::Cyan, text);
+        self.message(Verbosity::Normal, Tag::Note, AnsiColor::Cyan, text);
     }
 
     /// Prints a warning, unless quiet.
     pub fn warn(&self, text: &str) {
-        self.message(Verbosity::Normal, "warning", AnsiColor::Yellow, text);
+        self.message(Verbosity::Normal, Tag::Warning, AnsiColor::Yellow, text);
     }
 
     /// Prints a warning, even with `--quiet`.
     pub fn warn_always(&self, text: &str) {
-        self.message(Verbosity::Quiet, "warning", AnsiColor::Yellow, text);
+        self.message(Verbosity::Quiet, Tag::Warning, AnsiColor::Yellow, text);
     }
 
     /// Prints a note, only with `--verbose`.
     pub fn detail(&self, text: &str) {
-        self.message(Verbosity::Verbose, "note", AnsiColor::Cyan, text);
+        self.message(Verbosity::Verbose, Tag::Note, AnsiColor::Cyan, text);
     }
 
     /// Prints the error that ends the command.
     pub fn error(&self, error: &anyhow::Error) {
         let text = format!("{error:#}");
-        self.message(Verbosity::Quiet, "error", AnsiColor::Red, &text);
+        self.message(Verbosity::Quiet, Tag::Error, AnsiColor::Red, &text);
     }
 
     /// Prints a labelled diagnostic if the verbosity is at least `min_verbosity`.
-    fn message(&self, min_verbosity: Verbosity, label: &str, color: AnsiColor, text: &str) {
+    fn message(&self, min_verbosity: Verbosity, tag: Tag, color: AnsiColor, text: &str) {
         if self.verbosity < min_verbosity {
             return;
         }
@@ -237,9 +249,18 @@ impl Report {
         // Callers escape the untrusted text that they quote. Escaping is idempotent, and repeating
         // it here covers file names and any omission.
         let text = escape(redact(text.to_owned(), &self.secrets).as_bytes());
-        // A failure to write to stderr cannot be reported.
-        let _ = writeln!(io::stderr(), "{style}{label}:{style:#} {text}");
+        let line = match self.mark {
+            Some(_) => self.tagged(tag, &text),
+            None => format!("{style}{}:{style:#} {text}", tag.as_ref()),
+        };
+        write_to_stderr(line);
     }
+}
+
+/// Writes a line at once, so that no other process's output lands inside it.
+fn write_to_stderr(line: String) {
+    // A failure to write to stderr cannot be reported.
+    let _ = io::stderr().write_all((line + "\n").as_bytes());
 }
 
 /// Converts an error from writing to stdout to a fault.

@@ -9,6 +9,8 @@ use crate::base::{Endpoint, Fault, Kind, Scheme, read_bounded, split_urls};
 use crate::cli::{Common, GivenOption};
 use crate::launch::helper::Role;
 use crate::launch::login::try_login;
+use crate::output::Report;
+use crate::output::marked::MARK_VARIABLE;
 use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -18,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs};
 use url::Url;
+use uuid::Uuid;
 
 /// The options that do not reach a worker as they were given.
 const LAUNCHER_OPTIONS: [&str; 5] = ["sshlogin", "url", "password-file", "cacert", "color"];
@@ -45,6 +48,8 @@ pub(super) struct Job {
     pub bootstrap: String,
     pub connect_timeout: Duration,
     pub heartbeat: Duration,
+    /// Tells the messages of workers from the output of their commands.
+    pub mark: String,
     /// The URLs of the broker's nodes, with passwords.
     nodes: Vec<(String, Endpoint)>,
     options: Vec<GivenOption>,
@@ -54,7 +59,8 @@ pub(super) struct Job {
 }
 
 impl Job {
-    pub fn new(config: &Config) -> Result<Self> {
+    /// The workers colour their lines on stdout if `report` would.
+    pub fn new(config: &Config, report: &Report) -> Result<Self> {
         let common = config.common;
         let [_, (_, cacert), (_, cert), _] = common.files();
         if cert.is_some() {
@@ -74,11 +80,18 @@ impl Job {
         };
         let mut options = config.options.to_vec();
         options.retain(|option| !LAUNCHER_OPTIONS.contains(&option.name.as_str()));
+        if !report.highlight_style().is_plain() {
+            options.push(GivenOption {
+                name: "color".to_owned(),
+                word: "--color=always".into(),
+            });
+        }
         Ok(Self {
             bootstrap: bootstrap(&executable),
             executable,
             connect_timeout,
             heartbeat,
+            mark: format!("<{}>", Uuid::now_v7()),
             nodes: nodes.collect::<Result<_, Fault>>()?,
             options,
             command: config.command.to_vec(),
@@ -118,10 +131,12 @@ impl Job {
         });
         let urls = urls.collect::<Vec<_>>().join(",");
         let settings = env::vars_os().filter(|(name, _)| is_setting(name));
+        let own = [("AMQP_URL", &urls), (MARK_VARIABLE, &self.mark)];
+        let own = own.map(|(name, value)| (name.into(), value.into()));
         Assignment {
             directories: self.directories.clone(),
             arguments: self.arguments(host),
-            environment: settings.chain([("AMQP_URL".into(), urls.into())]).collect(),
+            environment: settings.chain(own).collect(),
             stdin: self.cacert.clone(),
             tunnels: tunnels.values().copied().collect(),
             // The agent gives up first, so that commands end before their tasks start elsewhere.
@@ -139,8 +154,7 @@ impl Job {
                 .map(|slots| format!("--concurrency={slots}").into()),
         );
         arguments.extend(self.cacert.as_ref().map(|_| "--cacert=/dev/stdin".into()));
-        // The colours tell a worker's own messages from the output of its commands.
-        arguments.extend(["--color=always".into(), "--".into()]);
+        arguments.push("--".into());
         arguments.extend_from_slice(&self.command);
         arguments
     }

@@ -2,7 +2,7 @@
 
 use super::host::Host;
 use super::job::{Config, Job};
-use super::output::{Output, Transcript};
+use super::output::{Output, Stream, Transcript};
 use super::protocol::{Frame, Request};
 use super::session::Session;
 use super::supervisor::{Action, Event, Exit, Failure, Supervisor, TICK};
@@ -46,7 +46,7 @@ struct Launcher<'a> {
 
 /// Runs a worker on each host until the job is over.
 pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
-    let job = Arc::new(Job::new(config)?);
+    let job = Arc::new(Job::new(config, report)?);
     // A worker would only see that its tunnel closes.
     if let Some(fault) = job.check_tunnel_targets(config.hosts) {
         report.warn(&fault.to_string());
@@ -117,21 +117,23 @@ impl Launcher<'_> {
         let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
         let event = match message {
             Ok(Frame::Ping) => {
-                self.output.flush(host, transcript);
+                self.output.flush(transcript);
                 Event::Ping
             }
             Ok(Frame::Started) => Event::Started,
             Ok(Frame::Stdout(chunk)) => {
-                self.output.stdout(transcript, &chunk);
+                self.output
+                    .receive(host, transcript, Stream::Stdout, &chunk);
                 Event::Output
             }
             Ok(Frame::Stderr(chunk)) => {
-                self.output.stderr(host, transcript, &chunk);
+                self.output
+                    .receive(host, transcript, Stream::Stderr, &chunk);
                 Event::Output
             }
             Ok(Frame::Exited(code)) => {
                 let has_waited = transcript.has_waited;
-                match self.output.finish(host, std::mem::take(transcript)) {
+                match self.output.finish(transcript) {
                     Some(error) if !has_waited && error.starts_with(MISSING_PROGRAM) => {
                         Event::NotStarted(Failure::permanent(error))
                     }
@@ -167,7 +169,7 @@ impl Launcher<'_> {
                 }
                 Action::Disconnect => {
                     if let Some(connection) = self.connections[index].take() {
-                        self.output.abandon(host, connection.transcript);
+                        self.output.abandon(connection.transcript);
                     }
                 }
                 Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
@@ -185,7 +187,7 @@ impl Launcher<'_> {
                 self.connections[index] = Some(Connection {
                     serial,
                     session,
-                    transcript: Transcript::default(),
+                    transcript: Transcript::new(&self.job.mark),
                 });
             }
             Err(error) => {

@@ -1,18 +1,17 @@
 //! Merges the output of several workers, so that it looks like one worker's.
 //!
-//! Only whole lines are printed. Workers run with `--color always`, which marks their own messages:
-//! those get the host's name, and the output of commands passes unchanged.
+//! Only whole lines are printed. The workers' own messages are marked: those get the host's name, and the
+//! output of commands passes unchanged.
 
 use super::protocol::MAX_PAYLOAD;
 use super::totals::Totals;
 use crate::base::Fault;
 use crate::output::Report;
-use anstyle::{AnsiColor, Style};
-use memchr::{memmem, memrchr};
+use crate::output::marked::{Piece, Splitter, Tag};
+use memchr::memrchr;
 use std::fs::File;
 use std::io::{self, Seek as _, Write};
-
-const WAITING_LINE: &[u8] = b" [*] Waiting for messages. To exit press CTRL+C\n";
+use std::mem;
 
 /// How many bytes of one stream wait in memory. The start of a longer line moves to a temporary file.
 const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
@@ -40,7 +39,7 @@ impl Pending {
             None => return Self::default(),
         };
         let bytes = self.bytes.split_off(end);
-        std::mem::replace(
+        mem::replace(
             self,
             Self {
                 spilled: None,
@@ -62,15 +61,32 @@ impl Pending {
     }
 }
 
-/// What one worker has sent.
-#[derive(Default)]
+#[derive(Clone, Copy)]
+pub(super) enum Stream {
+    Stdout,
+    Stderr,
+}
+
+const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
+
+/// What one worker has sent. The arrays have an element for each [`Stream`].
 pub(super) struct Transcript {
-    stdout: Pending,
-    stderr: Pending,
+    splitters: [Splitter; 2],
+    pending: [Pending; 2],
     /// The worker has printed that it waits for tasks.
     pub has_waited: bool,
-    summary: Option<String>,
     error: Option<String>,
+}
+
+impl Transcript {
+    pub fn new(mark: &str) -> Self {
+        Self {
+            splitters: STREAMS.map(|_| Splitter::new(mark)),
+            pending: Default::default(),
+            has_waited: false,
+            error: None,
+        }
+    }
 }
 
 /// The launcher's stdout or stderr.
@@ -96,7 +112,7 @@ impl Sink {
     }
 
     fn close_line(&mut self, mut to: impl Write) -> io::Result<()> {
-        if std::mem::take(&mut self.is_line_open) {
+        if mem::take(&mut self.is_line_open) {
             to.write_all(b"\n")?;
         }
         Ok(())
@@ -133,39 +149,55 @@ impl<'a> Output<'a> {
         self.report.failure().filter(|_| !self.report.is_terminal())
     }
 
-    pub fn stdout(&mut self, from: &mut Transcript, chunk: &[u8]) {
-        let lines = from.stdout.push(chunk);
-        self.print_stdout(from, lines);
+    /// Prints what `chunk` completes.
+    pub fn receive(&mut self, host: &str, from: &mut Transcript, stream: Stream, chunk: &[u8]) {
+        for piece in from.splitters[stream as usize].push(chunk) {
+            match piece {
+                Piece::Output(bytes) => {
+                    self.print(stream, from.pending[stream as usize].push(&bytes));
+                }
+                Piece::Message(tag, text) => self.on_message(host, from, tag, text),
+            }
+        }
     }
 
-    pub fn stderr(&mut self, host: &str, from: &mut Transcript, chunk: &[u8]) {
-        let lines = from.stderr.push(chunk);
-        self.print_stderr(host, from, lines);
+    fn on_message(&mut self, host: &str, from: &mut Transcript, tag: Tag, text: String) {
+        match tag {
+            Tag::Note => self.report().note(&format!("{host}: {text}")),
+            Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
+            Tag::Error => from.error = Some(text),
+            Tag::Totals => self.totals.add(&text),
+            Tag::Waiting => {
+                from.has_waited = true;
+                if !mem::replace(&mut self.has_waited, true) {
+                    let line = Pending::default().push((text + "\n").as_bytes());
+                    self.print(Stream::Stdout, line);
+                }
+            }
+        }
     }
 
     /// Prints the whole lines that were held back for the rest of their task's output.
-    pub fn flush(&mut self, host: &str, from: &mut Transcript) {
-        self.stdout(from, &[]);
-        self.stderr(host, from, &[]);
+    pub fn flush(&mut self, from: &mut Transcript) {
+        for stream in STREAMS {
+            self.print(stream, from.pending[stream as usize].push(&[]));
+        }
     }
 
     /// Prints the rest of a worker that has exited, and returns its error message.
-    pub fn finish(&mut self, host: &str, mut from: Transcript) -> Option<String> {
-        let (stdout, stderr) = (
-            std::mem::take(&mut from.stdout),
-            std::mem::take(&mut from.stderr),
-        );
-        self.print_stdout(&mut from, stdout);
-        self.print_stderr(host, &mut from, stderr);
-        if let Some(summary) = &from.summary {
-            self.totals.add(summary);
+    pub fn finish(&mut self, from: &mut Transcript) -> Option<String> {
+        for stream in STREAMS {
+            let mut rest = mem::take(&mut from.pending[stream as usize]);
+            rest.bytes.extend(from.splitters[stream as usize].finish());
+            self.print(stream, rest);
         }
-        from.error
+        from.has_waited = false;
+        from.error.take()
     }
 
     /// Prints the whole lines of a worker that is lost. Its totals are unknown.
-    pub fn abandon(&mut self, host: &str, mut from: Transcript) {
-        self.flush(host, &mut from);
+    pub fn abandon(&mut self, mut from: Transcript) {
+        self.flush(&mut from);
         self.totals.is_partial |= from.has_waited;
     }
 
@@ -175,76 +207,16 @@ impl<'a> Output<'a> {
         }
     }
 
-    fn print_stdout(&mut self, from: &mut Transcript, lines: Pending) {
-        let (highlight, wanted) = (bold(AnsiColor::Red), self.report.highlight_style());
-        let marker = format!("{highlight} [!] ");
-        let mut text = Vec::with_capacity(lines.bytes.len());
-        for line in lines.bytes.split_inclusive(|byte| *byte == b'\n') {
-            if line == WAITING_LINE && !std::mem::replace(&mut from.has_waited, true) {
-                if !std::mem::replace(&mut self.has_waited, true) {
-                    text.extend_from_slice(line);
+    fn print(&mut self, stream: Stream, lines: Pending) {
+        let Pending { spilled, bytes } = lines;
+        match stream {
+            Stream::Stdout => {
+                if let Err(error) = self.stdout.write(io::stdout().lock(), spilled, &bytes) {
+                    self.report.output_failed(&error);
                 }
-            } else if line.starts_with(marker.as_bytes()) && wanted.is_plain() {
-                text.extend(console::strip_ansi_codes(&String::from_utf8_lossy(line)).bytes());
-            } else {
-                text.extend_from_slice(line);
             }
-        }
-        if let Err(error) = self.stdout.write(io::stdout().lock(), lines.spilled, &text) {
-            self.report.output_failed(&error);
+            // A failure of stderr cannot be reported anywhere.
+            Stream::Stderr => drop(self.stderr.write(io::stderr(), spilled, &bytes)),
         }
     }
-
-    fn print_stderr(&mut self, host: &str, from: &mut Transcript, mut lines: Pending) {
-        let labels = [
-            ("note", AnsiColor::Cyan),
-            ("warning", AnsiColor::Yellow),
-            ("error", AnsiColor::Red),
-        ];
-        let markers =
-            labels.map(|(label, color)| (label, format!("{0}{label}:{0:#} ", bold(color))));
-        let mut text = Vec::new();
-        for line in lines.bytes.split_inclusive(|byte| *byte == b'\n') {
-            // A message may follow a command's line that has no newline.
-            let message = markers.iter().find_map(|(label, marker)| {
-                let (before, rest) = line.split_at(memmem::find(line, marker.as_bytes())?);
-                Some((
-                    before,
-                    *label,
-                    String::from_utf8_lossy(&rest[marker.len()..]),
-                ))
-            });
-            if let Some((before, label, message)) = message {
-                text.extend_from_slice(before);
-                let _ = self.stderr.write(io::stderr(), lines.spilled.take(), &text);
-                text.clear();
-                match (label, message.trim_end()) {
-                    ("note", message) => self.report().note(&format!("{host}: {message}")),
-                    ("warning", message) => {
-                        self.report().warn_always(&format!("{host}: {message}"));
-                    }
-                    (_, message) => from.error = Some(message.to_owned()),
-                }
-            } else if let Some(start) = Totals::find(line).filter(|_| self.prints_totals()) {
-                // Only the last such line is the worker's own.
-                let summary = String::from_utf8_lossy(&line[start..]).into_owned();
-                text.extend(from.summary.replace(summary).unwrap_or_default().bytes());
-                if start > 0 {
-                    text.extend([&line[..start], b"\n"].concat());
-                }
-            } else {
-                text.extend_from_slice(line);
-            }
-        }
-        // A failure of stderr cannot be reported anywhere.
-        let _ = self.stderr.write(io::stderr(), lines.spilled, &text);
-    }
-
-    fn prints_totals(&self) -> bool {
-        !self.report.is_quiet() && !self.report.is_json()
-    }
-}
-
-fn bold(color: AnsiColor) -> Style {
-    Style::new().bold().fg_color(Some(color.into()))
 }

@@ -16,14 +16,6 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// The position of a worker's totals in `line`. They may follow a command's unterminated line.
-    pub fn find(line: &[u8]) -> Option<usize> {
-        let start = memchr::memmem::find(line, PREFIX.as_bytes())?;
-        let rest = std::str::from_utf8(&line[start + PREFIX.len()..]).ok()?;
-        let (count, label) = rest.split([',', '\n']).next()?.split_once(' ')?;
-        (count.parse::<u64>().is_ok() && label == "done").then_some(start)
-    }
-
     pub fn add(&mut self, line: &str) {
         let mut rest = line.trim_end().strip_prefix(PREFIX);
         while let Some((count, after)) = rest.and_then(|rest| rest.split_once(' ')) {
@@ -75,17 +67,5 @@ mod tests {
         ));
         let expected = format!("stopped: 7 done, 3 failed attempts, 3 {dead}, 5 returned");
         assert_eq!(totals.line(), Some(expected));
-    }
-
-    #[test]
-    fn other_lines_are_no_totals() {
-        assert_eq!(Totals::find(b"50%stopped: 3 done, 1 dropped\n"), Some(3));
-        for line in [
-            "stopped: nginx\n",
-            "stopped: 3 services\n",
-            "stopped: 3 done today\n",
-        ] {
-            assert_eq!(Totals::find(line.as_bytes()), None, "{line}");
-        }
     }
 }

@@ -10,6 +10,7 @@ use super::run_output::{OutputStream, RunOutput};
 use super::simulator::simulated_duration;
 use crate::base::{Fault, counted, rounded};
 use crate::control::WorkerState;
+use crate::output::marked::Tag;
 use crate::output::progress::TaskBars;
 use crate::output::{Fields, Report};
 use crate::queues::QueueName;
@@ -146,9 +147,10 @@ impl<'a> Reporter<'a> {
                 "no COMMAND: simulating {dot} of work per dot; tasks are removed from queue `{queue}`"
             ));
         }
-        let line = || Some(" [*] Waiting for messages. To exit press CTRL+C".to_owned());
+        let line = " [*] Waiting for messages. To exit press CTRL+C";
+        let line = self.report.tagged(Tag::Waiting, line);
         self.report
-            .event("waiting", line, || json!({ "queue": queue }));
+            .event("waiting", || Some(line), || json!({ "queue": queue }));
         self.flush();
     }
 
@@ -228,8 +230,9 @@ impl<'a> Reporter<'a> {
             ));
         }
         if !self.report.is_json() {
+            let line = summary::totals(counters, &self.settings);
             self.report
-                .line_on_stderr(&summary::totals(counters, &self.settings));
+                .line_on_stderr(&self.report.tagged(Tag::Totals, &line));
         }
     }
 

@@ -1,0 +1,108 @@
+//! Tells a worker's own messages from the output of its commands, for `worker -S`.
+//!
+//! The launcher gives each worker a random mark, which commands do not inherit. The worker prints a message
+//! as the mark, its [`Tag`], a space, its text and a newline. That may follow a command's unterminated line.
+
+use memchr::{memchr, memmem};
+use strum::{AsRefStr, EnumString};
+
+/// The environment variable that holds the mark.
+pub const MARK_VARIABLE: &str = "WORK_QUEUE_MARK";
+
+/// The kind of a marked message.
+#[derive(AsRefStr, Clone, Copy, Debug, EnumString, PartialEq, Eq)]
+#[strum(serialize_all = "lowercase")]
+pub enum Tag {
+    Note,
+    Warning,
+    Error,
+    /// The line that says that the worker waits for tasks.
+    Waiting,
+    /// The worker's last line.
+    Totals,
+}
+
+/// A part of a worker's stdout or stderr.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Piece {
+    Output(Vec<u8>),
+    Message(Tag, String),
+}
+
+/// Splits a stream that arrives in chunks.
+pub struct Splitter {
+    mark: String,
+    /// What may be the start of a message.
+    undecided: Vec<u8>,
+}
+
+impl Splitter {
+    pub fn new(mark: &str) -> Self {
+        Self {
+            mark: mark.to_owned(),
+            undecided: Vec::new(),
+        }
+    }
+
+    /// The pieces that `chunk` completes.
+    pub fn push(&mut self, chunk: &[u8]) -> Vec<Piece> {
+        let bytes = [&self.undecided, chunk].concat();
+        let mut rest = &bytes[..];
+        let mut pieces = Vec::new();
+        loop {
+            let (output, marked) = rest.split_at(self.find_mark(rest));
+            if !output.is_empty() {
+                pieces.push(Piece::Output(output.to_vec()));
+            }
+            let Some(end) = memchr(b'\n', marked) else {
+                self.undecided = marked.to_vec();
+                return pieces;
+            };
+            pieces.extend(self.parse(&String::from_utf8_lossy(&marked[..end])));
+            rest = &marked[end + 1..];
+        }
+    }
+
+    /// The end of the stream, which only looked like the start of a message.
+    pub fn finish(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.undecided)
+    }
+
+    /// The position of the first mark, or of an end that may become one, or else the length.
+    fn find_mark(&self, bytes: &[u8]) -> usize {
+        let mark = self.mark.as_bytes();
+        let mut ends = bytes.len().saturating_sub(mark.len())..bytes.len();
+        memmem::find(bytes, mark)
+            .or_else(|| ends.find(|start| mark.starts_with(&bytes[*start..])))
+            .unwrap_or(bytes.len())
+    }
+
+    fn parse(&self, line: &str) -> Option<Piece> {
+        let (tag, text) = line.strip_prefix(&self.mark)?.split_once(' ')?;
+        Some(Piece::Message(tag.parse().ok()?, text.to_owned()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_are_found_wherever_chunks_end() {
+        let stream = b"error: a\n50% MAMARKnote b c\n done\nMARKerror \nMAR";
+        for size in 1..=stream.len() {
+            let mut splitter = Splitter::new("MARK");
+            let (mut output, mut messages) = (Vec::new(), Vec::new());
+            for piece in stream.chunks(size).flat_map(|chunk| splitter.push(chunk)) {
+                match piece {
+                    Piece::Output(bytes) => output.extend(bytes),
+                    Piece::Message(tag, text) => messages.push((tag, text)),
+                }
+            }
+            output.extend(splitter.finish());
+            assert_eq!(output, b"error: a\n50% MA done\nMAR", "{size}");
+            let expected = [(Tag::Note, "b c".to_owned()), (Tag::Error, String::new())];
+            assert_eq!(messages, expected, "{size}");
+        }
+    }
+}
