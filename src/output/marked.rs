@@ -20,6 +20,10 @@ pub enum Tag {
     Waiting,
     /// The worker's last line.
     Totals,
+    /// A task has failed for good, in the sense of `--fail`.
+    GaveUp,
+    /// The worker stops. The text is the `reason` of the JSON event `stopped`.
+    Stopped,
 }
 
 /// A part of a worker's stdout or stderr.

@@ -178,6 +178,13 @@ impl Report {
         }
     }
 
+    /// Tells `worker -S` a fact that users do not see, if it has started this worker.
+    pub fn tell_launcher(&self, tag: Tag, text: &str) {
+        if self.mark.is_some() {
+            write_to_stderr(self.tagged(tag, text));
+        }
+    }
+
     /// Whether only errors are printed.
     pub fn is_quiet(&self) -> bool {
         self.verbosity == Verbosity::Quiet

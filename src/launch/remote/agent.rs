@@ -16,6 +16,8 @@ use std::net::TcpListener;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ExitStatus, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{env, process, thread};
 
@@ -46,10 +48,16 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
     };
     Frame::Started.write(&mut launcher)?;
     let pid = Pid::from_child(&worker);
+    let is_abandoned = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&is_abandoned);
     spawn("requests", move || {
-        forward_requests(pid, assignment.timeout);
+        forward_requests(pid, assignment.timeout, &flag);
     })?;
     let status = relay_output(&mut worker, &mut launcher)?;
+    // The worker's exit code would say that it was asked to stop.
+    if is_abandoned.load(Ordering::SeqCst) {
+        return Ok(Frame::Abandoned.write(&mut launcher)?);
+    }
     let byte = |number: Option<i32>| number.and_then(|number| u8::try_from(number).ok());
     let killed = || Frame::Killed(byte(status.signal()).unwrap_or_default());
     let last = byte(status.code()).map_or_else(killed, Frame::Exited);
@@ -104,7 +112,7 @@ fn enter(directories: &[OsString]) -> Result<&OsString> {
 }
 
 /// Signals the worker on request. Stops it when stdin ends, or is silent for `timeout`.
-fn forward_requests(worker: Pid, timeout: Duration) {
+fn forward_requests(worker: Pid, timeout: Duration, is_abandoned: &AtomicBool) {
     let (sender, requests) = unbounded();
     let _ = spawn("stdin", move || {
         let lines = io::stdin().lines().map_while(Result::ok);
@@ -128,6 +136,7 @@ fn forward_requests(worker: Pid, timeout: Duration) {
             }
         }
     }
+    is_abandoned.store(true, Ordering::SeqCst);
     // The second signal terminates the commands, and requeues their tasks.
     for _ in stops..2 {
         send(Signal::TERM);

@@ -5,7 +5,7 @@ use super::job::{Config, Job};
 use super::output::{Output, Stream, Transcript};
 use super::protocol::{Frame, Request};
 use super::session::Session;
-use super::supervisor::{Action, Event, Exit, Failure, Supervisor, TICK};
+use super::supervisor::{Action, Event, Exit, Failure, Reason, Supervisor, TICK};
 use crate::base::{ExitCode, SignalEscalation, on_signal, spawn};
 use crate::output::Report;
 use anyhow::{Context as _, Result, anyhow};
@@ -131,29 +131,34 @@ impl Launcher<'_> {
                     .receive(host, transcript, Stream::Stderr, &chunk);
                 Event::Output
             }
-            Ok(Frame::Exited(code)) => {
-                let has_waited = transcript.has_waited;
-                match self.output.finish(transcript) {
-                    Some(error) if !has_waited && error.starts_with(MISSING_PROGRAM) => {
-                        Event::NotStarted(Failure::permanent(error))
-                    }
-                    error => Event::Exited(Exit {
-                        code: ExitCode(code),
-                        error,
-                    }),
+            Ok(Frame::Exited(code)) => match (self.output.finish(transcript), transcript.reason) {
+                (Some(error), None) if error.starts_with(MISSING_PROGRAM) => {
+                    Event::NotStarted(Failure::permanent(error))
                 }
+                (error, reason) => {
+                    let code = ExitCode(code);
+                    Event::Exited(Exit { code, error }, reason.unwrap_or(Reason::Failed))
+                }
+            },
+            Ok(Frame::Abandoned) => {
+                self.output.finish(transcript);
+                let text = "it stopped its worker, as it heard nothing from this machine";
+                Event::Terminated(Failure::transient(text.to_owned()))
             }
             Ok(Frame::Killed(signal)) => {
                 let failure = Failure::transient(format!("signal {signal} ended its worker"));
                 // A worker handles TERM from before it connects.
                 match signal.into() {
                     SIGTERM => Event::NotStarted(failure),
-                    _ => Event::Failed(failure),
+                    _ => Event::Terminated(failure),
                 }
             }
             Ok(Frame::Refused(reason)) => Event::Failed(Failure::permanent(reason)),
             Err(failure) => Event::Failed(failure),
         };
+        if transcript.has_given_up {
+            self.supervisor.on_given_up();
+        }
         self.supervisor.on_event(index, event);
     }
 

@@ -4,6 +4,7 @@
 //! output of commands passes unchanged.
 
 use super::protocol::MAX_PAYLOAD;
+use super::supervisor::Reason;
 use super::totals::Totals;
 use crate::base::Fault;
 use crate::output::Report;
@@ -74,7 +75,11 @@ pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
     /// The worker has printed that it waits for tasks.
-    pub has_waited: bool,
+    has_waited: bool,
+    /// The worker has given up a task.
+    pub has_given_up: bool,
+    /// `None` until the worker stops, and if it has failed to start.
+    pub reason: Option<Reason>,
     error: Option<String>,
 }
 
@@ -84,6 +89,8 @@ impl Transcript {
             splitters: STREAMS.map(|_| Splitter::new(mark)),
             pending: Default::default(),
             has_waited: false,
+            has_given_up: false,
+            reason: None,
             error: None,
         }
     }
@@ -167,6 +174,8 @@ impl<'a> Output<'a> {
             Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
             Tag::Error => from.error = Some(text),
             Tag::Totals => self.totals.add(&text),
+            Tag::GaveUp => from.has_given_up = true,
+            Tag::Stopped => from.reason = text.parse().ok(),
             Tag::Waiting => {
                 from.has_waited = true;
                 if !mem::replace(&mut self.has_waited, true) {

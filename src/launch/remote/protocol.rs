@@ -59,6 +59,8 @@ pub(super) enum Frame {
     Exited(u8),
     /// This signal has terminated the worker.
     Killed(u8),
+    /// The agent has stopped the worker, because the launcher was silent.
+    Abandoned,
 }
 
 impl Frame {
@@ -72,6 +74,7 @@ impl Frame {
             Self::Stderr(bytes) => (4, bytes),
             Self::Exited(code) => (5, &[*code]),
             Self::Killed(signal) => (6, &[*signal]),
+            Self::Abandoned => (7, &[]),
         };
         let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         to.write_all(&[&[tag][..], &length.to_be_bytes(), payload].concat())
@@ -94,6 +97,7 @@ impl Frame {
             (4, _) => Self::Stderr(payload),
             (5, [code]) => Self::Exited(*code),
             (6, [signal]) => Self::Killed(*signal),
+            (7, []) => Self::Abandoned,
             _ => return Err(invalid()),
         })
     }

@@ -155,7 +155,7 @@ impl Link {
             let frame = Frame::read(&mut self.stdout)?;
             let is_last = matches!(
                 frame,
-                Frame::Refused(_) | Frame::Exited(_) | Frame::Killed(_)
+                Frame::Refused(_) | Frame::Exited(_) | Frame::Killed(_) | Frame::Abandoned
             );
             if frame == Frame::Ping {
                 // The session has outlived these messages, so they do not explain its end.

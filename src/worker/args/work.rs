@@ -8,7 +8,7 @@ use crate::cli::{Common, positive};
 use crate::launch::remote;
 use crate::queues::{QueueName, ReplyPolicy};
 use crate::worker::config::Config;
-use crate::worker::core::{Ack, BreakerMode, ExitSettings, PrefetchMode, Settings};
+use crate::worker::core::{Ack, BreakerMode, ExitSettings, OnFailure, PrefetchMode, Settings};
 use crate::worker::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
 use crate::worker::monitoring::ListenAddress;
 use crate::worker::slots::TaskCommand;
@@ -136,7 +136,10 @@ impl WorkArgs {
 
     /// The settings for `-S`. `closing_time` is that of the command.
     pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
+        let drops = self.failures.policy().on_failure == OnFailure::Drop;
         remote::Settings {
+            // `--until-done` counts the dead letters in their queue.
+            counts_failures: self.failures.fail && (!self.until_done || drops),
             until_done: self.until_done,
             has_max_tasks: self.max_tasks.is_some(),
             closing_time: closing_time + self.rate.unwrap_or_default(),

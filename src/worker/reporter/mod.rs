@@ -127,6 +127,11 @@ impl<'a> Reporter<'a> {
         let line = || task_events::line(&self.settings, job, event, highlight);
         self.report
             .event(event.as_ref(), line, || task_events::fields(job, event));
+        let mut counters = Counters::default();
+        counters.record(event);
+        if counters.has_given_up(self.settings.ack) {
+            self.report.tell_launcher(Tag::GaveUp, "");
+        }
         match (event, job.slot) {
             (TaskEvent::Received, Some(slot)) => {
                 let body = &job.task.body;
@@ -219,6 +224,7 @@ impl<'a> Reporter<'a> {
     /// Emits the final JSON event.
     pub fn stopped(&mut self, reason: StopReason, counters: &Counters) {
         self.json("stopped", summary::fields(reason, counters));
+        self.report.tell_launcher(Tag::Stopped, reason.into());
     }
 
     /// Prints the final totals. `requeued_done` of the done tasks will run again.

@@ -6,6 +6,9 @@ mod broker;
 /// What `-S` accepts and refuses before it connects.
 mod command_line;
 
+/// What a job exits with after losses, and whatever its commands print.
+mod exit_codes;
+
 /// Hosts that cannot be started, are lost or hang, and a launcher that is stopped.
 mod failures;
 

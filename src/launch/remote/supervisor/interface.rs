@@ -5,6 +5,7 @@ use crate::base::ExitCode;
 use crate::launch::remote::protocol::Request;
 use std::fmt;
 use std::time::Duration;
+use strum::EnumString;
 
 /// The worker's options that affect when the job is over.
 #[derive(Clone, Copy, Debug)]
@@ -12,6 +13,8 @@ pub struct Settings {
     pub until_done: bool,
     /// Each host has its own number of tasks to run, so none is skipped for being slow to start.
     pub has_max_tasks: bool,
+    /// `--fail` depends on what each worker has given up.
+    pub counts_failures: bool,
     /// How long a worker may need to close persistent commands and to end its turn under `--rate`.
     pub closing_time: Duration,
     /// How long to go on while all hosts are lost.
@@ -59,16 +62,28 @@ pub struct Exit {
 
 impl Exit {
     /// Whether the exit describes the job, as opposed to a problem of its host.
-    pub fn is_normal(&self) -> bool {
+    pub fn is_normal(&self, reason: Reason) -> bool {
         match self.code {
             ExitCode::DONE | ExitCode::NOT_ACCEPTED | ExitCode::INTERRUPTED => true,
-            ExitCode::FAILURE => self
-                .error
-                .as_ref()
-                .is_none_or(|text| text.contains("(--fail)")),
+            // Without an error of the worker, this is the result of `--fail`.
+            ExitCode::FAILURE => reason != Reason::Failed,
             _ => false,
         }
     }
+}
+
+/// Why a worker has exited, by the names in the JSON event `stopped`.
+#[derive(Clone, Copy, Debug, EnumString, PartialEq, Eq)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Reason {
+    /// It has found nothing to do.
+    #[strum(serialize = "empty", serialize = "idle", serialize = "done")]
+    NoTasks,
+    MaxTasks,
+    /// A signal, or `worker stop`.
+    #[strum(serialize = "signal", serialize = "interrupted")]
+    Requested,
+    Failed,
 }
 
 /// What a host's session reports.
@@ -77,9 +92,12 @@ pub enum Event {
     Ping,
     Started,
     Output,
-    Exited(Exit),
+    Exited(Exit, Reason),
     /// The worker has ended before it could take a task.
     NotStarted(Failure),
+    /// The agent has seen the worker end against its will, and has sent all its output.
+    Terminated(Failure),
+    /// The session has ended. A worker may still be running.
     Failed(Failure),
 }
 

@@ -8,13 +8,17 @@
 //! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit.
 //! 4. The job lasts while a worker runs. Without one, it lasts while a host is on its first try or
 //!    may come back, unless a worker has exited normally or a signal has arrived.
+//! 5. A loss or an error stands until the host's next worker exits normally, or another one does that
+//!    could have taken its tasks. Meanwhile a lost host gets one more try, unless a worker was asked to stop.
+//! 6. The job succeeds only if no loss or error stands, and no task may have failed under `--fail`.
 //!
 //! Time advances only in ticks, which the launcher withholds while it has input to handle. So a host
 //! never seems silent because our stdout is blocked or this process was suspended.
 
 mod interface;
+mod verdict;
 
-pub use interface::{Action, Event, Exit, Failure, Settings};
+pub use interface::{Action, Event, Exit, Failure, Reason, Settings};
 
 use super::protocol::Request;
 use crate::amqp::connector::RetryFor;
@@ -37,7 +41,8 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// A host is back once its worker has run this long. One that fails sooner keeps its backoff.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
-const UNAVAILABLE: ExitCode = ExitCode(69);
+/// How long a worker that has lost its launcher may take to end its commands and requeue their tasks.
+const REQUEUE_TIME: Duration = Duration::from_secs(7);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -47,10 +52,24 @@ enum Phase {
     Over,
 }
 
+/// The end of a worker that may have left tasks behind.
 #[derive(Clone, Copy)]
-enum Trouble {
-    Loss,
-    Error(ExitCode),
+struct Trouble {
+    /// The worker's exit code, or `None` if it was lost.
+    code: Option<ExitCode>,
+    /// When its tasks are back in the queue.
+    requeued_at: Duration,
+    /// The try that follows a loss has not failed.
+    has_retry: bool,
+}
+
+/// Whether a task has failed for good on any worker.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum GivenUp {
+    No,
+    /// A worker's last output has not arrived.
+    Unknown,
+    Yes,
 }
 
 struct HostState {
@@ -63,6 +82,7 @@ struct HostState {
     is_named: bool,
     was_lost: bool,
     is_dismissed: bool,
+    trouble: Option<Trouble>,
 }
 
 pub(super) struct Supervisor {
@@ -77,8 +97,9 @@ pub(super) struct Supervisor {
     signals: u32,
     /// The normal exit that counts for the job.
     result: Option<Exit>,
-    /// The latest loss or error, unless a normal exit has followed it.
-    trouble: Option<Trouble>,
+    /// A worker has exited on request.
+    was_asked_to_stop: bool,
+    given_up: GivenUp,
     actions: VecDeque<(usize, Action)>,
 }
 
@@ -93,6 +114,7 @@ impl Supervisor {
             is_named: false,
             was_lost: false,
             is_dismissed: false,
+            trouble: None,
         };
         Self {
             settings,
@@ -103,7 +125,8 @@ impl Supervisor {
             finished_at: None,
             signals: 0,
             result: None,
-            trouble: None,
+            was_asked_to_stop: false,
+            given_up: GivenUp::No,
             actions: (0..hosts).map(|host| (host, Action::Connect)).collect(),
         }
     }
@@ -125,11 +148,17 @@ impl Supervisor {
             Event::Started => (host.phase, host.started_at) = (Phase::Running, self.now),
             Event::NotStarted(failure) => {
                 host.phase = Phase::Connecting;
-                self.on_failure(index, &failure);
+                self.on_broken_session(index, &failure);
             }
-            Event::Exited(exit) => self.on_exit(index, exit),
-            Event::Failed(failure) => self.on_failure(index, &failure),
+            Event::Exited(exit, reason) => self.on_exit(index, exit, reason),
+            Event::Terminated(failure) => self.on_failure(index, &failure, MIN_BACKOFF),
+            Event::Failed(failure) => self.on_broken_session(index, &failure),
         }
+    }
+
+    /// Notes that a worker has given up a task.
+    pub fn on_given_up(&mut self) {
+        self.given_up = GivenUp::Yes;
     }
 
     /// Passes a signal on to all running workers.
@@ -156,7 +185,7 @@ impl Supervisor {
             match host.phase {
                 Phase::Connecting | Phase::Running if self.now > host.heard_at + timeout => {
                     let reason = format!("no response for {}", rounded(timeout));
-                    self.on_failure(index, &Failure::transient(reason));
+                    self.on_broken_session(index, &Failure::transient(reason));
                 }
                 Phase::Running => {
                     self.active_at = self.now;
@@ -182,25 +211,7 @@ impl Supervisor {
             return None;
         }
         self.skip_idle_hosts();
-        let trouble = self.trouble.filter(|_| self.finished_at.is_none());
-        let is_stopped = self.result.is_some() || self.was_signalled();
-        let (code, error) = match trouble {
-            Some(Trouble::Error(code)) => (code, Some("no worker is left")),
-            Some(Trouble::Loss) if is_stopped => (
-                ExitCode::NOT_ACCEPTED,
-                Some("the tasks of a lost host may still be in the queue"),
-            ),
-            Some(Trouble::Loss) => (UNAVAILABLE, Some("no host came back within --retry-for")),
-            None if self.result.is_some() => return self.result.clone(),
-            None if !is_stopped => (UNAVAILABLE, Some("no host could be started")),
-            None if self.settings.until_done => (
-                ExitCode::NOT_ACCEPTED,
-                Some("stopped before a host was started"),
-            ),
-            None => (ExitCode::DONE, None),
-        };
-        let error = error.map(str::to_owned);
-        Some(Exit { code, error })
+        Some(self.verdict())
     }
 
     fn prolongs_job(&self, host: &HostState) -> bool {
@@ -208,26 +219,39 @@ impl Supervisor {
             RetryFor::Forever => true,
             RetryFor::AtMost(limit) => self.now < self.active_at + limit,
         };
+        let has_retry = host.trouble.is_some_and(|trouble| trouble.has_retry);
         match host.phase {
             Phase::Running => true,
             Phase::Over => false,
+            _ if has_retry && !self.was_asked_to_stop && may_retry => true,
             _ if host.is_named => host.was_lost && self.result.is_none() && may_retry,
             _ => self.result.is_none() || self.settings.has_max_tasks,
         }
     }
 
-    fn on_exit(&mut self, index: usize, exit: Exit) {
+    fn on_exit(&mut self, index: usize, exit: Exit, reason: Reason) {
         self.disconnect(index);
-        if !exit.is_normal() {
+        if !exit.is_normal(reason) {
             let unexplained = || format!("the worker exited with {}", exit.code.0);
             self.act(
                 index,
                 Action::Warn(exit.error.clone().unwrap_or_else(unexplained)),
             );
-            self.trouble = Some(Trouble::Error(exit.code));
+            self.hosts[index].trouble = Some(Trouble {
+                code: Some(exit.code),
+                requeued_at: self.now,
+                has_retry: false,
+            });
             return;
         }
-        self.trouble = None;
+        self.was_asked_to_stop |= reason == Reason::Requested;
+        self.hosts[index].trouble = None;
+        if reason != Reason::MaxTasks {
+            for host in &mut self.hosts {
+                host.trouble
+                    .take_if(|trouble| trouble.requeued_at <= self.now);
+            }
+        }
         let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
         if is_verdict && self.finished_at.is_none() {
             self.finished_at = Some(self.now);
@@ -243,14 +267,39 @@ impl Supervisor {
         }
     }
 
-    fn on_failure(&mut self, index: usize, failure: &Failure) {
+    fn on_broken_session(&mut self, index: usize, failure: &Failure) {
+        if self.hosts[index].phase == Phase::Running {
+            self.given_up = self.given_up.max(GivenUp::Unknown);
+        }
+        // With `--until-done`, the other workers wait for the tasks by themselves.
+        let requeue_time = if self.settings.until_done {
+            MIN_BACKOFF
+        } else {
+            REQUEUE_TIME
+        };
+        self.on_failure(index, failure, requeue_time);
+    }
+
+    /// If the host had a worker, its tasks are in the queue again after `requeue_time`.
+    fn on_failure(&mut self, index: usize, failure: &Failure, requeue_time: Duration) {
         let is_ending = self.was_signalled() || self.finished_at.is_some();
         let was_running = self.hosts[index].phase == Phase::Running;
         self.disconnect(index);
         let host = &mut self.hosts[index];
         host.was_lost |= was_running;
+        if was_running {
+            host.trouble = Some(Trouble {
+                code: None,
+                requeued_at: self.now + requeue_time,
+                has_retry: true,
+            });
+        } else if let Some(trouble) = &mut host.trouble {
+            trouble.has_retry = false;
+        }
         if !is_ending && (host.was_lost || failure.may_pass) {
-            let until = self.now + host.backoff.step();
+            // A worker that started sooner might find the queue empty, and exit.
+            let earliest = host.trouble.map_or(self.now, |trouble| trouble.requeued_at);
+            let until = earliest.max(self.now + host.backoff.step());
             host.phase = Phase::Waiting { until };
         }
         if !mem::replace(&mut host.is_named, true) {
@@ -260,9 +309,6 @@ impl Supervisor {
                 (false, _) => format!("not started: {failure}"),
             };
             self.act(index, Action::Warn(text));
-        }
-        if was_running {
-            self.trouble = Some(Trouble::Loss);
         }
     }
 
@@ -277,7 +323,7 @@ impl Supervisor {
             self.act(index, Action::Send(Request::Stop));
         } else if self.now > due + EXIT_TIMEOUT {
             let reason = "its worker does not exit".to_owned();
-            self.on_failure(index, &Failure::transient(reason));
+            self.on_broken_session(index, &Failure::transient(reason));
         }
     }
 

@@ -5,6 +5,7 @@ const SILENCE: Duration = Duration::from_secs(40);
 const UNTIL_DONE: Settings = Settings {
     until_done: true,
     has_max_tasks: false,
+    counts_failures: false,
     closing_time: Duration::ZERO,
     retry_for: RetryFor::Forever,
 };
@@ -40,7 +41,19 @@ impl Supervisor {
 
     fn exit(&mut self, index: usize, code: u8, error: Option<&str>) {
         let (code, error) = (ExitCode(code), error.map(str::to_owned));
-        self.on_event(index, Event::Exited(Exit { code, error }));
+        self.on_event(index, Event::Exited(Exit { code, error }, Reason::NoTasks));
+    }
+
+    fn succeed(&mut self, index: usize, reason: Reason) {
+        let (code, error) = (ExitCode::DONE, None);
+        self.on_event(index, Event::Exited(Exit { code, error }, reason));
+    }
+
+    fn kill(&mut self, index: usize) {
+        self.on_event(
+            index,
+            Event::Terminated(Failure::transient("killed".to_owned())),
+        );
     }
 
     fn cut(&mut self, index: usize) {
@@ -179,11 +192,73 @@ fn exit_codes_are_those_of_one_worker() {
 }
 
 #[test]
-fn a_loss_after_the_others_have_left_is_no_success() {
+fn a_loss_after_the_others_have_left_gets_one_try() {
     let mut job = Supervisor::with(PLAIN, 2);
     job.exit(0, 0, None);
     job.cut(1);
+    job.pass(6, &[]);
+    assert_eq!((job.counts(), job.code()), ((1, 0), None));
+    job.pass(1, &[]);
+    assert_eq!((job.counts(), job.code()), ((0, 1), None));
+    job.cut(1);
     assert_eq!(job.code(), Some(75));
+}
+
+#[test]
+fn only_a_worker_that_could_have_taken_its_tasks_makes_up_for_a_loss() {
+    for (seconds, reason, code) in [
+        (7, Reason::NoTasks, Some(0)),
+        (6, Reason::NoTasks, None),
+        (7, Reason::MaxTasks, None),
+        (7, Reason::Requested, Some(0)),
+        // A job that is told to stop starts no worker.
+        (6, Reason::Requested, Some(75)),
+    ] {
+        let mut job = Supervisor::with(PLAIN, 2);
+        job.cut(1);
+        job.pass(seconds, &[0]);
+        job.succeed(0, reason);
+        assert_eq!(job.code(), code, "{seconds} {reason:?}");
+        if code.is_none() {
+            job.pass(1, &[]);
+            job.on_event(1, Event::Started);
+            job.succeed(1, reason);
+            assert_eq!(job.code(), Some(0));
+        }
+    }
+}
+
+#[test]
+fn max_tasks_does_not_make_up_for_an_error() {
+    let mut job = Supervisor::with(PLAIN, 2);
+    job.exit(1, 69, None);
+    job.succeed(0, Reason::MaxTasks);
+    assert_eq!(job.code(), Some(69));
+}
+
+#[test]
+fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
+    let (kill, cut): (fn(&mut Supervisor, usize), _) = (Supervisor::kill, Supervisor::cut);
+    for (counts_failures, failures, lose, code) in [
+        (true, 0, kill, 0),
+        (true, 1, kill, 1),
+        (true, 0, cut, 75),
+        (true, 1, cut, 1),
+        (false, 1, cut, 0),
+    ] {
+        let mut job = Supervisor::with(
+            Settings {
+                counts_failures,
+                ..PLAIN
+            },
+            2,
+        );
+        (0..failures).for_each(|_| job.on_given_up());
+        lose(&mut job, 1);
+        job.pass(7, &[0]);
+        job.exit(0, 0, None);
+        assert_eq!(job.code(), Some(code));
+    }
 }
 
 #[test]
