@@ -24,6 +24,9 @@ pub enum Tag {
     GaveUp,
     /// The worker stops. The text is the `reason` of the JSON event `stopped`.
     Stopped,
+    /// The stream's output from here to [`Self::End`] belongs together.
+    Begin,
+    End,
 }
 
 /// A part of a worker's stdout or stderr.

@@ -185,6 +185,22 @@ impl Report {
         }
     }
 
+    /// Calls `write`, and makes `worker -S` print no other host's lines within its output.
+    pub fn keep_together<T>(&self, write: impl FnOnce() -> T) -> T {
+        if self.mark.is_none() {
+            return write();
+        }
+        let announce = |tag| {
+            // `write` reports a failure of stdout.
+            let _ = writeln!(io::stdout(), "{}", self.tagged(tag, ""));
+            self.tell_launcher(tag, "");
+        };
+        announce(Tag::Begin);
+        let result = write();
+        announce(Tag::End);
+        result
+    }
+
     /// Whether only errors are printed.
     pub fn is_quiet(&self) -> bool {
         self.verbosity == Verbosity::Quiet

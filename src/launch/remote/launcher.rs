@@ -15,9 +15,6 @@ use signal_hook::iterator::Signals;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// How many frames wait to be printed. Beyond that, a slow reader of stdout slows the workers down.
-const INBOX_SIZE: usize = 256;
-
 /// How a worker's error starts if its host lacks the program.
 const MISSING_PROGRAM: &str = "cannot run `";
 
@@ -51,7 +48,8 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
     if let Some(fault) = job.check_tunnel_targets(config.hosts) {
         report.warn(&fault.to_string());
     }
-    let (outbox, inbox) = bounded(INBOX_SIZE);
+    // No frames are queued: their tasks count as done, but would lose their output if stdout closed.
+    let (outbox, inbox) = bounded(0);
     forward_signals(&outbox)?;
     let mut launcher = Launcher {
         supervisor: Supervisor::new(config.hosts.len(), config.settings, job.silence_timeout()),
@@ -87,7 +85,7 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
 
 fn forward_signals(outbox: &Sender<Input>) -> Result<()> {
     let stops = outbox.clone();
-    // The handler must not block on a full inbox, or the last signal could not end this process.
+    // The handler must not block on the inbox, or the last signal could not end this process.
     on_signal(SignalEscalation::WORKER, move || {
         let stops = stops.clone();
         let _ = spawn("stop", move || {
@@ -116,10 +114,7 @@ impl Launcher<'_> {
         };
         let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
         let event = match message {
-            Ok(Frame::Ping) => {
-                self.output.flush(transcript);
-                Event::Ping
-            }
+            Ok(Frame::Ping) => Event::Ping,
             Ok(Frame::Started) => Event::Started,
             Ok(Frame::Stdout(chunk)) => {
                 self.output

@@ -3,7 +3,6 @@
 //! Only whole lines are printed. The workers' own messages are marked: those get the host's name, and the
 //! output of commands passes unchanged.
 
-use super::protocol::MAX_PAYLOAD;
 use super::supervisor::Reason;
 use super::totals::Totals;
 use crate::base::Fault;
@@ -22,15 +21,16 @@ const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
 struct Pending {
     spilled: Option<File>,
     bytes: Vec<u8>,
+    /// The worker is in the middle of a task's output, so whole lines wait too.
+    is_held: bool,
 }
 
 impl Pending {
     /// Appends `chunk`, and takes the whole lines.
     fn push(&mut self, chunk: &[u8]) -> Self {
         self.bytes.extend_from_slice(chunk);
-        // A full pipe means that the worker is still printing, probably the output of the same task.
         let is_large = self.bytes.len() >= MEMORY_LIMIT;
-        if chunk.len() >= MAX_PAYLOAD / 2 && !is_large {
+        if self.is_held && !is_large {
             return Self::default();
         }
         let end = match memrchr(b'\n', &self.bytes) {
@@ -39,14 +39,18 @@ impl Pending {
             None if is_large && self.spill().is_err() => self.bytes.len(),
             None => return Self::default(),
         };
-        let bytes = self.bytes.split_off(end);
-        mem::replace(
-            self,
-            Self {
-                spilled: None,
-                bytes,
-            },
-        )
+        let rest = self.bytes.split_off(end);
+        Self {
+            spilled: self.spilled.take(),
+            bytes: mem::replace(&mut self.bytes, rest),
+            is_held: false,
+        }
+    }
+
+    /// Takes the whole lines that were held.
+    fn release(&mut self) -> Self {
+        self.is_held = false;
+        self.push(&[])
     }
 
     fn spill(&mut self) -> io::Result<()> {
@@ -163,12 +167,19 @@ impl<'a> Output<'a> {
                 Piece::Output(bytes) => {
                     self.print(stream, from.pending[stream as usize].push(&bytes));
                 }
-                Piece::Message(tag, text) => self.on_message(host, from, tag, text),
+                Piece::Message(tag, text) => self.on_message(host, from, stream, tag, text),
             }
         }
     }
 
-    fn on_message(&mut self, host: &str, from: &mut Transcript, tag: Tag, text: String) {
+    fn on_message(
+        &mut self,
+        host: &str,
+        from: &mut Transcript,
+        stream: Stream,
+        tag: Tag,
+        text: String,
+    ) {
         match tag {
             Tag::Note => self.report().note(&format!("{host}: {text}")),
             Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
@@ -176,6 +187,8 @@ impl<'a> Output<'a> {
             Tag::Totals => self.totals.add(&text),
             Tag::GaveUp => from.has_given_up = true,
             Tag::Stopped => from.reason = text.parse().ok(),
+            Tag::Begin => from.pending[stream as usize].is_held = true,
+            Tag::End => self.print(stream, from.pending[stream as usize].release()),
             Tag::Waiting => {
                 from.has_waited = true;
                 if !mem::replace(&mut self.has_waited, true) {
@@ -183,13 +196,6 @@ impl<'a> Output<'a> {
                     self.print(Stream::Stdout, line);
                 }
             }
-        }
-    }
-
-    /// Prints the whole lines that were held back for the rest of their task's output.
-    pub fn flush(&mut self, from: &mut Transcript) {
-        for stream in STREAMS {
-            self.print(stream, from.pending[stream as usize].push(&[]));
         }
     }
 
@@ -206,7 +212,9 @@ impl<'a> Output<'a> {
 
     /// Prints the whole lines of a worker that is lost. Its totals are unknown.
     pub fn abandon(&mut self, mut from: Transcript) {
-        self.flush(&mut from);
+        for stream in STREAMS {
+            self.print(stream, from.pending[stream as usize].release());
+        }
         self.totals.is_partial |= from.has_waited;
     }
 
@@ -217,7 +225,7 @@ impl<'a> Output<'a> {
     }
 
     fn print(&mut self, stream: Stream, lines: Pending) {
-        let Pending { spilled, bytes } = lines;
+        let Pending { spilled, bytes, .. } = lines;
         match stream {
             Stream::Stdout => {
                 if let Err(error) = self.stdout.write(io::stdout().lock(), spilled, &bytes) {

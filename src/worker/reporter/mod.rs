@@ -15,6 +15,7 @@ use crate::output::progress::TaskBars;
 use crate::output::{Fields, Report};
 use crate::queues::QueueName;
 use humantime::format_duration;
+use rustix::pipe::PIPE_BUF;
 use serde_json::json;
 use std::time::Duration;
 
@@ -185,7 +186,14 @@ impl<'a> Reporter<'a> {
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
             self.flush();
-            if let Err(error) = self.bars.suspend(|| run.output.write(stream)) {
+            let is_atomic = run.output.size() <= PIPE_BUF;
+            let write = || self.bars.suspend(|| run.output.write(stream));
+            let written = if is_atomic {
+                write()
+            } else {
+                self.report.keep_together(write)
+            };
+            if let Err(error) = written {
                 self.report.output_failed(&error);
             }
         }

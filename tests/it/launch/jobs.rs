@@ -3,9 +3,12 @@
 use super::hosts::{Hosts, PLAIN, Setup};
 use crate::env;
 use std::ffi::OsStr;
-use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::process::Stdio;
+use std::time::Duration;
+use std::{fs, thread};
 
 /// Holds a task back until both hosts have one.
 const MEET: &str = r#"touch "$(hostname)"; until [ -e a ] && [ -e b ]; do sleep 0.02; done"#;
@@ -120,6 +123,48 @@ fn lines_are_never_torn() {
     assert_eq!(sorted(&ended.stderr), "xx yy");
     let expected = ["x", "y"].map(|letter| letter.repeat(5_000_001)).join(" ");
     env::assert_same(sorted(&ended.stdout).as_bytes(), expected);
+}
+
+#[test]
+fn the_output_of_a_task_stays_together() {
+    let Some(hosts) = Hosts::new(&["a", "b"]) else {
+        return;
+    };
+    hosts.send(&["w", "x", "y", "z"]);
+    let script = format!(r#"{MEET}; yes "$1" | head -n 500000"#);
+    let options = "-S a,b -j 2 --quiet --max-tasks 2";
+    let ended = hosts.launch(options, &script).ended().expect(0);
+    let mut runs: Vec<_> = ended.stdout.lines().collect();
+    assert_eq!(runs.len(), 2_000_000);
+    runs.dedup();
+    assert_eq!(runs.len(), 4);
+}
+
+#[test]
+fn few_tasks_finish_ahead_of_a_slow_reader() {
+    const TASKS: usize = 300;
+    let Some(hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    hosts.send(&["x"; TASKS]);
+    // Without ssh, all buffers are our own. Each task prints 50 KB.
+    let mut command = hosts.command("-S : -j 2 --quiet --exit-when-empty -- sh -c");
+    command.arg("echo >> started; head -c 50000 /dev/zero; echo");
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut launcher = command.spawn().unwrap();
+    let mut printed = 0;
+    for line in BufReader::new(launcher.stdout.take().unwrap()).split(b'\n') {
+        assert_eq!(line.unwrap().len(), 50_000);
+        printed += 1;
+        let started = fs::read(hosts.path("work/started")).unwrap().len();
+        assert!(
+            started < printed + 40,
+            "{started} started, {printed} printed"
+        );
+        // This makes the reader slower than the commands.
+        thread::sleep(Duration::from_millis(10));
+    }
+    assert_eq!((launcher.wait().unwrap().code(), printed), (Some(0), TASKS));
 }
 
 #[test]
