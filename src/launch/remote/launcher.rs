@@ -2,10 +2,10 @@
 
 use super::host::Host;
 use super::job::{Config, Job};
-use super::output::{Output, Transcript};
+use super::output::{Output, Stream, Transcript};
 use super::protocol::{Frame, Request};
 use super::session::Session;
-use super::supervisor::{Action, Event, Exit, Failure, Supervisor, TICK};
+use super::supervisor::{Action, Event, Exit, Failure, Reason, Supervisor, TICK};
 use crate::base::{ExitCode, SignalEscalation, on_signal, spawn};
 use crate::output::Report;
 use anyhow::{Context as _, Result, anyhow};
@@ -14,9 +14,6 @@ use signal_hook::consts::{SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::sync::Arc;
 use std::time::Instant;
-
-/// How many frames wait to be printed. Beyond that, a slow reader of stdout slows the workers down.
-const INBOX_SIZE: usize = 256;
 
 /// How a worker's error starts if its host lacks the program.
 const MISSING_PROGRAM: &str = "cannot run `";
@@ -46,12 +43,13 @@ struct Launcher<'a> {
 
 /// Runs a worker on each host until the job is over.
 pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
-    let job = Arc::new(Job::new(config)?);
+    let job = Arc::new(Job::new(config, report)?);
     // A worker would only see that its tunnel closes.
     if let Some(fault) = job.check_tunnel_targets(config.hosts) {
         report.warn(&fault.to_string());
     }
-    let (outbox, inbox) = bounded(INBOX_SIZE);
+    // No frames are queued: their tasks count as done, but would lose their output if stdout closed.
+    let (outbox, inbox) = bounded(0);
     forward_signals(&outbox)?;
     let mut launcher = Launcher {
         supervisor: Supervisor::new(config.hosts.len(), config.settings, job.silence_timeout()),
@@ -87,7 +85,7 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
 
 fn forward_signals(outbox: &Sender<Input>) -> Result<()> {
     let stops = outbox.clone();
-    // The handler must not block on a full inbox, or the last signal could not end this process.
+    // The handler must not block on the inbox, or the last signal could not end this process.
     on_signal(SignalEscalation::WORKER, move || {
         let stops = stops.clone();
         let _ = spawn("stop", move || {
@@ -116,42 +114,46 @@ impl Launcher<'_> {
         };
         let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
         let event = match message {
-            Ok(Frame::Ping) => {
-                self.output.flush(host, transcript);
-                Event::Ping
-            }
+            Ok(Frame::Ping) => Event::Ping,
             Ok(Frame::Started) => Event::Started,
             Ok(Frame::Stdout(chunk)) => {
-                self.output.stdout(transcript, &chunk);
+                self.output
+                    .receive(host, transcript, Stream::Stdout, &chunk);
                 Event::Output
             }
             Ok(Frame::Stderr(chunk)) => {
-                self.output.stderr(host, transcript, &chunk);
+                self.output
+                    .receive(host, transcript, Stream::Stderr, &chunk);
                 Event::Output
             }
-            Ok(Frame::Exited(code)) => {
-                let has_waited = transcript.has_waited;
-                match self.output.finish(host, std::mem::take(transcript)) {
-                    Some(error) if !has_waited && error.starts_with(MISSING_PROGRAM) => {
-                        Event::NotStarted(Failure::permanent(error))
-                    }
-                    error => Event::Exited(Exit {
-                        code: ExitCode(code),
-                        error,
-                    }),
+            Ok(Frame::Exited(code)) => match (self.output.finish(transcript), transcript.reason) {
+                (Some(error), None) if error.starts_with(MISSING_PROGRAM) => {
+                    Event::NotStarted(Failure::permanent(error))
                 }
+                (error, reason) => {
+                    let code = ExitCode(code);
+                    Event::Exited(Exit { code, error }, reason.unwrap_or(Reason::Failed))
+                }
+            },
+            Ok(Frame::Abandoned) => {
+                self.output.finish(transcript);
+                let text = "it stopped its worker, as it heard nothing from this machine";
+                Event::Terminated(Failure::transient(text.to_owned()))
             }
             Ok(Frame::Killed(signal)) => {
                 let failure = Failure::transient(format!("signal {signal} ended its worker"));
                 // A worker handles TERM from before it connects.
                 match signal.into() {
                     SIGTERM => Event::NotStarted(failure),
-                    _ => Event::Failed(failure),
+                    _ => Event::Terminated(failure),
                 }
             }
             Ok(Frame::Refused(reason)) => Event::Failed(Failure::permanent(reason)),
             Err(failure) => Event::Failed(failure),
         };
+        if transcript.has_given_up {
+            self.supervisor.on_given_up();
+        }
         self.supervisor.on_event(index, event);
     }
 
@@ -167,7 +169,7 @@ impl Launcher<'_> {
                 }
                 Action::Disconnect => {
                     if let Some(connection) = self.connections[index].take() {
-                        self.output.abandon(host, connection.transcript);
+                        self.output.abandon(connection.transcript);
                     }
                 }
                 Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
@@ -185,7 +187,7 @@ impl Launcher<'_> {
                 self.connections[index] = Some(Connection {
                     serial,
                     session,
-                    transcript: Transcript::default(),
+                    transcript: Transcript::new(&self.job.mark),
                 });
             }
             Err(error) => {

@@ -10,10 +10,12 @@ use super::run_output::{OutputStream, RunOutput};
 use super::simulator::simulated_duration;
 use crate::base::{Fault, counted, rounded};
 use crate::control::WorkerState;
+use crate::output::marked::Tag;
 use crate::output::progress::TaskBars;
 use crate::output::{Fields, Report};
 use crate::queues::QueueName;
 use humantime::format_duration;
+use rustix::pipe::PIPE_BUF;
 use serde_json::json;
 use std::time::Duration;
 
@@ -126,6 +128,11 @@ impl<'a> Reporter<'a> {
         let line = || task_events::line(&self.settings, job, event, highlight);
         self.report
             .event(event.as_ref(), line, || task_events::fields(job, event));
+        let mut counters = Counters::default();
+        counters.record(event);
+        if counters.has_given_up(self.settings.ack) {
+            self.report.tell_launcher(Tag::GaveUp, "");
+        }
         match (event, job.slot) {
             (TaskEvent::Received, Some(slot)) => {
                 let body = &job.task.body;
@@ -146,9 +153,10 @@ impl<'a> Reporter<'a> {
                 "no COMMAND: simulating {dot} of work per dot; tasks are removed from queue `{queue}`"
             ));
         }
-        let line = || Some(" [*] Waiting for messages. To exit press CTRL+C".to_owned());
+        let line = " [*] Waiting for messages. To exit press CTRL+C";
+        let line = self.report.tagged(Tag::Waiting, line);
         self.report
-            .event("waiting", line, || json!({ "queue": queue }));
+            .event("waiting", || Some(line), || json!({ "queue": queue }));
         self.flush();
     }
 
@@ -178,7 +186,14 @@ impl<'a> Reporter<'a> {
         let is_line_open = run.output.is_line_open;
         if !run.output.is_empty() {
             self.flush();
-            if let Err(error) = self.bars.suspend(|| run.output.write(stream)) {
+            let is_atomic = run.output.size() <= PIPE_BUF;
+            let write = || self.bars.suspend(|| run.output.write(stream));
+            let written = if is_atomic {
+                write()
+            } else {
+                self.report.keep_together(write)
+            };
+            if let Err(error) = written {
                 self.report.output_failed(&error);
             }
         }
@@ -217,6 +232,7 @@ impl<'a> Reporter<'a> {
     /// Emits the final JSON event.
     pub fn stopped(&mut self, reason: StopReason, counters: &Counters) {
         self.json("stopped", summary::fields(reason, counters));
+        self.report.tell_launcher(Tag::Stopped, reason.into());
     }
 
     /// Prints the final totals. `requeued_done` of the done tasks will run again.
@@ -228,8 +244,9 @@ impl<'a> Reporter<'a> {
             ));
         }
         if !self.report.is_json() {
+            let line = summary::totals(counters, &self.settings);
             self.report
-                .line_on_stderr(&summary::totals(counters, &self.settings));
+                .line_on_stderr(&self.report.tagged(Tag::Totals, &line));
         }
     }
 
