@@ -5,7 +5,7 @@ use super::kill_switch::KillSwitch;
 use super::route::Route;
 use super::stalls::Stalls;
 use super::{CLOSE_TIMEOUT, RPC_TIMEOUT, errors};
-use crate::base::{Endpoint, Fault, Kind, escape, spawn};
+use crate::base::{Endpoint, Fault, Kind, Limit, escape, spawn};
 use amiquip::{AmqpValue, ConnectionBlockedNotification};
 use crossbeam_channel::{Receiver, bounded, select};
 use std::sync::atomic::Ordering;
@@ -111,7 +111,13 @@ impl Connection {
         match opened.map(|channel| Channel::new(channel, Arc::clone(&self.kill_switch))) {
             Ok(channel) if self.is_owner => Ok(channel),
             Ok(channel) => Ok(channel.into_background()),
-            Err(error) => Err(self.diagnose(error.into())),
+            Err(error) => {
+                let fault = self.diagnose(error.into());
+                if fault.limit() == Some(Limit::Channels) {
+                    self.route.record_channel_limit();
+                }
+                Err(fault)
+            }
         }
     }
 

@@ -5,7 +5,7 @@
 //! background. That takes up to three channels instead of one, so it ends at a limit on channels.
 
 use super::{Channel, Connection};
-use crate::base::{Fault, Limit, spawn};
+use crate::base::{Fault, spawn};
 use crossbeam_channel::bounded;
 use std::time::Duration;
 
@@ -15,18 +15,16 @@ const MIN_ROUND_TRIP: Duration = Duration::from_millis(10);
 impl Connection {
     /// Starts to open channels ahead if the broker is distant. Returns whether that is in force.
     pub fn hide_latency(&mut self) -> bool {
-        let is_worthwhile = self.round_trip() >= MIN_ROUND_TRIP && !self.route.lacks_channels();
-        if self.opened_ahead.is_none() && is_worthwhile {
+        if self.route.lacks_channels() {
+            self.opened_ahead = None;
+        } else if self.opened_ahead.is_none() && self.round_trip() >= MIN_ROUND_TRIP {
             let (sender, channels) = bounded(0);
             let mut shared = self.share();
             let started = spawn("channels", move || {
                 loop {
                     let opened = shared.channel();
-                    let failure = opened.as_ref().err().map(Fault::limit);
-                    if failure == Some(Some(Limit::Channels)) {
-                        shared.route.record_channel_limit();
-                    }
-                    if sender.send(opened).is_err() || failure.is_some() {
+                    let has_failed = opened.is_err();
+                    if sender.send(opened).is_err() || has_failed {
                         return;
                     }
                 }

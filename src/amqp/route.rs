@@ -35,7 +35,7 @@ impl Route {
     }
 
     /// Whether the broker has refused a channel because of a limit.
-    pub(super) fn lacks_channels(&self) -> bool {
+    pub fn lacks_channels(&self) -> bool {
         self.0.lacks_channels.load(Ordering::Relaxed)
     }
 

@@ -104,7 +104,16 @@ impl Client {
     /// Sends `request`. Returns when all workers have replied, or none has for a while: `timeout` for
     /// a consumer near the broker, and longer as [`Distance::reply_timeout`] says.
     pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
-        self.send(request, Replies::All, timeout)
+        let route = self.connector.options.route.clone();
+        let lacked_channels = route.lacks_channels();
+        match self.send(request, Replies::All, timeout) {
+            // The channels that were opened ahead may have filled the limit.
+            Err(_) if !lacked_channels && route.lacks_channels() => {
+                self.connection.discard();
+                self.send(request, Replies::All, timeout)
+            }
+            result => result,
+        }
     }
 
     /// Like [`Client::broadcast`], but returns with the first reply.

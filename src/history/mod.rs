@@ -24,5 +24,5 @@ pub use ledger::{Ledger, Totals};
 pub use reader::Reader;
 pub use record::{Attempt, Batch, Header, Outcome, RecordedBody, body_start, now_ms};
 pub use scope::Scope;
-pub use senders::{SENDER_TIMEOUT, active_senders};
+pub use senders::{RecentSenders, SENDER_TIMEOUT, recent_senders};
 pub use writer::{Origin, Writer};

@@ -15,23 +15,40 @@ pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Further senders are not named, since anyone who may send tasks can write to the history.
 const MAX_SENDERS: usize = 10_000;
 
-/// Each such sender as `HOST:PID`, not escaped. Without a history there are none.
-pub fn active_senders(connection: &mut Connection, work: &QueueName) -> Result<Vec<String>, Fault> {
+/// The senders that have written lately, each as `HOST:PID`, not escaped.
+#[derive(Debug, Default)]
+pub struct RecentSenders {
+    pub active: Vec<String>,
+    /// Those that have written their last message.
+    pub finished: Vec<String>,
+}
+
+/// Without a history there are none.
+pub fn recent_senders(
+    connection: &mut Connection,
+    work: &QueueName,
+) -> Result<RecentSenders, Fault> {
     let stream = Auxiliary::History.name(work);
     if inspect_briefly(connection, &stream)?.is_none() {
-        return Ok(Vec::new());
+        return Ok(RecentSenders::default());
     }
-    let mut active = BTreeMap::new();
+    let (mut active, mut finished) = (BTreeMap::new(), Vec::new());
     read_recent(connection, &stream, SENDER_TIMEOUT, |message| {
         let first_line = message.split(|byte| *byte == b'\n').next();
         let header = first_line.and_then(Header::decode);
-        match header.filter(|header| header.batch.is_some()) {
-            Some(header) if header.last => drop(active.remove(&header.writer)),
-            Some(header) if active.len() < MAX_SENDERS => {
-                active.insert(header.writer, format!("{}:{}", header.host, header.pid));
-            }
-            _ => {}
+        let Some(header) = header.filter(|header| header.batch.is_some()) else {
+            return;
+        };
+        if header.last {
+            finished.extend(
+                active
+                    .remove(&header.writer)
+                    .filter(|_| finished.len() < MAX_SENDERS),
+            );
+        } else if active.len() < MAX_SENDERS {
+            active.insert(header.writer, format!("{}:{}", header.host, header.pid));
         }
     })?;
-    Ok(active.into_values().collect())
+    let active = active.into_values().collect();
+    Ok(RecentSenders { active, finished })
 }

@@ -15,9 +15,6 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A sender whose input is slow to start has written this soon, before `worker wait` could return.
-const FIRST_INTERVAL: Duration = Duration::from_millis(200);
-
 /// The interval where each write opens a connection, or the last one was refused.
 const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -42,12 +39,12 @@ pub struct Origin {
 struct Shared {
     buffer: Buffer,
     is_suspended: bool,
-    /// A suspended writer resumes by itself after [`FIRST_INTERVAL`].
-    starts_by_itself: bool,
+    /// Dropped when the next write has ended.
+    awaited_by: Option<Sender<()>>,
     keeps_connection: bool,
 }
 
-/// The handle through which a process records. Only [`Self::close`] waits for the broker.
+/// The handle through which a process records. Recording never waits for the broker.
 pub struct Writer {
     shared: Arc<Mutex<Shared>>,
     wake: Sender<()>,
@@ -72,7 +69,7 @@ impl Writer {
                 ..Header::default()
             }),
             is_suspended: true,
-            starts_by_itself: false,
+            awaited_by: None,
             keeps_connection: true,
         }));
         let mut connector = connector.without_retries();
@@ -134,9 +131,17 @@ impl Writer {
         }
     }
 
-    /// Whether a writer that is still suspended after a moment resumes by itself.
-    pub fn set_start_by_itself(&self, is_wanted: bool) {
-        lock(&self.shared).starts_by_itself = is_wanted;
+    /// Like [`Self::resume`], but waits until a write has succeeded or failed: for `timeout`, and longer
+    /// if the broker is distant.
+    pub fn resume_and_wait(&self, timeout: Duration) {
+        let (sender, written) = bounded(0);
+        let mut shared = lock(&self.shared);
+        (shared.awaited_by, shared.is_suspended) = (Some(sender), false);
+        drop(shared);
+        self.wake();
+        let is_late = |timeout| written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
+        // The distance is known only once the writer has connected.
+        let _ = is_late(timeout) && is_late(self.route.time_for(FINAL_ROUND_TRIPS));
     }
 
     pub fn is_suspended(&self) -> bool {
@@ -187,14 +192,13 @@ impl Sink {
     /// Writes until the last message, or until the handle is dropped.
     fn run(&mut self, woken: &Receiver<()>, on_refusal: impl FnOnce(&Fault)) -> Result<(), Fault> {
         let mut on_refusal = Some(on_refusal);
-        let mut interval = FIRST_INTERVAL;
+        let mut interval = INTERVAL;
         loop {
-            let wake = woken.recv_timeout(interval);
-            if wake == Err(RecvTimeoutError::Disconnected) {
+            if woken.recv_timeout(interval) == Err(RecvTimeoutError::Disconnected) {
                 return Ok(());
             }
             let mut shared = lock(&self.shared);
-            shared.is_suspended &= !(shared.starts_by_itself && wake.is_err());
+            let awaited_by = shared.awaited_by.take();
             if shared.buffer.is_finished() {
                 drop(shared);
                 return self.write_last();
@@ -210,12 +214,9 @@ impl Sink {
             if is_suspended || !keeps_connection {
                 self.connection = OptionalConnection::default();
             }
+            drop(awaited_by);
             let is_usual = keeps_connection && refusal.is_none();
-            interval = match (is_suspended, is_usual) {
-                (true, _) if interval == FIRST_INTERVAL && wake.is_ok() => FIRST_INTERVAL,
-                (_, true) => INTERVAL,
-                (_, false) => SLOW_INTERVAL,
-            };
+            interval = if is_usual { INTERVAL } else { SLOW_INTERVAL };
             if let Some((fault, on_refusal)) = refusal.and_then(|it| Some((it, on_refusal.take()?)))
             {
                 on_refusal(&fault);

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// How long the exit waits for the last record.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long the first task of a pipe waits for the first record.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
+
 pub struct BatchHistory {
     writer: Writer,
     batch: Batch,
@@ -36,15 +39,19 @@ impl BatchHistory {
             ..Batch::default()
         };
         writer.set_batch(batch.clone());
-        writer.set_start_by_itself(true);
         Ok(Self { writer, batch })
     }
 
-    /// Passes on the counts. Writing begins after the first confirm, when the publisher has its
-    /// connection, or while the input has no first task yet. The last record does not wait for the results of `--wait`.
+    /// Writes the first record now. An input that may stall needs that before its first task has run, or
+    /// `worker wait` could return.
+    pub fn announce(&self) {
+        self.writer.resume_and_wait(OPEN_TIMEOUT);
+    }
+
+    /// Passes on the counts. Writing begins after the first confirm at the latest, when the publisher has
+    /// its connection. The last record does not wait for the results of `--wait`.
     pub fn update(&mut self, counts: SendCounts, input: &Pending) {
         if counts.confirmed == 0 {
-            self.writer.set_start_by_itself(counts.sent == 0);
             return;
         }
         if (counts.sent, counts.confirmed) != (self.batch.published, self.batch.confirmed) {
@@ -62,7 +69,6 @@ impl BatchHistory {
     /// Writes the last record, unless there is no first.
     pub fn close(mut self, counts: SendCounts, input: &Pending) -> Result<(), Fault> {
         if counts.confirmed == 0 {
-            self.writer.set_start_by_itself(false);
             if !self.writer.is_suspended() {
                 // Without this record, `worker wait` only takes longer.
                 let _ = self.writer.close(CLOSE_TIMEOUT);

@@ -46,6 +46,9 @@ impl Warnings {
                         tasks, only `worker wait --management` sees them";
             warnings.push(text.to_owned());
         }
+        warnings.extend(now.lost_sender.iter().map(|name| {
+            format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
+        }));
         // Its time and error differ from one snapshot to the next.
         if !replace(&mut self.was_backing_off, now.is_backing_off()) {
             warnings.extend(now.describe_backoff());

@@ -8,9 +8,9 @@ use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{Fault, Kind, concurrently};
 use crate::control::{Client, Request, Survey, WorkerStatus};
-use crate::history::active_senders;
+use crate::history::{RecentSenders, SENDER_TIMEOUT, recent_senders};
 use crate::queues::QueueName;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A consumer near the broker counts as silent this long after the last reply of any other.
 pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
@@ -41,6 +41,9 @@ pub struct Observer {
     survey: Result<Survey, Fault>,
     /// False once the user is known to lack the permission.
     may_read_history: bool,
+    /// When the senders were last read, and which were still sending.
+    active_senders: Option<(Instant, Vec<String>)>,
+    lost_sender: Option<String>,
 }
 
 impl Observer {
@@ -54,6 +57,8 @@ impl Observer {
             pause: PauseReader::default(),
             survey: Ok(Survey::default()),
             may_read_history: true,
+            active_senders: None,
+            lost_sender: None,
         }
     }
 
@@ -99,7 +104,7 @@ impl Observer {
             counter,
             ..
         } = self;
-        let read = || for_history.map(|connection| active_senders(&mut connection?, work));
+        let read = || for_history.map(|connection| recent_senders(&mut connection?, work));
         let mut ask = || match plan.workers {
             Workers::Surveyed(timeout) => Some(client.broadcast(&Request::Status, timeout)),
             Workers::Omitted | Workers::AsBefore => None,
@@ -121,13 +126,14 @@ impl Observer {
             survey => snapshot.add_survey(survey.clone(), &self.work),
         }
         snapshot.senders = senders.map_or_else(Senders::default, |read| self.judge_senders(read));
+        snapshot.lost_sender = self.lost_sender.take();
         Ok(snapshot)
     }
 
     /// The senders that are still sending.
     pub fn senders(&mut self) -> Senders {
         let connection = self.client.connection();
-        let read = connection.and_then(|connection| active_senders(connection, &self.work));
+        let read = connection.and_then(|connection| recent_senders(connection, &self.work));
         self.judge_senders(read)
     }
 
@@ -139,9 +145,19 @@ impl Observer {
         self.pause.read(connection, &self.work, workers)
     }
 
-    fn judge_senders(&mut self, read: Result<Vec<String>, Fault>) -> Senders {
+    fn judge_senders(&mut self, read: Result<RecentSenders, Fault>) -> Senders {
         match read {
-            Ok(names) => Senders::Active(names),
+            Ok(RecentSenders { active, finished }) => {
+                let earlier = self
+                    .active_senders
+                    .replace((Instant::now(), active.clone()));
+                // After a longer gap, a sender's last message may be too old to have been read.
+                let earlier = earlier.filter(|(at, _)| at.elapsed() < SENDER_TIMEOUT / 2);
+                let mut earlier = earlier.into_iter().flat_map(|(_, names)| names);
+                self.lost_sender =
+                    earlier.find(|name| !active.contains(name) && !finished.contains(name));
+                Senders::Active(active)
+            }
             Err(fault) if fault.kind == Kind::Refused => {
                 self.may_read_history = false;
                 Senders::default()

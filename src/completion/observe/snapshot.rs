@@ -107,6 +107,8 @@ pub struct Snapshot {
     pub alarm: Option<String>,
     pub pause: PauseState,
     pub senders: Senders,
+    /// A sender that has fallen silent since the previous snapshot, without its last message.
+    pub lost_sender: Option<String>,
     /// The counts of the management API, which lag by seconds.
     pub stats: Option<QueueStats>,
 }

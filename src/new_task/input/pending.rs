@@ -133,6 +133,11 @@ impl Pending {
         self.is_halted
     }
 
+    /// Whether the input is a pipe or a terminal, whose next task may come at any time.
+    pub fn may_stall(&self) -> bool {
+        self.chunks.is_some() && self.size.is_none()
+    }
+
     /// Whether no further task will be offered.
     pub fn is_finished(&self) -> bool {
         self.is_halted || self.chunks.is_none() && self.received.records.is_empty()

@@ -31,7 +31,11 @@ pub fn run(
 ) -> Result<(), Fault> {
     if config.records_history {
         let (batch, host) = (parts.pending.recorded_batch(), parts.reporter.host());
-        parts.history = Some(BatchHistory::start(batch, host, &config.queue, connector)?);
+        let history = BatchHistory::start(batch, host, &config.queue, connector)?;
+        if parts.pending.may_stall() {
+            history.announce();
+        }
+        parts.history = Some(history);
     }
     let outcome = publish(config, results, connector, parts);
     parts.reporter.clear_bar();

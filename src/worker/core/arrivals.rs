@@ -59,8 +59,9 @@ impl Worker {
     /// Chooses the stage of a task that may have been delivered before.
     pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
-        held.runs_alone = self.counts_redeliveries()
-            && count >= u64::from(self.settings.max_redeliveries.div_ceil(2));
+        // One redelivery is no evidence: any crash or restart causes that.
+        let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
+        held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
         let task = &held.job.task;
         let may_be_original =
             |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);

@@ -5,6 +5,7 @@ use super::job::Job;
 use super::policy::Disposition;
 use crate::amqp::AckToken;
 use crate::base::Fault;
+use crate::control::Distance;
 use crate::control::{TerminatedTask, WorkerStatus};
 use crate::publisher::core::Message;
 use crate::queues::Cancellation;
@@ -23,7 +24,7 @@ pub enum Input {
     /// The delays that the index lists just after an outage. Follows [`Input::Connected`].
     Indexed(Vec<u64>),
     /// How long the connection took to open. Others will need as long.
-    ConnectTime(Duration),
+    Distance(Distance),
     /// A worker has hit a broker limit.
     LimitReached,
     /// The work queue was declared on a new channel. Precedes [`Input::Consuming`].

@@ -168,7 +168,10 @@ impl Worker {
             }
             Input::Unreachable => self.exit.on_unreachable(),
             Input::Indexed(delays) => self.exit.on_index(delays),
-            Input::ConnectTime(time) => self.tasks.set_connect_time(time),
+            Input::Distance(distance) => {
+                self.tasks.set_connect_time(distance.connect_time);
+                self.exit.on_round_trip(distance.round_trip);
+            }
             Input::LimitReached => self.exit.on_limit(),
             Input::Failed(fault) => self.fail(fault),
             Input::OutputLost(fault) => self.on_output_lost(fault),

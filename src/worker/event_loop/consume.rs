@@ -6,6 +6,7 @@ use super::actions::Transition;
 use crate::amqp::connector::Connecting;
 use crate::amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use crate::base::{Backoff, Fault};
+use crate::control::Distance;
 use crate::queues::Index;
 use crate::worker::connection::{QueueConnection, Subscription};
 use crate::worker::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
@@ -102,7 +103,10 @@ impl EventLoop<'_> {
             return Ok(exit);
         }
         let route = &self.config.connector.options.route;
-        self.input(Input::ConnectTime(route.connect_time()));
+        self.input(Input::Distance(Distance {
+            round_trip: connection.round_trip(),
+            connect_time: route.connect_time(),
+        }));
         if self.core.has_seen_outage() {
             self.read_index(connection);
         }

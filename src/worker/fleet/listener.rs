@@ -26,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// disk writes. Clients repeat their requests for workers that have not joined yet.
 const JOIN_DELAY: Duration = Duration::from_millis(100);
 
+/// With less, a distant worker would receive requests more slowly than nearby clients repeat them.
+const PREFETCH: u16 = 100;
+
 /// How many request IDs are kept to recognize repeated requests.
 const REMEMBERED_REQUESTS: usize = 64;
 
@@ -374,5 +377,9 @@ fn consume<'a>(
     channel: &'a Channel,
     queue: &str,
 ) -> Result<Consuming<'a>, Fault> {
-    channel.consume(connection, queue, ConsumeOptions::new(Prefetch::from(1)))
+    channel.consume(
+        connection,
+        queue,
+        ConsumeOptions::new(Prefetch::from(PREFETCH)),
+    )
 }

@@ -210,6 +210,10 @@ fn logs_are_written_when_the_disk_is_back_unless_they_were_too_large() {
     let mut worker = disk.worker(&admin, "-j 1", "head -c $(cat) /dev/zero");
     worker.event_of("done", "9000000");
     fs::remove_file(disk.0.path().join("write-hangs")).unwrap();
+    env::wait_for("the buffered logs to be written", || {
+        let logs = contents(&disk.0.path().join("logs"));
+        logs.iter().any(|log| log.len() > 8_000_000).then_some(())
+    });
     admin.publish(&["30"]);
     worker.event_of("done", "30");
     worker.stopped().expect(0).says("does not respond");

@@ -2,6 +2,7 @@
 
 use crate::env::{self, Admin, Gate, Kind, LatencyProxy, Running, sh};
 use std::io::Write as _;
+use std::process::Stdio;
 use std::time::Duration;
 
 fn new_queue() -> Admin {
@@ -22,18 +23,22 @@ fn near(admin: &Admin, line: &str, command: &[String]) -> Running {
 #[test]
 fn near_and_distant_workers_see_each_other_and_the_end_of_the_job() {
     let (admin, gate) = (new_queue(), Gate::new());
-    let far = LatencyProxy::to(env::shared(), Duration::from_millis(100));
+    let far = LatencyProxy::to(env::shared(), Duration::from_millis(150));
     admin.publish(&["a", "b"]);
     let workers = [&far.url, &env::shared().url].map(|url| {
         let mut worker = start(url, &admin, "--until-done --", &gate.before("true"));
         worker.event("received");
         worker
     });
+    env::wait_for("both workers to reply", || {
+        let status = near(&admin, "status", &[]).ended().expect(0);
+        (status.events("status")[0]["running"] == 2).then_some(())
+    });
+    // Each repeats its requests until the distant worker has replied.
     let waiting = start(&far.url, &admin, "wait", &[]);
-    let status = near(&admin, "status", &[]).ended().expect(0);
-    assert_eq!(status.events("status")[0]["running"], 2, "{status}");
+    let others = [(); 3].map(|()| near(&admin, "wait", &[]));
     gate.open();
-    for process in workers.into_iter().chain([waiting]) {
+    for process in workers.into_iter().chain([waiting]).chain(others) {
         let ended = process.ended().expect(0);
         assert!(!ended.stderr.contains("warning"), "{ended}");
     }
@@ -42,7 +47,12 @@ fn near_and_distant_workers_see_each_other_and_the_end_of_the_job() {
 #[test]
 fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
     let admin = new_queue();
-    let mut sender = env::piped(env::shared(), &admin.queue, &["--history", "--file", "-"]);
+    let far = LatencyProxy::to(env::shared(), Duration::from_millis(100));
+    let mut sender = env::on("new_task", &far.url, &admin.queue);
+    sender
+        .args(["--history", "--file", "-"])
+        .stdin(Stdio::piped());
+    let mut sender = env::spawn(sender);
     let mut input = sender.stdin();
     writeln!(input, "first").unwrap();
     let mut worker = near(&admin, "--until-done --", &sh("true"));
@@ -57,6 +67,19 @@ fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
     sender.ended().expect(0);
     waiting.ended().expect(0);
     assert_eq!(worker.ended().expect(0).bodies("done"), ["first", "second"]);
+    near(&admin, "delete --yes", &[]).ended().expect(0);
+}
+
+#[test]
+fn a_killed_sender_is_reported_and_not_awaited_for_ever() {
+    let admin = new_queue();
+    let mut sender = env::piped(env::shared(), &admin.queue, &["--history", "--file", "-"]);
+    let mut input = sender.stdin();
+    writeln!(input, "first").unwrap();
+    let mut worker = near(&admin, "--until-done --", &sh("true"));
+    worker.message("is still sending");
+    sender.kill();
+    worker.ended().expect(0).says("before the end of its input");
     near(&admin, "delete --yes", &[]).ended().expect(0);
 }
 

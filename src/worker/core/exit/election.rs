@@ -1,10 +1,12 @@
 //! `--until-done`: elects the worker that watches for the end of the job, and exits on its verdict.
 //!
 //! Watching means asking all workers, so only one does it. It announces that to the others every
-//! [`WATCH_INTERVAL`]. The first watcher is elected while the job runs, so that it has counted the delay
-//! queues if the broker restarts. Later, an idle worker that misses the announcements takes over. Each
-//! waits for a time that follows from its random ID, and of two watchers the one with the higher ID
-//! yields.
+//! [`WATCH_INTERVAL`]. An idle worker that misses the announcements takes over. Each waits for a time that
+//! follows from its random ID, and of two watchers the one with the higher ID yields.
+//!
+//! A watcher needs two connections, so a busy worker becomes the first one only for a reason: it has
+//! published a retry, and must have counted the delay queues if the broker restarts; or it is distant,
+//! and connecting afterwards would delay the end.
 //!
 //! The election only saves work: the verdict of any watcher is valid.
 
@@ -41,6 +43,7 @@ pub(super) struct Election {
     is_working: bool,
     /// A broker limit leaves no room for a watcher beside running tasks.
     is_limited: bool,
+    has_reason_to_start_early: bool,
     idle_since: Option<Instant>,
     /// When the worker first connected.
     joined_at: Option<Instant>,
@@ -109,7 +112,7 @@ impl Election {
         let listened = self.joined_at.filter(|_| self.is_working)? + FIRST_WAIT;
         let extra = TIME_PER_WORKER * self.workers.into();
         let earliest = match self.announced_at {
-            None if !self.is_limited => listened,
+            None if self.has_reason_to_start_early && !self.is_limited => listened,
             None => listened.max(self.idle_at()?),
             Some(at) => {
                 let missed = at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank);
@@ -122,6 +125,10 @@ impl Election {
     /// Gives the watcher, who may have evidence from before an outage, the time to reconnect too.
     pub fn on_connected(&mut self, now: Instant) {
         self.announced_at = self.announced_at.map(|_| now);
+    }
+
+    pub fn start_early(&mut self) {
+        self.has_reason_to_start_early = true;
     }
 
     pub fn on_limit(&mut self) {

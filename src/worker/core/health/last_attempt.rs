@@ -45,9 +45,11 @@ impl<'a> Candidate<'a> {
     }
 
     fn prospect(&self, task: &Task) -> Prospect {
+        let is_new_worker = !has_failed_on(task, Place::Worker(self.id));
         Prospect {
-            is_new_host: !has_failed_on(task, Place::Host(self.host)),
-            is_new_worker: !has_failed_on(task, Place::Worker(self.id)),
+            // Release 0.2.0 records only the worker.
+            is_new_host: is_new_worker && !has_failed_on(task, Place::Host(self.host)),
+            is_new_worker,
             has_succeeded: self.done > 0,
             is_not_failing: self.failures_in_a_row == 0,
             has_never_failed: self.failed == 0,

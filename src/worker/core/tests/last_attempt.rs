@@ -193,9 +193,14 @@ fn a_blocked_sender_does_not_wait_for_a_long_task() {
 
 #[test]
 fn another_host_is_preferred_to_another_worker() {
-    let task = headers::with_failure_on(failed_on("peer", &task("x")), Place::Host("host"));
-    for (host, is_deferred) in [("host", false), ("other host", true)] {
+    let task = headers::with_failure_on(failed_on("0.2.0", &task("x")), Place::Host("host"));
+    for (id, host, is_deferred) in [
+        ("peer", "host", false),
+        ("peer", "other host", true),
+        ("0.2.0", "other host", false),
+    ] {
         let peer = WorkerStatus {
+            id: id.to_owned(),
             host: host.to_owned(),
             ..peer()
         };

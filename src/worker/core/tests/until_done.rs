@@ -2,6 +2,7 @@
 
 use super::super::testing::task;
 use super::*;
+use crate::control::Distance;
 
 /// With this ID, a worker lets half of the spread pass before it watches.
 const ID: u64 = u64::MAX / 2;
@@ -54,9 +55,13 @@ fn a_watcher_keeps_counting_beside_a_task_unless_the_broker_has_a_limit() {
 }
 
 #[test]
-fn a_busy_worker_becomes_the_first_watcher_but_does_not_take_over() {
+fn a_distant_busy_worker_becomes_the_first_watcher_but_does_not_take_over() {
     for (announcement, expected) in [(None, &["watch while busy"][..]), (Some(watched(7)), &[])] {
         let mut script = idle_worker();
+        script.on(Input::Distance(Distance {
+            round_trip: Duration::from_millis(20),
+            ..Distance::default()
+        }));
         script.deliver(&task("x"));
         announcement.map(|input| script.on(input));
         assert_eq!(script.wait(60.0), expected);

@@ -18,6 +18,7 @@ use std::time::Duration;
 use steering::Obligations;
 use threads::Threads;
 use work_queue::base::milliseconds;
+use work_queue::control::Distance;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::QueueType;
 use work_queue::worker::core::{
@@ -262,7 +263,10 @@ impl WorkerActor {
                 self.feed(world, input);
                 self.feed(
                     world,
-                    Input::ConnectTime(world.handshake_time(self.port.actor)),
+                    Input::Distance(Distance {
+                        round_trip: world.round_trip(self.port.actor),
+                        connect_time: world.handshake_time(self.port.actor),
+                    }),
                 );
                 if self.core.has_seen_outage() {
                     let delays = world.delay_queues().into_iter().map(milliseconds);
