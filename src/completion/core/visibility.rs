@@ -8,15 +8,19 @@ use std::time::{Duration, Instant};
 /// How long an idle watcher may be unable to reach a verdict. Its worker may be what fills a limit.
 const BLIND_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A frozen broker can stretch two rounds over that time.
+const MIN_BLIND_ROUNDS: u32 = 5;
+
 #[derive(Default)]
 pub(super) struct Visibility {
-    blind_since: Option<Instant>,
+    /// Since when, and in how many rounds, the watcher has been unable to see the job.
+    blind: Option<(Instant, u32)>,
 }
 
 impl Visibility {
     /// Records that the job is known to be unfinished.
     pub fn on_tasks(&mut self) {
-        self.blind_since = None;
+        self.blind = None;
     }
 
     /// Judges a snapshot that includes a survey.
@@ -30,7 +34,7 @@ impl Visibility {
                 check_permissions(seen, "")?;
                 let is_unasked = seen.alarm.is_some() || seen.observation().is_request_stuck();
                 if is_unasked || seen.workers.iter().any(|worker| worker.id == *own) {
-                    self.blind_since = None;
+                    self.blind = None;
                     return Ok(());
                 }
                 let cause = seen.survey_fault.as_ref().map_or_else(
@@ -55,7 +59,9 @@ impl Visibility {
     }
 
     fn keep_trying(&mut self, cause: &str, now: Instant) -> Result<(), Fault> {
-        if now < *self.blind_since.get_or_insert(now) + BLIND_TIMEOUT {
+        let (since, rounds) = self.blind.get_or_insert((now, 0));
+        *rounds += 1;
+        if now < *since + BLIND_TIMEOUT || *rounds < MIN_BLIND_ROUNDS {
             return Ok(());
         }
         let text = format!("--until-done cannot see whether the job is finished: {cause}");

@@ -23,6 +23,12 @@ const MIN_IDLE_TIME: Duration = Duration::from_millis(100);
 /// How much later than due an announcement may arrive.
 const MAX_LATENESS: Duration = Duration::from_secs(2);
 
+/// Far from the broker, a round of the watcher takes up to this many round trips more.
+const LATE_ROUND_TRIPS: u32 = 32;
+
+/// From this round trip on, a watcher that connects only at the end of a job delays that noticeably.
+const DISTANT: Duration = Duration::from_millis(20);
+
 /// Workers that become idle together start watching over this period.
 const SPREAD: Duration = Duration::from_millis(1500);
 
@@ -43,7 +49,8 @@ pub(super) struct Election {
     is_working: bool,
     /// A broker limit leaves no room for a watcher beside running tasks.
     is_limited: bool,
-    has_reason_to_start_early: bool,
+    has_retried: bool,
+    round_trip: Duration,
     idle_since: Option<Instant>,
     /// When the worker first connected.
     joined_at: Option<Instant>,
@@ -112,10 +119,13 @@ impl Election {
         let listened = self.joined_at.filter(|_| self.is_working)? + FIRST_WAIT;
         let extra = TIME_PER_WORKER * self.workers.into();
         let earliest = match self.announced_at {
-            None if self.has_reason_to_start_early && !self.is_limited => listened,
+            None if (self.has_retried || self.round_trip >= DISTANT) && !self.is_limited => {
+                listened
+            }
             None => listened.max(self.idle_at()?),
             Some(at) => {
-                let missed = at + WATCH_INTERVAL + MAX_LATENESS + extra + extra.mul_f64(rank);
+                let lateness = MAX_LATENESS + self.round_trip * LATE_ROUND_TRIPS;
+                let missed = at + WATCH_INTERVAL + lateness + extra + extra.mul_f64(rank);
                 listened.max(missed).max(self.idle_at()?)
             }
         };
@@ -127,8 +137,12 @@ impl Election {
         self.announced_at = self.announced_at.map(|_| now);
     }
 
-    pub fn start_early(&mut self) {
-        self.has_reason_to_start_early = true;
+    pub fn on_round_trip(&mut self, round_trip: Duration) {
+        self.round_trip = round_trip;
+    }
+
+    pub fn on_retry(&mut self) {
+        self.has_retried = true;
     }
 
     pub fn on_limit(&mut self) {

@@ -25,9 +25,6 @@ use retries::Retries;
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// From this round trip on, a watcher that connects only at the end of a job delays that noticeably.
-const DISTANT: Duration = Duration::from_millis(20);
-
 /// Something that the worker must do.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -132,12 +129,14 @@ impl ExitWatch {
     /// Records that the broker has confirmed a copy of `task` in `delay_queue`.
     pub fn on_retry(&mut self, delay_queue: String, task: &Task, due: Instant) {
         self.retries.expect(delay_queue, task, due);
-        self.election.iter_mut().for_each(Election::start_early);
+        if let Some(election) = &mut self.election {
+            election.on_retry();
+        }
     }
 
     pub fn on_round_trip(&mut self, round_trip: Duration) {
-        if round_trip >= DISTANT {
-            self.election.iter_mut().for_each(Election::start_early);
+        if let Some(election) = &mut self.election {
+            election.on_round_trip(round_trip);
         }
     }
 

@@ -69,6 +69,16 @@ fn a_distant_busy_worker_becomes_the_first_watcher_but_does_not_take_over() {
 }
 
 #[test]
+fn a_nearby_busy_worker_opens_no_connection_for_watching_until_it_has_a_retry() {
+    let mut script = idle_worker();
+    script.deliver(&task("x"));
+    assert_eq!(script.wait(60.0), [""; 0]);
+    script.finish(0, 1);
+    script.deliver(&task("y"));
+    assert!(script.confirmed(1).contains(&"watch while busy".to_owned()));
+}
+
+#[test]
 fn a_worker_takes_over_only_when_the_announcements_stop() {
     let mut script = idle_worker();
     for _ in 0..3 {
