@@ -12,7 +12,7 @@ mod module_map;
 /// Every recipe in docs/recipes.md, run as it is printed.
 mod recipes;
 
-/// docs/several-machines.md, with the broker and each worker in a network namespace of its own.
+/// docs/guide/several-machines.md, with the broker and each worker in a network namespace of its own.
 mod several_machines;
 
 /// `scripts/try`, with the README's first job.

@@ -1,4 +1,4 @@
-//! docs/several-machines.md, with the broker and each worker in a network namespace of its own.
+//! docs/guide/several-machines.md, with the broker and each worker in a network namespace of its own.
 
 use crate::env;
 use crate::launch::require_rabbitmq;
@@ -6,7 +6,7 @@ use std::fs;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-const PAGE: &str = include_str!("../../../docs/several-machines.md");
+const PAGE: &str = include_str!("../../../docs/guide/several-machines.md");
 
 /// The blocks for Docker, systemd and Slurm. `scripts/check-docker-run` runs the first.
 const NOT_RUN: [&str; 3] = ["docker run", "systemctl", "sbatch"];
