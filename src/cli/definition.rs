@@ -13,7 +13,7 @@ pub trait CommandLine: Parser {
     /// The field names of the options that `-h` shows, separated by spaces: one screen of them.
     const COMMON_OPTIONS: &str;
 
-    /// Two indented command lines, with which `-h` starts.
+    /// A few indented command lines, with which `-h` starts.
     const FIRST_EXAMPLES: &str;
 
     /// The long options that subcommands accept in addition to those of [`Common`].

@@ -48,8 +48,9 @@ pub struct CommandArgs {
     #[arg(short = '0', long, requires = "lines", conflicts_with_all = ["fields", "replace"])]
     null: bool,
 
-    /// Split the body at each STR into columns, `{1}`, `{2}` and so on; `\t` is a tab, and quotes have no
-    /// meaning
+    /// Split the body at each STR into columns, `{1}`, `{2}` and so on
+    ///
+    /// `\t` is a tab, and quotes have no meaning.
     #[arg(long, value_name = "STR", value_parser = column_separator, group = "task_format")]
     colsep: Option<String>,
 
@@ -74,10 +75,10 @@ pub struct CommandArgs {
     #[arg(long, requires = "command")]
     pass_url: bool,
 
-    /// Also write each attempt's stdout and stderr to a file in DIR, as they are produced
+    /// Also write each attempt's stdout and stderr to a file in DIR
     ///
-    /// The file is ID.ATTEMPT.log. `worker status`, `history list` and `dead list` name it. COMMAND's stdout is
-    /// then a pipe, never the terminal. Nothing removes old files.
+    /// The file is ID.ATTEMPT.log, and is written as the output is produced. `worker status`, `history list` and
+    /// `dead list` name it. COMMAND's stdout is then a pipe, never the terminal. Nothing removes old files.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "command")]
     pub log_dir: Option<PathBuf>,
 

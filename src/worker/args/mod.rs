@@ -87,10 +87,11 @@ enum WorkerCommand {
 }
 
 impl CommandLine for WorkerArgs {
-    const COMMON_OPTIONS: &str = "concurrency fields lines json_lines exit_when_empty until_done timeout \
-        sshlogin url queue quiet";
+    const COMMON_OPTIONS: &str = "concurrency fields colsep lines json_lines exit_when_empty until_done \
+        timeout retries rate log_dir sshlogin url queue quiet";
     const FIRST_EXAMPLES: &str = concat!(
         "  worker -j 4 -- gzip -kf {}             # the task replaces {}; without {}, it is on stdin\n",
+        "  worker -- ffmpeg -y -i {} {.}.mp4      # {.} no extension, {/} file name, {//} directory\n",
         "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
     );
     const GLOBAL_OPTIONS: &[&str] = &[

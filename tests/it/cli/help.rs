@@ -59,7 +59,8 @@ fn examples_are_valid_command_lines() {
             .lines()
             .filter_map(|line| line.strip_prefix("    "));
         let short = output(name, &["-h"]);
-        let lines: Vec<&str> = lines.chain(short.lines().skip(3).take(2)).collect();
+        let first = short.lines().skip(3).take_while(|line| !line.is_empty());
+        let lines: Vec<&str> = lines.chain(first).collect();
         assert!(lines.len() >= 5, "{examples}");
         for line in lines {
             let mut bash = Command::new("bash");
@@ -78,7 +79,7 @@ fn examples_are_valid_command_lines() {
 fn help_fits_a_screen() {
     for name in COMMANDS {
         let short = output(name, &["-h"]);
-        assert!(short.lines().count() <= 39, "{short}");
+        assert!(short.lines().count() <= 45, "{short}");
         assert!(short.contains("--queue <NAME>"), "{short}");
         assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
         for word in ["{}", "--fields", "--quiet"] {
@@ -90,6 +91,14 @@ fn help_fits_a_screen() {
         // The sections from "Exit status" onwards are not wrapped to the terminal width.
         let (_, sections) = long.split_once("\nExit status:\n").unwrap();
         assert!(sections.lines().all(|line| line.len() <= 80), "{sections}");
+    }
+}
+
+#[test]
+fn short_help_has_what_a_first_job_needs() {
+    let short = output("worker", &["-h"]);
+    for word in "--retries --rate --colsep --log-dir {.} {/} {//}".split(' ') {
+        assert!(short.contains(word), "{word}: {short}");
     }
 }
 
