@@ -14,6 +14,10 @@ from .report import Report
 from .row import Row
 from .rows import all_rows
 
+ROUNDS = 3
+# Whole jobs take long, and vary little.
+JOB_ROUNDS = 2
+
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench")
@@ -33,15 +37,24 @@ def parse_arguments() -> argparse.Namespace:
     return args
 
 
-def measure(lab: Lab, rows: list[Row], rounds: int, minutes: int | None) -> None:
+def rounds_of(row: Row, requested: int | None) -> int:
+    if row.key in docs.HEADLINE_KEYS:
+        return requested or docs.HEADLINE_ROUNDS
+    rounds = requested or (JOB_ROUNDS if row.is_job else ROUNDS)
+    return min(rounds, row.rounds or rounds)
+
+
+def measure(lab: Lab, rows: list[Row], rounds: int | None, minutes: int | None) -> None:
     """Runs the rounds. The time limit applies only after every row has been measured once."""
     started = time.monotonic()
 
     def log(text: str) -> None:
         print(f"{time.monotonic() - started:6.0f} s  {text}", file=sys.stderr, flush=True)
 
-    for number in range(rounds):
+    for number in range(max(rounds_of(row, rounds) for row in rows)):
         for row in rows:
+            if number >= rounds_of(row, rounds):
+                continue
             if number > 0 and minutes and time.monotonic() - started > minutes * 60:
                 log("time is up; skipping the remaining rounds")
                 return
@@ -61,7 +74,7 @@ def main() -> int:
     ticks = facts.cpu_ticks()
     code = 0
     try:
-        measure(lab, rows, args.rounds or (1 if args.quick else 3), args.minutes)
+        measure(lab, rows, args.rounds or (1 if args.quick else None), args.minutes)
     except KeyboardInterrupt:
         code = 130
     report.facts["CPU steal time"] = facts.steal_since(ticks)

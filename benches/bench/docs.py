@@ -2,21 +2,30 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 from . import picture, table
 from .report import Report
+from .row import Row
 
 # The series that the README and the picture show.
 HEADLINE_SERIES = "4.3"
+# The README's whole jobs.
+HEADLINE_JOBS = ["job-eight", "job-150ms", "job-bad"]
 # The README's comparisons: a row's key, and a peer in it.
 HEADLINES = [
+    ("ssh", "parallel -S"),
+    ("ssh", "parallel --controlmaster -S"),
     ("bulk", "lapin"),
     ("bulk", "amqp-publish -l"),
     ("true-2", "xargs -P 2 -n 1 true"),
     ("true-2", "parallel -j 2 true"),
     ("lines", "celery, prefork"),
 ]
+HEADLINE_KEYS = {*HEADLINE_JOBS, *dict(HEADLINES)}
+# The README shows no figure from fewer rounds.
+HEADLINE_ROUNDS = 5
 END = "<!-- end of generated text -->"
 
 
@@ -24,10 +33,20 @@ def write(root: Path, report: Report) -> None:
     replace_part(root / "docs/benchmarks.md", report.series, table.page(report.version, report.facts, report.rows))
     if report.series != HEADLINE_SERIES:
         return
-    pairs = [pair for row in report.rows for pair in table.pairs(row) if (row.key, pair.peer.name) in HEADLINES]
-    replace_part(root / "README.md", report.series, table.headlines(pairs))
-    rows = [row for row in report.rows if row.key in dict(HEADLINES)]
+    rows = [row for row in report.rows if row.key in HEADLINE_KEYS]
+    if missing := HEADLINE_KEYS - {row.key for row in rows if has_all_rounds(row)}:
+        names = ", ".join(sorted(missing))
+        print(f"bench: README.md is unchanged, since these lack {HEADLINE_ROUNDS} rounds: {names}", file=sys.stderr)
+        return
+    pairs = [pair for row in rows for pair in table.pairs(row) if (row.key, pair.peer.name) in HEADLINES]
+    replace_part(root / "README.md", report.series, table.headlines([row for row in rows if row.is_job], pairs))
     (root / "docs/benchmarks-summary.svg").write_text(picture.draw(rows))
+
+
+def has_all_rounds(row: Row) -> bool:
+    """Whether each contender that the README shows has enough samples."""
+    peers = [one for one in row.contenders if row.is_job or (row.key, one.name) in HEADLINES]
+    return all(len(row.samples.get(one.name, [])) >= HEADLINE_ROUNDS for one in [row.contenders[0], *peers])
 
 
 def replace_part(page: Path, series: str, text: str) -> None:

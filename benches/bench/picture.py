@@ -25,7 +25,7 @@ def draw(rows: list[Row]) -> str:
     for row in rows:
         values = {name: figures(row.metric, samples) for name, samples in row.samples.items()}
         shown = [one for one in row.contenders if any(values.get(one.name, [])) and not one.is_bound]
-        if len(shown) < 2:
+        if len(shown) < 2 or row.is_job:
             continue
         better = "higher is better" if row.is_higher_better else "lower is better"
         parts.append(text(12, y, f"{row.title} ({row.metric}, {better})", weight="bold"))

@@ -9,14 +9,17 @@ from dataclasses import dataclass, field
 from .lab import Lab, Skip
 from .measure import Sample
 
-# For each metric, how to read it from a sample and how to format it.
-METRICS: dict[str, tuple[Callable[[Sample], float | None], str]] = {
-    "ms": (lambda s: s.milliseconds, "{:.2f} ms"),
-    "s": (lambda s: s.seconds, "{:.2f} s"),
-    "s over": (lambda s: (s.extra or {}).get("s over"), "{:+.1f} s"),
-    "tasks/s": (lambda s: s.rate, "{:,.0f}/s"),
-    "CPU": (lambda s: s.cpu_us, "{:,.1f} µs"),
-    "MiB": (lambda s: None if s.peak_kib is None else s.peak_kib / 1024, "{:.1f} MiB"),
+# The metric of whole jobs: the seconds over the ideal time.
+OVER = "s over"
+
+# For each metric, how to read it from a sample, its number format and its unit.
+METRICS: dict[str, tuple[Callable[[Sample], float | None], str, str]] = {
+    "ms": (lambda s: s.milliseconds, ".2f", " ms"),
+    "s": (lambda s: s.seconds, ".2f", " s"),
+    OVER: (lambda s: (s.extra or {}).get(OVER), "+.1f", " s"),
+    "tasks/s": (lambda s: s.rate, ",.0f", "/s"),
+    "CPU": (lambda s: s.cpu_us, ",.1f", " µs"),
+    "MiB": (lambda s: None if s.peak_kib is None else s.peak_kib / 1024, ".1f", " MiB"),
 }
 
 
@@ -60,10 +63,13 @@ class Row:
     def is_higher_better(self) -> bool:
         return self.metric.endswith("/s")
 
+    @property
+    def is_job(self) -> bool:
+        """Whether the row compares whole jobs with their ideal time."""
+        return self.metric == OVER
+
     def round(self, lab: Lab, number: int, log: Callable[[str], None]) -> None:
         """Runs each contender once, rotating the order. A contender that fails is skipped from then on."""
-        if self.rounds is not None and number >= self.rounds:
-            return
         turn = number % len(self.contenders)
         for contender in self.contenders[turn:] + self.contenders[:turn]:
             if contender.name in self.skipped:
@@ -103,13 +109,26 @@ def figures(metric: str, samples: list[Sample]) -> list[float]:
     return [figure for figure in map(take, samples) if figure is not None]
 
 
+def digits(metric: str, value: float) -> str:
+    """The value without its unit. A low rate keeps three significant digits."""
+    if metric not in METRICS or (metric == "tasks/s" and value < 100):
+        return f"{value:.3g}"
+    return format(value, METRICS[metric][1])
+
+
+def shown_median(metric: str, samples: list[Sample]) -> float | None:
+    """The median, rounded as `show` prints it."""
+    values = figures(metric, samples)
+    return float(digits(metric, statistics.median(values)).replace(",", "")) if values else None
+
+
 def show(metric: str, samples: list[Sample], spread: bool = False) -> str:
     values = figures(metric, samples)
     if not values:
         return "–"
-    form = METRICS[metric][1] if metric in METRICS else "{:.3g} " + metric
-    text = form.format(statistics.median(values))
+    unit = METRICS[metric][2] if metric in METRICS else f" {metric}"
+    text = digits(metric, statistics.median(values)) + unit
     if spread and len(values) > 1:
-        number = form.split("}")[0] + "}"
-        text += f" ({number.format(min(values))}–{number.format(max(values))})"
+        dash = " to " if metric == OVER else "–"
+        text += f" ({digits(metric, min(values))}{dash}{digits(metric, max(values))})"
     return text

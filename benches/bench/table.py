@@ -6,7 +6,8 @@ import statistics
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from .row import Contender, Goal, Row, show
+from .measure import Sample
+from .row import OVER, Contender, Goal, Row, figures, show, shown_median
 
 
 @dataclass
@@ -19,13 +20,19 @@ class Pair:
 
     def cells(self, with_range: bool) -> list[str]:
         """The cells for work, ours, peer and ratio. A ratio above 1 means that ours is better."""
-        ratios = self.row.ratios(Goal(self.row.metric, ">=", 1, self.peer.name, self.ours.name))
-        if not self.row.is_higher_better:
-            ratios = [1 / ratio for ratio in ratios]
-        ratio = median(ratios, with_range)
-        if ratios and round(statistics.median(ratios), 2) < 1:
-            ratio = f"**{ratio}**"
-        return [self.row.title, result(self.row, self.ours), result(self.row, self.peer), ratio]
+        return [self.row.title, result(self.row, self.ours), result(self.row, self.peer), self.ratio(with_range)]
+
+    def ratio(self, with_range: bool) -> str:
+        """The ratio of the two printed figures, so that readers can check it. The range is that of the rounds."""
+        row = self.row
+        top, bottom = (self.ours, self.peer) if row.is_higher_better else (self.peer, self.ours)
+        dividend, divisor = (shown_median(row.metric, row.samples.get(one.name, [])) for one in (top, bottom))
+        if not dividend or not divisor:
+            return "–"
+        text = number(dividend / divisor)
+        if with_range:
+            text += spread(row.ratios(Goal(row.metric, ">=", 1, bottom.name, top.name)))
+        return f"**{text}**" if round(dividend / divisor, 2) < 1 else text
 
 
 def pairs(row: Row) -> list[Pair]:
@@ -40,13 +47,15 @@ def pairs(row: Row) -> list[Pair]:
 
 
 def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
-    """The results of a run, comparisons with other tools first."""
-    compared = [pair for row in rows for pair in pairs(row)]
+    """The results of a run: whole jobs first, then comparisons with other tools."""
+    job_rows = [row for row in rows if row.is_job]
+    other_rows = [row for row in rows if not row.is_job]
+    compared = [pair for row in other_rows for pair in pairs(row)]
     tools = [pair for pair in compared if not pair.peer.is_ours and not pair.peer.is_bound]
     bounds = [pair for pair in compared if pair.peer.is_bound]
     own = [
         [row.title, f"`{one.name}`", *costs(row, one), str(len(row.samples.get(one.name, [])))]
-        for row in rows
+        for row in other_rows
         for one in row.contenders
         if one.is_ours or one is row.contenders[0]
     ]
@@ -55,10 +64,10 @@ def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
     notes += [f"- {row.title}, `{name}`: {reason}" for row in rows for name, reason in row.skipped.items()]
     parts = [
         f"## Results on RabbitMQ {version}",
-        markdown(
-            ["work", "ours", "peer", "ratio", "note on the peer"],
-            ([*pair.cells(True), pair.peer.lacks] for pair in tools),
-        ),
+        "### Job time against the ideal",
+        jobs(job_rows, is_detailed=True),
+        "### Against other tools",
+        comparisons(tools, with_range=True),
         "### Our commands in detail",
         markdown(["work", "command", "result", "CPU per task", "peak memory", "rounds"], own),
         "### Distance from the upper bounds",
@@ -69,9 +78,32 @@ def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
     return "\n\n".join(parts)
 
 
-def headlines(chosen: list[Pair]) -> str:
-    """A short table, limited to each row's first command."""
-    lines = ([*pair.cells(False), pair.peer.lacks] for pair in chosen if pair.ours is pair.row.contenders[0])
+def headlines(job_rows: list[Row], chosen: list[Pair]) -> str:
+    """Two short tables, limited to each row's first command."""
+    first = [pair for pair in chosen if pair.ours is pair.row.contenders[0]]
+    return f"{jobs(job_rows, is_detailed=False)}\n\n{comparisons(first, with_range=False)}"
+
+
+def jobs(rows: list[Row], is_detailed: bool) -> str:
+    """Each job's ideal time, and the seconds over it. A ratio of such small differences would mislead."""
+    lines = []
+    for row in rows:
+        ours, peer = (row.samples.get(one.name, []) for one in row.contenders)
+        overs = [show(OVER, samples, spread=is_detailed) for samples in (ours, peer)]
+        if ours and peer and ideal(peer) != ideal(ours):
+            overs[1] += f" over {ideal(peer)}, without retries"
+        rounds = [str(len(ours))] if is_detailed else []
+        lines.append([row.title.partition(", ideally")[0], ideal(ours), *overs, *rounds])
+    header = ["job", "ideal", "ours, over the ideal", "`xargs -P`, over the ideal"]
+    return markdown(header + (["rounds"] if is_detailed else []), lines)
+
+
+def ideal(samples: list[Sample]) -> str:
+    return f"{round(samples[0].seconds - figures(OVER, samples)[0], 1):g} s" if samples else "–"
+
+
+def comparisons(chosen: list[Pair], with_range: bool) -> str:
+    lines = ([*pair.cells(with_range), pair.peer.lacks] for pair in chosen)
     return markdown(["work", "ours", "peer", "ratio", "note on the peer"], lines)
 
 
@@ -92,7 +124,7 @@ def details(rows: list[Row]) -> str:
 def target(row: Row, goal: Goal) -> list[str]:
     wanted = f"{goal.metric} {goal.sense} {goal.bound:g}" + (f" × {goal.peer}" if goal.peer else "")
     verdict = {True: "yes", False: "**no**", None: "not measured"}[row.verdict(goal)]
-    return [row.key, goal.ours or row.contenders[0].name, wanted, median(row.ratios(goal), True), verdict]
+    return [row.key, goal.ours or row.contenders[0].name, wanted, median(row.ratios(goal)), verdict]
 
 
 def result(row: Row, contender: Contender) -> str:
@@ -104,13 +136,12 @@ def costs(row: Row, contender: Contender) -> list[str]:
     return [show(row.metric, samples, spread=True), show("CPU", samples), show("MiB", samples)]
 
 
-def median(values: list[float], with_range: bool) -> str:
-    if not values:
-        return "–"
-    text = number(statistics.median(values))
-    if with_range and len(values) > 1:
-        text += f" ({number(min(values))}–{number(max(values))})"
-    return text
+def median(values: list[float]) -> str:
+    return number(statistics.median(values)) + spread(values) if values else "–"
+
+
+def spread(values: list[float]) -> str:
+    return f" ({number(min(values))}–{number(max(values))})" if len(values) > 1 else ""
 
 
 def number(value: float) -> str:

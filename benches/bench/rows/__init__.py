@@ -7,5 +7,5 @@ from . import bulk, commands, consume, dead, fleet, history, jobs, lines, one, s
 
 
 def all_rows(quick: bool) -> list[Row]:
-    modules = [jobs, one, bulk, consume, commands, lines, wait, fleet, until_done, ssh, dead, history]
+    modules = [jobs, ssh, one, bulk, consume, commands, lines, wait, fleet, until_done, dead, history]
     return [row for module in modules for row in module.rows(quick)]

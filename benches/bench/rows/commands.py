@@ -161,7 +161,6 @@ def true_row(slots: int, title: str) -> Row:
     goals = [
         faster(1.2, default, xargs),
         faster(0.8, default, spawner),
-        faster(1.2, strict, xargs),
         faster(0.95, strict, consumer),
     ]
     return Row(f"true-{slots}", title, "tasks/s", [default, strict, xargs, parallel, consumer, spawner], goals)

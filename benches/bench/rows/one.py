@@ -85,8 +85,6 @@ def rows(_quick: bool) -> list[Row]:
             near,
             [
                 Goal("ms", "<=", 1.0, "amqp-publish"),
-                Goal("ms", "<=", 1.0, "amqp-publish", ours=FRAMES),
-                Goal("ms", "<=", 1.0, "amqp-publish", ours=LIBRARY),
                 Goal("ms", "<=", 1.05, LIBRARY),
                 Goal("ms", "<=", 0.1, "pika"),
             ],

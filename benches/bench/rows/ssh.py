@@ -19,8 +19,10 @@ from ..row import Contender, Goal, Row
 QUEUE = "bench-ssh"
 HOSTS = "node1,node2"
 SSHD = Path("/usr/sbin/sshd")
-# GNU parallel logs in once per task.
-TIMEOUT = 1800
+# GNU parallel logs in once per task, so it needs about 20 s for these on two cores.
+TASKS = 100
+QUICK_TASKS = 20
+TIMEOUT = 300
 
 
 @contextmanager
@@ -55,7 +57,7 @@ def hosts(lab: Lab) -> Iterator[list[str]]:
 
 
 def count_of(lab: Lab) -> int:
-    return lab.size(2000, 100)
+    return lab.size(TASKS, QUICK_TASKS)
 
 
 def ours(lab: Lab) -> Sample:
@@ -84,4 +86,6 @@ def parallel(options: str) -> Contender:
 def rows(quick: bool) -> list[Row]:
     contenders = [Contender("worker -S", ours), parallel("-S"), parallel("--controlmaster -S")]
     goals = [Goal("tasks/s", ">=", 1, peer=peer.name) for peer in contenders[1:]]
-    return [Row("ssh", "run a command per task on two hosts", "tasks/s", contenders, goals, rounds=1)]
+    title = f"run {QUICK_TASKS if quick else TASKS} commands on two hosts"
+    note = "Our time includes sending the list, copying the worker, and finding out that the job is finished."
+    return [Row("ssh", title, "tasks/s", contenders, goals, note=note)]
