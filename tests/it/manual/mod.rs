@@ -1,5 +1,8 @@
 //! The manual is complete, current and correctly linked.
 
+/// The guide's pages for one machine, run as they are printed.
+mod guide;
+
 /// Interoperability with the tutorial's Python and PHP programs, in both directions.
 mod interop;
 
@@ -29,6 +32,12 @@ fn pages_in(directory: &Path) -> Vec<PathBuf> {
     paths
         .filter(|path| path.extension().is_some_and(|kind| kind == "md"))
         .collect()
+}
+
+/// All pages below `docs/`.
+fn manual() -> Vec<PathBuf> {
+    let directories = ["docs", "docs/guide"].map(|name| env::root().join(name));
+    directories.iter().flat_map(|path| pages_in(path)).collect()
 }
 
 /// A page's text without its code blocks.
@@ -62,7 +71,7 @@ fn the_help_texts_are_quoted() {
 #[test]
 fn links_lead_to_files_and_headings() {
     let mut broken = Vec::new();
-    for page in [pages_in(env::root()), pages_in(&env::root().join("docs"))].concat() {
+    for page in [pages_in(env::root()), manual()].concat() {
         for rest in prose(&page).split("](").skip(1) {
             let link = rest.split(')').next().unwrap();
             let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -80,9 +89,26 @@ fn links_lead_to_files_and_headings() {
 }
 
 #[test]
+fn the_readme_is_short() {
+    let readme = fs::read_to_string(env::root().join("README.md")).unwrap();
+    let lines = readme.lines().count();
+    assert!(lines <= 130, "README.md has {lines} lines");
+}
+
+#[test]
+fn the_changelog_begins_with_this_version() {
+    let changelog = fs::read_to_string(env::root().join("CHANGELOG.md")).unwrap();
+    let headings = changelog
+        .lines()
+        .filter_map(|line| line.strip_prefix("## "));
+    let mut releases = headings.filter(|heading| *heading != "Unreleased");
+    assert_eq!(releases.next(), Some(env!("CARGO_PKG_VERSION")));
+}
+
+#[test]
 fn the_readme_links_to_every_page() {
     let readme = prose(&env::root().join("README.md"));
-    for page in pages_in(&env::root().join("docs")) {
+    for page in manual() {
         let link = format!("({})", page.strip_prefix(env::root()).unwrap().display());
         assert!(readme.contains(&link), "README.md lacks {link}");
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/guide/several-machines.md");
 
-/// The blocks for Docker, systemd and Slurm. `scripts/check-docker-run` runs the first.
-const NOT_RUN: [&str; 3] = ["docker run", "systemctl", "sbatch"];
+/// The blocks for Docker, systemd and Slurm. `scripts/check-docker-run` and `check-package` run the first two.
+const NOT_RUN: [&str; 5] = ["docker run", "groupadd", "chgrp", "systemctl", "sbatch"];
 
 /// Starting two brokers and three calls of `rabbitmqctl` alone take a minute on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -36,8 +36,8 @@ printf '#!/bin/sh\n%s\n%s\n' "$meet" 'exec /bin/gzip -v "$@"' > /srv/bin/gzip
 chmod +x /srv/bin/ffmpeg /srv/bin/gzip
 "#;
 
-/// Waits until `worker -S` has exited by itself.
-const NIGHT: &str = "wait $!\n";
+/// Follows the block that watches the job in the background: waits until `worker -S` has exited by itself.
+const NIGHT: &str = "wait $!; worker history; worker delete --yes\n";
 
 fn blocks() -> Vec<&'static str> {
     let blocks = PAGE.split("```sh\n").skip(1);
@@ -56,10 +56,10 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
 
     let mut script = PREPARATION.to_owned();
     for block in blocks() {
-        if block.contains("worker history") {
+        script += block;
+        if block.contains("worker wait") {
             script += NIGHT;
         }
-        script += block;
     }
     let srv = tempfile::tempdir().unwrap();
     let mut command = Command::new("unshare");

@@ -1,0 +1,98 @@
+//! The guide's pages for one machine, run as they are printed.
+
+use crate::env::{self, Shell, ShellOutput};
+
+const FIRST_JOB: &str = include_str!("../../../docs/guide/first-job.md");
+const FAILURES: &str = include_str!("../../../docs/guide/failures.md");
+const MORNING_AFTER: &str = include_str!("../../../docs/guide/morning-after.md");
+const FROM_PARALLEL: &str = include_str!("../../../docs/guide/from-parallel.md");
+
+/// The test's shell has its own broker and queue.
+const NOT_RUN: [&str; 2] = ["export AMQP_URL=", "export TASK_QUEUE="];
+
+/// The commands of a page: its `sh` blocks, and the lines of its `console` blocks that have a prompt.
+fn commands(page: &str) -> Vec<&str> {
+    let mut all = Vec::new();
+    for block in page.split("```").skip(1).step_by(2) {
+        match block.split_once('\n').unwrap() {
+            ("sh", lines) => all.extend(lines.lines()),
+            (_, lines) => all.extend(lines.lines().filter_map(|line| line.strip_prefix("$ "))),
+        }
+    }
+    all.retain(|line| !NOT_RUN.iter().any(|start| line.starts_with(start)));
+    all
+}
+
+/// Runs the commands of `page`, all of which must succeed.
+fn run(shell: &mut Shell, page: &str) -> ShellOutput {
+    let script = commands(page).join("\n");
+    let output = shell.run(&format!("(set -euo pipefail\n{script}\nwait) 2>&1"));
+    assert_eq!(output.code, 0, "{output:#?}");
+    output
+}
+
+/// Asserts that the page shows each text, and that its commands have printed it.
+fn assert_printed(page: &str, output: &ShellOutput, texts: &[&str]) {
+    for text in texts {
+        assert!(page.contains(text), "the page lacks {text}");
+        assert!(output.stdout.contains(text), "{text}: {output:#?}");
+    }
+}
+
+#[test]
+fn the_first_job_compresses_and_counts() {
+    let mut shell = Shell::new();
+    let output = run(&mut shell, FIRST_JOB);
+    let texts = [
+        "sent 3, confirmed 3, failed 0\n",
+        "\ngzip -kf data/part-1.csv\n",
+        " [x] Done data/part-3.csv\n",
+        "1000 data/part-1.csv\n2000 data/part-2.csv\n3000 data/part-3.csv\n",
+    ];
+    assert_printed(FIRST_JOB, &output, &texts);
+    assert_eq!(shell.read("data/part-2.csv.top"), "2000\n1999\n1998\n");
+    assert_eq!(shell.run("gzip -t data/part-{1,2,3}.csv.gz").code, 0);
+}
+
+#[test]
+fn a_failed_task_is_replayed() {
+    let output = run(&mut Shell::new(), FAILURES);
+    let texts = [
+        " [!] Failed (attempt 1: exit code 1; retry in 1s) b.txt\n",
+        "stopped: 1 done, 2 failed attempts, 1 dead-lettered",
+        "1 task: exit code 1: wc: b.txt: No such file or directory\n",
+    ];
+    assert_printed(FAILURES, &output, &texts);
+    assert!(output.stdout.contains("\n1 b.txt\n"), "{output:#?}");
+}
+
+#[test]
+fn the_morning_after_finds_the_failed_input() {
+    let mut shell = Shell::new();
+    shell.run(
+        "export TASK_HISTORY=1; touch clip-116.mov; new_task --each clip-11{6,7}.mov
+         worker --exit-when-empty --retries 0 --log-dir logs -- cat {}",
+    );
+    let output = run(&mut shell, MORNING_AFTER);
+    for text in [
+        "sent 2, done 1, dead 1",
+        "\ncat: clip-117.mov: No such file",
+        "Deleted queue ",
+    ] {
+        assert!(output.stdout.contains(text), "{text}: {output:#?}");
+    }
+    assert_eq!(shell.read("redo"), "clip-117.mov\n");
+    assert_eq!(shell.read("job.csv").lines().count(), 3);
+}
+
+#[test]
+fn gnu_parallel_writes_the_tasks() {
+    env::require_program("parallel");
+    let mut shell = Shell::new();
+    shell
+        .run(r#"export HOME=$PWD; seq 20 > a.csv; seq 50 > "it's \$HOME; ok.csv"; echo x > a.log"#);
+    run(&mut shell, FROM_PARALLEL);
+    assert_eq!(shell.read("a.top3"), "20\n19\n18\n");
+    assert_eq!(shell.read("it's $HOME; ok.top3"), "50\n49\n48\n");
+    assert_eq!(shell.run("cat *.top10 | wc -l").stdout, "20\n");
+}
