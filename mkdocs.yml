@@ -1,0 +1,94 @@
+# The manual's site. Build it with scripts/site, which links the pages into docs_dir.
+site_name: work-queue
+site_description: The work queue for the shell
+docs_dir: target/site-source
+site_dir: target/site
+strict: true
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  # The reader's own fonts: the site loads nothing from other hosts.
+  font: false
+  features: [content.code.copy, navigation.footer, navigation.sections, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: teal
+      toggle: { icon: material/weather-night, name: Switch to dark colours }
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: teal
+      toggle: { icon: material/weather-sunny, name: Switch to light colours }
+extra_css: [site.css]
+extra_javascript: [site.js]
+
+hooks: [contrib/site/hooks.py]
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc: { permalink: true }
+
+nav:
+  - Overview: README.md
+  - Guide:
+      - docs/guide/first-job.md
+      - docs/guide/several-machines.md
+      - docs/guide/failures.md
+      - docs/guide/morning-after.md
+      - docs/guide/from-parallel.md
+  - Examples:
+      - docs/recipes.md
+      - docs/tutorial.md
+  - Reference:
+      - docs/concepts.md
+      - docs/installation.md
+      - docs/troubleshooting.md
+      - docs/limits.md
+      - Sending:
+          - docs/sending.md
+          - docs/csv.md
+          - docs/scheduling.md
+          - docs/results.md
+      - Running:
+          - docs/commands.md
+          - docs/persistent-commands.md
+          - docs/ssh.md
+          - docs/retries.md
+          - docs/broken-hosts.md
+          - docs/rate-limits.md
+          - docs/operations.md
+      - Managing a job:
+          - docs/administration.md
+          - docs/status.md
+          - docs/waiting.md
+          - docs/steering.md
+          - docs/dead-letters.md
+          - docs/history.md
+          - docs/logs.md
+      - Deploying:
+          - docs/private-broker.md
+          - docs/brokers.md
+          - docs/clusters.md
+          - docs/tls.md
+          - docs/permissions.md
+          - docs/systemd.md
+          - docs/containers.md
+          - docs/monitoring.md
+          - SECURITY.md
+      - docs/cli.md
+      - docs/events.md
+      - docs/formats.md
+      - docs/upgrading.md
+      - CHANGELOG.md
+  - Internals:
+      - docs/architecture.md
+      - docs/development.md
+      - docs/simulation.md
+      - docs/benchmarks.md
