@@ -87,5 +87,5 @@ def rows(quick: bool) -> list[Row]:
     contenders = [Contender("worker -S", ours), parallel("-S"), parallel("--controlmaster -S")]
     goals = [Goal("tasks/s", ">=", 1, peer=peer.name) for peer in contenders[1:]]
     title = f"run {QUICK_TASKS if quick else TASKS} commands on two hosts"
-    note = "Our time includes sending the list, copying the worker, and finding out that the job is finished."
+    note = "Ours includes fixed costs: sending the list, copying the worker, and noticing the end of the job."
     return [Row("ssh", title, "tasks/s", contenders, goals, note=note)]
