@@ -49,7 +49,7 @@ fn each_unusable_host_is_named_once_with_the_reason() {
         "work/sub/job",
         "#!/bin/sh\nuntil [ -e go ]; do sleep 0.05; done\n",
     );
-    hosts.configure("Host down\nProxyCommand sh -c 'echo No route to host >&2'");
+    hosts.configure("Host down\nProxyCommand sh -c 'read banner; echo No route to host >&2'");
     let known = std::fs::read_to_string(hosts.path("known_hosts")).unwrap();
     hosts.write("known_hosts", &format!("!new,{known}"));
     let cases = [
