@@ -24,7 +24,7 @@ impl EventLoop<'_> {
             may_lack_command,
             ..
         } = self.config;
-        if let Some(warning) = version_warning(connection.version()) {
+        if let Some(warning) = version_warning(connection.version(), &queue.name) {
             self.reporter.warn_always(&warning);
         }
         if core.exit.until_done.is_some() {

@@ -141,6 +141,19 @@ fn an_old_rabbitmq_causes_one_warning() {
     }
 }
 
+#[test]
+fn a_name_that_rabbitmq_3_13_cannot_handle_causes_a_warning() {
+    for (version, name, warnings) in [("3.13.", "é", 1), ("3.13.", "e", 0), ("4.0.", "é", 0)] {
+        let admin = Admin::new(shared(), name);
+        let url = with_version(version);
+        for line in ["new_task a", "worker --quiet --max-tasks 1 -- cat"] {
+            let ended = run(&url, &admin, line).expect(0);
+            let count = ended.stderr.matches("is not ASCII").count();
+            assert_eq!(count, warnings, "{ended}");
+        }
+    }
+}
+
 /// A node that refuses the consumers of streams until `has_replica` is set.
 fn added_node(has_replica: Arc<AtomicBool>) -> String {
     relay(&shared().url, move |mut method| {

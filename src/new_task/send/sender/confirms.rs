@@ -49,7 +49,8 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
         let reporter = &self.parts.reporter;
         match event {
             ConnectionEvent::Connected { address, version } => {
-                match version_warning(version).filter(|_| !self.outage.has_connected()) {
+                let warning = version_warning(version, &self.config.queue.name);
+                match warning.filter(|_| !self.outage.has_connected()) {
                     Some(text) if self.config.destination == Destination::Work => {
                         reporter.warn(&text);
                     }
