@@ -45,6 +45,9 @@ pub(super) struct Admission {
     permit: Permit,
     /// Since when a task that is to run alone is the only one here.
     vacated_at: Option<Instant>,
+    /// The task that started last ran alone. The neighbours of a culprit come in a row, so the worker
+    /// takes one task at a time instead of prefetching and releasing all others for each of them.
+    pub follows_lone_task: bool,
 }
 
 impl Admission {
@@ -117,7 +120,8 @@ impl Worker {
 
     fn is_vacated(&self) -> bool {
         let vacated_at = self.admission.vacated_at;
-        self.holds_one_task() && vacated_at.is_some_and(|at| at + LONE_TASK_DELAY <= self.now)
+        let has_waited = vacated_at.is_some_and(|at| at + LONE_TASK_DELAY <= self.now);
+        self.holds_one_task() && (has_waited || self.admission.follows_lone_task)
     }
 
     /// When the task that is to run alone may start.

@@ -4,7 +4,7 @@
 //! towards the prefetch of the next. So the worker replaces its consumer when:
 //!
 //! - a slot is free but the prefetch is used up by postponed or slowly settling tasks;
-//! - the concurrency or the state of the circuit breaker changes;
+//! - the concurrency or the state of the circuit breaker changes, or tasks no longer run alone;
 //! - `--prefetch auto` wants another count. For a lower count, the new consumer starts once the
 //!   prefetched tasks have started or were released.
 
@@ -35,11 +35,15 @@ impl Worker {
     /// How many unsettled tasks the worker may hold across all its consumers.
     fn capacity(&self) -> usize {
         match self.settings.prefetch {
-            _ if self.health.is_probing() => 1,
+            _ if self.takes_one_at_a_time() => 1,
             _ if self.estimator.is_enabled() => self.settings.slots + self.consumer.sized_for,
             Prefetch::AtMost(count) => count.get().into(),
             Prefetch::Unlimited => usize::MAX,
         }
+    }
+
+    fn takes_one_at_a_time(&self) -> bool {
+        self.health.is_probing() || self.admission.follows_lone_task
     }
 
     /// The size of a full batch of acknowledgements or results: half of the spare capacity, so that
@@ -167,7 +171,7 @@ impl Worker {
             .tasks
             .count(&[Stage::PublishingSlowly, Stage::Withdrawing])
             + self.tasks.count(POSTPONED);
-        let fills_all_slots = self.estimator.is_enabled() && !self.health.is_probing();
+        let fills_all_slots = self.estimator.is_enabled() && !self.takes_one_at_a_time();
         let wanted = if fills_all_slots {
             self.settings.slots
         } else {

@@ -170,6 +170,10 @@ impl Worker {
         held.unstarted_since = None;
         held.is_probe = self.health.on_start(slot);
         let job = held.job.clone();
+        let followed = std::mem::replace(&mut self.admission.follows_lone_task, held.runs_alone);
+        if followed && !held.runs_alone {
+            self.consumer.request_resize();
+        }
         if held.runs_alone {
             let text = "running a task alone, because it was returned often and may be killing its workers";
             self.warn_about(&held, text);

@@ -28,6 +28,18 @@ fn it_starts_when_the_worker_holds_no_other_and_then_all_slots_are_used_again() 
     assert_eq!(actions, ["warning: running a task alone", "start b in 0"]);
     assert_eq!(script.wait(60.0), [""; 0]);
     assert_eq!(script.finish(0, 0), ["done b", "ack 2", "consume"]);
+
+    // The next one costs no wait, and nothing has to be released for it.
+    assert_eq!(script.worker.prefetch(), prefetch(1));
+    script.on(Input::Consuming);
+    assert_eq!(script.deliver(&returned("c", 10)), ["cancel"]);
+    let actions = script.on(Input::ConsumerStopped);
+    assert_eq!(actions, ["warning: running a task alone", "start c in 0"]);
+    assert_eq!(script.finish(0, 0), ["done c", "ack 4", "consume"]);
+
+    script.on(Input::Consuming);
+    assert_eq!(script.deliver(&task("d")), ["start d in 0", "cancel"]);
+    assert_eq!(script.on(Input::ConsumerStopped), ["consume"]);
     assert_eq!(script.worker.prefetch(), prefetch(4));
 }
 
