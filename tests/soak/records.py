@@ -4,6 +4,7 @@ Rule 5: the history claims nothing that did not happen. It misses nothing either
 is trimmed, each figure is a lower bound or unknown.
 """
 
+import re
 from collections import Counter
 
 import subcommands
@@ -59,6 +60,9 @@ def check(job):
         faults.append(f"the history counts too many of {len(ledger.sent)} sent, {len(ledger.done)} done: {summary}")
     if any("trimmed" in gap for gap in summary["incomplete"]):
         return Counter(histories=1, trimmed_histories=1), faults + check_trimmed(summary, attempts)
+    # Unlike the real cap, this one is smaller than a batch of records can be, and then leaves no trace of any.
+    if re.match(CAPPED, f"{job.queue}.history") and not attempts and summary["sent"] is None:
+        return Counter(emptied_histories=1), faults
     # Few jobs escape all kills, so each worker is also checked by itself.
     stored = Counter(attempt["pid"] for attempt in done)
     known = {attempt["pid"] for attempt in attempts}
