@@ -85,6 +85,7 @@ pub(super) struct Broadcast<'a> {
     queue: &'a QueueName,
     round: Round,
     body: Vec<u8>,
+    is_refresh: bool,
     timing: Timing,
     started: Instant,
     was_confirmed: bool,
@@ -108,6 +109,7 @@ impl<'a> Broadcast<'a> {
             queue,
             round: Round::new(1),
             body: request.encode(),
+            is_refresh: matches!(request, Request::Refresh { .. }),
             timing,
             started: Instant::now(),
             was_confirmed: false,
@@ -308,9 +310,10 @@ impl<'a> Broadcast<'a> {
             distance,
             ..
         } = self.timing;
-        let awaited = match replies {
-            Replies::All => self.headcount.awaited(self.round.replied),
-            Replies::First => Awaited::Consumer,
+        let awaited = match (replies, self.headcount.awaited(self.round.replied)) {
+            (Replies::All, Awaited::Worker) if self.is_refresh => Awaited::Reader,
+            (Replies::All, awaited) => awaited,
+            (Replies::First, _) => Awaited::Consumer,
         };
         distance.reply_timeout(timeout, awaited)
     }

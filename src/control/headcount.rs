@@ -135,7 +135,10 @@ impl Headcount {
 
     /// Whose reply is missing. Behind a node that is down, a worker on the roster may be gone too.
     pub fn awaited(&self, replied: Replied) -> Awaited {
-        let is_listed = self.listeners.is_some_and(|all| all > replied.workers);
+        // A worker receives requests a few round trips before it is on the roster.
+        let is_listed = self
+            .listeners
+            .is_some_and(|all| all.max(1) > replied.workers);
         if is_listed && self.routing == Routing::Delivered {
             Awaited::Worker
         } else {

@@ -7,6 +7,10 @@ use std::time::Duration;
 /// request, connect with TLS and reply.
 const WORKER_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// The same for a worker that must read a record first. For a queue's first record, it also has to
+/// open a connection to the new stream.
+const READER_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The round trips of that work, for a worker that is as distant as the client.
 const ROUND_TRIPS: u32 = 8;
 
@@ -23,6 +27,8 @@ pub struct Distance {
 pub enum Awaited {
     /// A worker on the roster.
     Worker,
+    /// A worker on the roster that reads the control stream before it replies.
+    Reader,
     /// A consumer that may never reply.
     Consumer,
 }
@@ -32,6 +38,7 @@ impl Distance {
     pub fn reply_timeout(self, nearby: Duration, awaited: Awaited) -> Duration {
         let least = match awaited {
             Awaited::Worker => nearby.max(WORKER_TIMEOUT),
+            Awaited::Reader => nearby.max(READER_TIMEOUT),
             Awaited::Consumer => nearby,
         };
         least + self.connect_time + self.round_trip * ROUND_TRIPS

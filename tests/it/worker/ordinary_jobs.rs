@@ -45,6 +45,22 @@ fn near_and_distant_workers_see_each_other_and_the_end_of_the_job() {
 }
 
 #[test]
+fn a_worker_that_is_slow_to_connect_confirms_the_first_pause() {
+    let admin = new_queue();
+    // This stands for 300 ms with TLS and a slow login.
+    let far = LatencyProxy::to(env::shared(), Duration::from_millis(300));
+    admin.publish(&["a"]);
+    let mut worker = start(&far.url, &admin, "-- true", &[]);
+    worker.event("done");
+    env::wait_for("the worker to reply", || {
+        let status = near(&admin, "status", &[]).ended().expect(0);
+        status.stdout.contains(r#""pid":"#).then_some(())
+    });
+    let paused = near(&admin, "pause", &[]).ended().expect(0);
+    assert_eq!(paused.events("pause")[0]["workers"], 1, "{paused}");
+}
+
+#[test]
 fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
     let admin = new_queue();
     let far = LatencyProxy::to(env::shared(), Duration::from_millis(100));
