@@ -285,6 +285,10 @@ impl<'a> Broadcast<'a> {
         self.headcount.lost_node(self.round.replied)
     }
 
+    pub fn has_departures(&self) -> bool {
+        self.round.number > 1
+    }
+
     pub fn missing(&self) -> u64 {
         self.headcount.missing(self.round.replied)
     }

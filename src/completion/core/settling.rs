@@ -76,7 +76,7 @@ pub struct Observation<'a> {
     pub has_no_consumers: bool,
     /// So it has although a worker had one just before. That worker may have left meanwhile.
     pub may_lack_leader: bool,
-    /// It has more consumers than the survey has accounted for: one has come or gone in between.
+    /// A consumer has come or gone during the observation, and its tasks may be in no count.
     pub has_unsurveyed_consumers: bool,
     /// The work queue or a delay queue could not be counted.
     pub has_unknown_count: bool,

@@ -101,6 +101,8 @@ pub struct Snapshot {
     pub lost_node: Option<LostNode>,
     /// The number of consumers was unknown when the workers were asked.
     pub has_uncounted_consumers: bool,
+    /// A worker or consumer left while the workers were asked.
+    pub has_departures: bool,
     /// Why no request could be sent to the workers.
     pub survey_fault: Option<Fault>,
     /// The broker's memory or disk alarm.
@@ -126,6 +128,7 @@ impl Snapshot {
                 self.silent = survey.silent + self.unlisted;
                 self.lost_node = survey.lost_node;
                 self.has_uncounted_consumers = survey.is_uncounted;
+                self.has_departures = survey.has_departures;
                 self.alarm = survey.alarm;
             }
             Err(fault) => self.survey_fault = Some(fault),
@@ -228,6 +231,10 @@ impl Snapshot {
             is_certain: true,
         });
         let lost_consumers = self.lost_node.map_or(0, |node| node.consumers);
+        let connected = u64::from(self.work.consumers).saturating_sub(lost_consumers);
+        let surveyed = self
+            .total(|worker| worker.consumers)
+            .saturating_add(self.silent);
         let delay_fault = self.delays.count_fault.as_ref();
         Observation {
             workers: &self.workers,
@@ -239,10 +246,7 @@ impl Snapshot {
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers: u64::from(self.work.consumers).saturating_sub(lost_consumers)
-                > self
-                    .total(|worker| worker.consumers)
-                    .saturating_add(self.silent),
+            has_unsurveyed_consumers: self.has_departures || connected > surveyed,
             has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
                 || self.has_uncounted_consumers
                 || delay_fault.is_some_and(Fault::is_unavailable),

@@ -120,6 +120,7 @@ impl Surveying {
         self.listeners = world.roster();
         self.consumers = world.broker.reported_consumers(WORK);
         if self.missing() < missing_before {
+            self.survey.as_mut().unwrap().has_departures = true;
             self.start_round(world);
         } else {
             self.check(world, last_reply);
