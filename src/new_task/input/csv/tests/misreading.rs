@@ -1,0 +1,244 @@
+//! Files that may be misread: the warnings, and the advice in refusals.
+
+use super::*;
+
+#[test]
+fn a_header_among_the_rows_causes_a_warning() {
+    for (text, warning) in [
+        ("file\na\nfile\nb\n", "line 3 repeats the header"),
+        ("By,Anna\nfile,width\na,1\n", "line 2 could be the header"),
+        ("file,width\na,\nb,1\n", ""),
+    ] {
+        let parsed = parse(text).unwrap();
+        assert!(parsed.warnings.contains(warning), "{parsed:?}");
+        assert_eq!(parsed.warnings.is_empty(), warning.is_empty(), "{parsed:?}");
+    }
+}
+
+#[test]
+fn default_exports_are_read_without_a_warning() {
+    for (text, first) in [
+        (
+            ",clip,fps\n0,a,25\n1,b,30\n",
+            r#"{"column1":"0","clip":"a","fps":"25"}"#,
+        ),
+        (
+            "\"\",\"mpg\",\"cyl\"\n\"1\",32,4\n\"2\",15,8\n",
+            r#"{"column1":"1","mpg":"32","cyl":"4"}"#,
+        ),
+        (",clip\n0,a\n1,b\n", r#"{"column1":"0","clip":"a"}"#),
+        (",column1\n0,a\n1,b\n", r#"{"column1_":"0","column1":"a"}"#),
+        ("clip;fps;\na;25;\nb;30;\n", r#"{"clip":"a","fps":"25"}"#),
+        ("clip,fps\na,NA\nb,30\n", r#"{"clip":"a","fps":"NA"}"#),
+        (
+            "town,1990,2000\nUlm,5,6\nGap,7,8\n",
+            r#"{"town":"Ulm","1990":"5","2000":"6"}"#,
+        ),
+        (
+            "#,km/h,car.id\n1,50,x\n2,60,y\n",
+            r##"{"#":"1","km/h":"50","car.id":"x"}"##,
+        ),
+        ("[id],[by]\n1,a|b\n2,c|d\n", r#"{"[id]":"1","[by]":"a|b"}"#),
+        ("script\nls | wc\nid | wc\n", r#"{"script":"ls | wc"}"#),
+    ] {
+        let parsed = parse(text).unwrap();
+        assert_eq!((parsed.bodies.len(), &*parsed.bodies[0]), (2, first));
+        assert_eq!(parsed.warnings, "", "{text:?}");
+    }
+}
+
+#[test]
+fn a_row_that_may_be_lost_or_merged_causes_a_warning() {
+    for (text, warning) in [
+        ("clips/a\nclips/b\n", "looks like data"),
+        ("a.mov,me\nb.mp4,you\n", "looks like data"),
+        ("https://a.example/\nhttps://b.example/\n", "--csv-columns"),
+        ("Doe,1984,2020\nRoe,1990,2021\n", "looks like data"),
+        ("Doe,2000\nRoe,350\n", "looks like data"),
+        ("only\n", "no row follows"),
+        ("# made today\n# by me\nclip\na\n", "use --csv-header 3"),
+        ("# made today, by me\nclip,by\na,me\n", "use --csv-header 2"),
+        (
+            "n\tsize\n1\t\"tall\n2\t5\"\n",
+            "line 2 starts a quoted value",
+        ),
+        (
+            "by,note\nDoe,x\nRoe, K,\n",
+            "line 3 and the first row differ",
+        ),
+        (",ann,admin\nx,bob,user\n", "first column has no name"),
+        ("by,city\nDoe, J,\nRoe, K,\n", "line 2 has more fields"),
+        ("Full name,\nAl Ash,call back\nBo Birch,\n", "NOT SENDING"),
+        (
+            "Full name,\nAl Ash,\nBo Birch,call back\nCy Cole,\nDi Dunn,\n",
+            "NOT SENDING the rows above it; if line 1 is the header, use --csv-header 1",
+        ),
+    ] {
+        let parsed = parse(text).unwrap();
+        assert!(parsed.warnings.contains(warning), "{text:?}: {parsed:?}");
+    }
+}
+
+#[test]
+fn the_advice_in_a_refusal_sends_every_row() {
+    let options = |header_line, columns: Option<&str>, quotes| CsvOptions {
+        separator: None,
+        header_line,
+        columns: columns.map(|names| names.split(',').map(str::to_owned).collect()),
+        quotes,
+    };
+    let named = options(None, Some("x,y"), Quotes::Enclose);
+    let renamed = options(Some(1), Some("x,y"), Quotes::Enclose);
+    let confirmed = options(Some(1), None, Quotes::Enclose);
+    let unquoted = options(None, None, Quotes::Literal);
+    for (text, advice, options, bodies) in [
+        (
+            "1;2\n3;4\n",
+            "--csv-columns",
+            &named,
+            r#"{"x":"1","y":"2"}{"x":"3","y":"4"}"#,
+        ),
+        (
+            "a,a\nb,c\n",
+            "--csv-columns",
+            &named,
+            r#"{"x":"a","y":"a"}{"x":"b","y":"c"}"#,
+        ),
+        (
+            "a,a\nb,c\n",
+            "add --csv-header 1",
+            &renamed,
+            r#"{"x":"b","y":"c"}"#,
+        ),
+        (
+            "x,\na,\nb,redo\n",
+            "--csv-header N",
+            &confirmed,
+            r#"{"x":"a"}{"x":"b","column2":"redo"}"#,
+        ),
+        (
+            "x,,y\n1,2,3\n",
+            "--csv-header 1",
+            &confirmed,
+            r#"{"x":"1","column2":"2","y":"3"}"#,
+        ),
+        (
+            "x\ty\n\n\t\"a\" b\n",
+            "--csv-no-quotes",
+            &unquoted,
+            r#"{"x":"","y":"\"a\" b"}"#,
+        ),
+        (
+            "x\ty\n1\t\"a\n",
+            "--csv-no-quotes",
+            &unquoted,
+            r#"{"x":"1","y":"\"a"}"#,
+        ),
+    ] {
+        let error = parse(text).unwrap_err();
+        assert!(error.contains(advice), "{text:?}: {error}");
+        let parsed = parse_from(text.as_bytes(), options).unwrap();
+        assert_eq!((&*parsed.bodies.concat(), &*parsed.warnings), (bodies, ""));
+    }
+}
+
+#[test]
+fn a_suspicion_warns_and_keeps_the_reading() {
+    for (text, first, warning) in [
+        (
+            "Stock,,\nname,qty,note\napple,,\npear,,\n",
+            r#"{"name":"apple","qty":"","note":""}"#,
+            "--csv-header 2",
+        ),
+        (
+            "Our party,\nIn May,\nAt home,\nguest,diet\nAl,\nBo,\nCy,vegan\n",
+            r#"{"guest":"Al","diet":""}"#,
+            "--csv-header 4",
+        ),
+        (
+            "gene|id|tx,count\nA|1|x,5\nB|2|y,6\n",
+            r#"{"gene|id|tx":"A|1|x","count":"5"}"#,
+            "--csv-separator",
+        ),
+        (
+            "gene|id,count\nA|1,5\nB|2\n",
+            r#"{"gene|id":"A|1","count":"5"}"#,
+            "--csv-separator",
+        ),
+    ] {
+        let parsed = parse(text).unwrap();
+        assert_eq!(parsed.bodies[0], first);
+        assert!(parsed.warnings.contains(warning), "{text:?}: {parsed:?}");
+    }
+}
+
+fn parse_with(
+    text: &'static str,
+    header_line: Option<u64>,
+    columns: &[&str],
+) -> Result<Parsed, String> {
+    let options = CsvOptions {
+        header_line,
+        columns: (!columns.is_empty())
+            .then(|| columns.iter().copied().map(str::to_owned).collect()),
+        ..CsvOptions::default()
+    };
+    parse_from(text.as_bytes(), &options)
+}
+
+#[test]
+fn options_overrule_a_start_that_looks_like_json() {
+    let parsed = parse_with("{\n \"v\": 1\n}\nx,y\n1,2\n", Some(4), &[]).unwrap();
+    assert_eq!(parsed.bodies, [r#"{"x":"1","y":"2"}"#]);
+    assert_eq!(parsed.warnings, "");
+    let parsed = parse_with("[\"a\"]\t2\n", None, &["x", "y"]).unwrap();
+    assert_eq!(parsed.bodies, [r#"{"x":"[\"a\"]","y":"2"}"#]);
+    let parsed = parse_with("{\"a\":1}\n{\"a\":2}\n", Some(1), &[]).unwrap();
+    assert!(parsed.warnings.contains("looks like JSON"), "{parsed:?}");
+}
+
+#[test]
+fn a_replaced_header_is_found_like_any_other() {
+    let parsed = parse_with("\na,b\n1,2\n", Some(1), &["x", "y"]).unwrap();
+    assert_eq!(parsed.bodies, [r#"{"x":"1","y":"2"}"#]);
+    assert!(parsed.warnings.contains("line 2 is replaced"), "{parsed:?}");
+    let error = parse_with("a,b\n1,2\n", Some(9), &["x", "y"]).unwrap_err();
+    assert!(error.contains("ends before its header"), "{error}");
+}
+
+#[test]
+fn rows_that_are_wider_than_the_names_are_sent_with_one_warning() {
+    let text = "clip;fps\na;25;\nb;30;\nTotal;55;\n";
+    for (header_line, columns) in [(None, &[][..]), (Some(1), &[]), (Some(1), &["clip", "fps"])] {
+        let Parsed { bodies, warnings } = parse_with(text, header_line, columns).unwrap();
+        assert_eq!(bodies[0], r#"{"clip":"a","fps":"25"}"#);
+        assert_eq!(warnings.matches("may shift").count(), 1, "{warnings}");
+        assert!(
+            warnings.contains("--csv-header 1 --csv-columns"),
+            "{warnings}"
+        );
+        assert!(warnings.contains("totals"), "{warnings}");
+    }
+    let advised = parse_with("a;b\n1;2;\n", Some(1), &["a", "b", "c"]).unwrap();
+    assert_eq!(advised.warnings, "");
+}
+
+#[test]
+fn a_header_that_is_sent_as_a_task_causes_one_warning() {
+    let names = ["file_name", "width"];
+    for (text, warning) in [
+        ("File_Name,Width\na,x\n", "line 1 looks like a header"),
+        ("\nWIDTH;File name\nx;a\n", "add --csv-header 2"),
+        ("Datei,Breite\na,640\nb,800\n", "line 1 looks like a header"),
+        ("a,1\nFile_Name,Width\nb,2\n", "line 2 repeats the header"),
+        ("a.jpg,auto\nb.jpg,800\n", ""),
+        ("cat,width\ndog,height\n", ""),
+    ] {
+        let warnings = parse_with(text, None, &names).unwrap().warnings;
+        assert!(warnings.contains(warning), "{text:?}: {warnings}");
+        let count = warnings.matches("line ").count();
+        assert_eq!(count, usize::from(!warning.is_empty()), "{warnings}");
+    }
+    let advised = parse_with("File,Width\na,1\n", Some(1), &names).unwrap();
+    assert_eq!((advised.bodies.len(), &*advised.warnings), (1, ""));
+}
