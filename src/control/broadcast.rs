@@ -285,8 +285,8 @@ impl<'a> Broadcast<'a> {
         self.headcount.lost_node(self.round.replied)
     }
 
-    pub fn has_departures(&self) -> bool {
-        self.round.number > 1
+    pub fn saw_movement(&self) -> bool {
+        self.round.number > 1 || self.headcount.saw_ready_tasks
     }
 
     pub fn missing(&self) -> u64 {

@@ -26,8 +26,8 @@ pub struct Survey {
     pub lost_node: Option<LostNode>,
     /// The work queue could not be counted, so further consumers may exist.
     pub is_uncounted: bool,
-    /// A worker or consumer left during the broadcast. Its tasks may be in no reply.
-    pub has_departures: bool,
+    /// A task was waiting, or a worker or consumer left. A task may then be in no reply and no later count.
+    pub saw_movement: bool,
     /// The broker's memory or disk alarm, escaped. No request gets through during an alarm.
     pub alarm: Option<String>,
 }
@@ -161,7 +161,7 @@ impl Client {
         let lost_node = broadcast.lost_node();
         let silent = broadcast.missing() - lost_node.map_or(0, |node| node.consumers);
         let is_uncounted = !broadcast.headcount.has_counted_consumers();
-        let has_departures = broadcast.has_departures();
+        let saw_movement = broadcast.saw_movement();
         let mut replies: Vec<Reply> = broadcast.replies.into_values().collect();
         replies.sort_by_cached_key(|reply| (reply.status.host.clone(), reply.status.pid));
         let alarm = self.alarm.as_ref().map(|(reason, _)| reason.clone());
@@ -170,7 +170,7 @@ impl Client {
             silent,
             lost_node,
             is_uncounted,
-            has_departures,
+            saw_movement,
             alarm,
         })
     }

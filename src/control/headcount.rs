@@ -22,6 +22,8 @@ pub(super) struct Headcount {
     routing: Routing,
     /// The roster's node is down.
     has_lost_node: bool,
+    /// Some count of the work queue has shown waiting tasks.
+    pub saw_ready_tasks: bool,
 }
 
 /// What has become of the latest request.
@@ -79,10 +81,12 @@ impl Headcount {
 
     /// Asks the broker for the current counts.
     pub fn update(&mut self, connection: &Connection, queue: &QueueName) -> Result<(), Fault> {
-        self.consumers = match consumers(connection, queue.as_str()) {
+        let work = match inspect_briefly(connection, queue.as_str()) {
             Err(fault) if fault.is_unavailable() => None,
-            counted => Some(counted?),
+            counted => Some(counted?.unwrap_or_default()),
         };
+        self.consumers = work.map(|work| work.consumers.into());
+        self.saw_ready_tasks |= work.is_some_and(|work| work.ready > 0);
         // The roster and the unlisted workers are optional: the user may lack the permission.
         let roster = consumers(connection, &Auxiliary::Roster.name(queue));
         self.has_lost_node = roster.as_ref().is_err_and(Fault::is_unavailable);

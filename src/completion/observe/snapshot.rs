@@ -101,8 +101,8 @@ pub struct Snapshot {
     pub lost_node: Option<LostNode>,
     /// The number of consumers was unknown when the workers were asked.
     pub has_uncounted_consumers: bool,
-    /// A worker or consumer left while the workers were asked.
-    pub has_departures: bool,
+    /// A task was waiting, or a worker or consumer left, while the workers were asked.
+    pub saw_movement: bool,
     /// Why no request could be sent to the workers.
     pub survey_fault: Option<Fault>,
     /// The broker's memory or disk alarm.
@@ -128,7 +128,7 @@ impl Snapshot {
                 self.silent = survey.silent + self.unlisted;
                 self.lost_node = survey.lost_node;
                 self.has_uncounted_consumers = survey.is_uncounted;
-                self.has_departures = survey.has_departures;
+                self.saw_movement = survey.saw_movement;
                 self.alarm = survey.alarm;
             }
             Err(fault) => self.survey_fault = Some(fault),
@@ -246,7 +246,7 @@ impl Snapshot {
             ready: self.work.ready.into(),
             has_no_consumers: self.work.consumers == 0,
             may_lack_leader: self.may_lack_leader,
-            has_unsurveyed_consumers: self.has_departures || connected > surveyed,
+            has_unsurveyed_consumers: self.saw_movement || connected > surveyed,
             has_unknown_count: (self.work_fault.is_some() && !self.may_lack_leader)
                 || self.has_uncounted_consumers
                 || delay_fault.is_some_and(Fault::is_unavailable),

@@ -102,7 +102,9 @@ impl Surveying {
         self.listeners = world.roster();
         self.consumers = world.broker.reported_consumers(WORK);
         let is_blocked = !world.broker.accepts_messages();
-        self.survey.as_mut().unwrap().alarm = is_blocked.then(String::new);
+        let survey = self.survey.as_mut().unwrap();
+        survey.alarm = is_blocked.then(String::new);
+        survey.saw_movement |= world.broker.stored(WORK) > 0 && !world.broker.has_false_zeros();
         world.broadcast(Some(self.port), &self.request, &self.id);
         if self.timeout.is_none() {
             return self.close(world);
@@ -120,7 +122,7 @@ impl Surveying {
         self.listeners = world.roster();
         self.consumers = world.broker.reported_consumers(WORK);
         if self.missing() < missing_before {
-            self.survey.as_mut().unwrap().has_departures = true;
+            self.survey.as_mut().unwrap().saw_movement = true;
             self.start_round(world);
         } else {
             self.check(world, last_reply);
