@@ -22,53 +22,35 @@
 //! 5. After the settle time, *confirm* all of that.
 //!
 //! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
-//! if the end cannot be seen, and `warnings` explains why the job is not finished.
+//! if the end cannot be seen, and `warnings` explains why the job is not finished. `pace` has the
+//! intervals.
 
 mod interface;
 mod outages;
+mod pace;
 mod settling;
 mod visibility;
 mod warnings;
 
 pub use interface::{Answer, Question, Role, Step};
 pub use outages::Outages;
+pub use pace::WATCH_INTERVAL;
 pub use settling::{Observation, OnUnknown};
 
 use super::observe::{Disruption, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
 use crate::base::{Fault, Kind};
 use crate::control::Request;
 use crate::queues::QueueName;
+use pace::{
+    BACKLOG_SURVEY_INTERVAL, BUSY_REPLY_TIME_PER_WORKER, BUSY_REPLY_TIMEOUT, HOLD_NOTICE_INTERVAL,
+    Latest, POLL_INTERVAL, RECOUNT_LEAD, SMALL_FLEET, is_due,
+};
 use settling::{Depth, JobState, Settling};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use visibility::Visibility;
 use warnings::Warnings;
-
-/// How often the watcher of `--until-done` announces itself while the job is unfinished.
-pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
-
-/// How often a round starts, except for a watcher of a large fleet.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// While tasks are queued, the surveys of `worker wait` serve only for warnings, and are this rare.
-const BACKLOG_SURVEY_INTERVAL: Duration = Duration::from_secs(15);
-
-/// Up to this many workers, a survey is cheaper than first waiting for the reply of a busy one.
-const SMALL_FLEET: u16 = 8;
-
-/// How long a worker with tasks, near the broker, may take to reply to an announcement.
-const BUSY_REPLY_TIMEOUT: Duration = Duration::from_millis(400);
-
-/// Added to that per worker, since the announcement goes to all. A reply that is missed costs a survey.
-const BUSY_REPLY_TIME_PER_WORKER: Duration = Duration::from_millis(5);
-
-/// How long before the confirmation the delay queues are counted again. If an election has hidden a task
-/// from the search, and it is due during the confirmation, only this count sees it.
-const RECOUNT_LEAD: Duration = Duration::from_millis(250);
-
-/// How often the notice of a hold is renewed. It lasts twice as long.
-const HOLD_NOTICE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the pending question is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,14 +62,6 @@ enum Stage {
     Look(Depth),
     /// A count before the confirmation, which is due at this time.
     Recount(Instant),
-}
-
-/// When the steps that are rationed were last taken.
-#[derive(Default)]
-struct Latest {
-    announcement: Option<Instant>,
-    survey: Option<Instant>,
-    hold_notice: Option<Instant>,
 }
 
 pub struct Completion {
@@ -380,10 +354,6 @@ impl Completion {
         };
         self.steps.push_back(Step::Sleep { until });
     }
-}
-
-fn is_due(latest: Option<Instant>, interval: Duration, now: Instant) -> bool {
-    latest.is_none_or(|at| now >= at + interval)
 }
 
 #[cfg(test)]
