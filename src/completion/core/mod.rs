@@ -43,7 +43,7 @@ use crate::control::Request;
 use crate::queues::QueueName;
 use pace::{
     BACKLOG_SURVEY_INTERVAL, BUSY_REPLY_TIME_PER_WORKER, BUSY_REPLY_TIMEOUT, HOLD_NOTICE_INTERVAL,
-    Latest, POLL_INTERVAL, RECOUNT_LEAD, SMALL_FLEET, is_due,
+    LONG_ROUND, Latest, POLL_INTERVAL, RECOUNT_LEAD, SMALL_FLEET, is_due,
 };
 use settling::{Depth, JobState, Settling};
 use std::collections::VecDeque;
@@ -144,6 +144,24 @@ impl Completion {
         };
         if let Err(fault) = applied {
             self.steps.push_back(Step::End(Err(fault)));
+        }
+        self.announce_in_long_round(now);
+    }
+
+    /// Far from the broker and with many delay queues, the other workers would otherwise replace a
+    /// watcher before it has finished a round.
+    fn announce_in_long_round(&mut self, now: Instant) {
+        let Role::Watcher { id: watcher, .. } = self.role else {
+            return;
+        };
+        let continues = matches!(self.steps.back(), Some(Step::Ask(Question::Observe(_))));
+        if continues && is_due(self.latest.announcement, LONG_ROUND, now) {
+            self.latest.announcement = Some(now);
+            self.steps.push_front(Step::Notify(Request::Watch {
+                watcher,
+                workers: self.workers,
+                lacks_stream: false,
+            }));
         }
     }
 

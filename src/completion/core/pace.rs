@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 /// How often the watcher of `--until-done` announces itself while the job is unfinished.
 pub const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
+/// A round that has lasted this long is interrupted by an announcement.
+pub(super) const LONG_ROUND: Duration = Duration::from_secs(6);
+
 /// How often a round starts, except for a watcher of a large fleet.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
