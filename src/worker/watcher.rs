@@ -27,11 +27,11 @@ impl Watcher {
 
     /// Informs the thread, or starts one. It ends with [`Input::JobFinished`] or [`Input::Failed`],
     /// unless it is stopped.
-    pub fn watch(&mut self, config: &Config, occupation: Occupation) {
+    pub fn watch(&mut self, config: &Config, id: Option<u64>, occupation: Occupation) {
         if let Some(thread) = &self.thread {
             // A thread that has ended has sent its last input.
             let _ = thread.send(occupation);
-        } else if let Some(id) = config.core.exit.until_done {
+        } else if let Some(id) = id {
             let (sender, changes) = unbounded();
             self.thread = Some(sender);
             let thread = Thread {

@@ -47,6 +47,11 @@ impl Worker {
         self.exit.dead_letters()
     }
 
+    /// With `--until-done`, the ID under which this worker watches. It is fixed while it does.
+    pub fn watcher_id(&self) -> Option<u64> {
+        self.exit.watcher_id()
+    }
+
     /// The number of tasks that occupy a slot.
     pub fn running(&self) -> usize {
         self.tasks.count(IN_SLOT)

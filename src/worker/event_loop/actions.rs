@@ -71,7 +71,10 @@ impl EventLoop<'_> {
             (Action::Publish(outgoing), _) => self.publish(*outgoing),
             (Action::Withdraw(number), _) => self.publishing.withdraw(number),
             (Action::CheckPeers, _) => self.peers.check(),
-            (Action::Watch(occupation), _) => self.watcher.watch(self.config, occupation),
+            (Action::Watch(occupation), _) => {
+                self.watcher
+                    .watch(self.config, self.core.watcher_id(), occupation);
+            }
             (Action::StopWatching, _) => self.watcher.stop(),
             (Action::RequestPermit, _) => {
                 if let Some(limiter) = &self.rate_limiter {

@@ -8,6 +8,9 @@
 //! published a retry, and must have counted the delay queues if the broker restarts; or it is distant,
 //! and connecting afterwards would delay the end.
 //!
+//! A nearby watcher sees the end many seconds before a distant one. So a nearby worker does not rely on a
+//! distant watcher, and neither yields to the other, since each may have evidence from before an outage.
+//!
 //! The election only saves work: the verdict of any watcher is valid.
 
 use super::{Decision, Situation};
@@ -29,6 +32,9 @@ const LATE_ROUND_TRIPS: u32 = 32;
 /// From this round trip on, a watcher that connects only at the end of a job delays that noticeably.
 const DISTANT: Duration = Duration::from_millis(20);
 
+/// The bit of a watcher's ID that says that it is distant. In earlier releases it is random.
+const DISTANT_BIT: u64 = 1 << 63;
+
 /// Workers that become idle together start watching over this period.
 const SPREAD: Duration = Duration::from_millis(1500);
 
@@ -41,7 +47,7 @@ const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis
 
 #[derive(Debug, Default)]
 pub(super) struct Election {
-    /// This worker's random ID as a watcher.
+    /// This worker's ID as a watcher: random, except for [`DISTANT_BIT`].
     id: u64,
     /// What the watcher's thread has been told, while this worker watches.
     watching: Option<Occupation>,
@@ -67,9 +73,13 @@ pub(super) struct Election {
 impl Election {
     pub fn new(id: u64) -> Self {
         Self {
-            id,
+            id: id & !DISTANT_BIT,
             ..Self::default()
         }
+    }
+
+    pub fn id(&self) -> u64 {
+        self.id
     }
 
     pub fn dead_letters(&self) -> Option<u64> {
@@ -115,7 +125,7 @@ impl Election {
     /// When this worker starts to watch, unless it hears from a watcher first. A busy worker does not
     /// take over: an alarm stops the announcements, and all workers would.
     fn takes_over_at(&self) -> Option<Instant> {
-        let rank = self.id as f64 / u64::MAX as f64;
+        let rank = (self.id & !DISTANT_BIT) as f64 / DISTANT_BIT as f64;
         let listened = self.joined_at.filter(|_| self.is_working)? + FIRST_WAIT;
         let extra = TIME_PER_WORKER * self.workers.into();
         let earliest = match self.announced_at {
@@ -139,6 +149,14 @@ impl Election {
 
     pub fn on_round_trip(&mut self, round_trip: Duration) {
         self.round_trip = round_trip;
+        if self.watching.is_none() {
+            let bit = if round_trip >= DISTANT {
+                DISTANT_BIT
+            } else {
+                0
+            };
+            self.id = (self.id & !DISTANT_BIT) | bit;
+        }
     }
 
     pub fn on_retry(&mut self) {
@@ -158,10 +176,14 @@ impl Election {
         if watcher == self.id {
             return None;
         }
-        self.announced_at = Some(now);
         self.others.insert(watcher);
         self.workers = workers;
-        (watcher < self.id).then(|| self.stop_watching())?
+        // Under a broker limit, there is no room for a second watcher.
+        let is_alike = (watcher ^ self.id) & DISTANT_BIT == 0 || self.is_limited;
+        if is_alike || watcher & DISTANT_BIT == 0 {
+            self.announced_at = Some(now);
+        }
+        (is_alike && watcher < self.id).then(|| self.stop_watching())?
     }
 
     /// A watcher announces itself before it observes. Without that announcement, the verdict may be

@@ -102,6 +102,10 @@ impl ExitWatch {
         self.election.as_ref()?.dead_letters()
     }
 
+    pub fn watcher_id(&self) -> Option<u64> {
+        self.election.as_ref().map(Election::id)
+    }
+
     pub fn connections(&self) -> &ConnectionLog {
         &self.connections
     }

@@ -5,7 +5,7 @@ use super::*;
 use crate::control::Distance;
 
 /// With this ID, a worker lets half of the spread pass before it watches.
-const ID: u64 = u64::MAX / 2;
+const ID: u64 = u64::MAX / 4;
 
 fn idle_worker() -> Script {
     let mut settings = settings();
@@ -69,6 +69,24 @@ fn a_distant_busy_worker_becomes_the_first_watcher_but_does_not_take_over() {
 }
 
 #[test]
+fn a_nearby_worker_watches_beside_a_distant_watcher() {
+    let distant = u64::MAX;
+    let mut nearby = idle_worker();
+    nearby.wait(3.0);
+    nearby.on(watched(distant));
+    assert_eq!(nearby.wait(0.3), ["watch"]);
+
+    let mut far = idle_worker();
+    far.on(Input::Distance(Distance {
+        round_trip: Duration::from_millis(300),
+        ..Distance::default()
+    }));
+    assert_eq!(far.wait(3.3), ["watch"]);
+    assert_eq!(far.on(watched(1)), [""; 0]);
+    assert_eq!(far.on(finished(1)), ["unwatch", "draining 0", "cancel"]);
+}
+
+#[test]
 fn a_nearby_busy_worker_opens_no_connection_for_watching_until_it_has_a_retry() {
     let mut script = idle_worker();
     script.deliver(&task("x"));
@@ -82,7 +100,7 @@ fn a_nearby_busy_worker_opens_no_connection_for_watching_until_it_has_a_retry() 
 fn a_worker_takes_over_only_when_the_announcements_stop() {
     let mut script = idle_worker();
     for _ in 0..3 {
-        script.on(watched(u64::MAX));
+        script.on(watched(ID + 1));
         assert_eq!(script.wait(4.7), [""; 0]);
     }
     assert_eq!(script.wait_for_timer().1, ["watch"]);

@@ -81,8 +81,6 @@ pub struct WorkerActor {
     requests: Vec<Action>,
     /// A permit is being handled and no task has used it.
     has_permit: bool,
-    /// The worker's ID as a watcher, with `--until-done`.
-    watcher: Option<u64>,
     watching: Option<Occupation>,
     started_at: Duration,
     /// When the persistent command of each slot has loaded.
@@ -155,7 +153,6 @@ impl WorkerActor {
             wakes: Wakes::default(),
             requests: Vec::new(),
             has_permit: false,
-            watcher,
             watching: None,
             started_at: world.now,
             loaded_at: BTreeMap::new(),
@@ -176,7 +173,8 @@ impl WorkerActor {
 
     /// The worker's ID as a watcher and its occupation, while it watches for the end of the job.
     pub fn watching(&self) -> Option<(u64, Occupation)> {
-        self.watcher
+        self.core
+            .watcher_id()
             .zip(self.watching)
             .filter(|_| self.state == ProcessState::Running)
     }
