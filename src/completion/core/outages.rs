@@ -220,6 +220,10 @@ impl Outages {
                     back += 1;
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
+                // This worker is not back. One that joined after the count must not stand in for it.
+                None if id != OWN && (count.at..outage.end).contains(&worker.seen_at) => {
+                    return false;
+                }
                 _ => {}
             }
         }
