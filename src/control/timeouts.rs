@@ -7,8 +7,8 @@ use std::time::Duration;
 /// request, connect with TLS and reply.
 const WORKER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The same for a worker that must read a record first. For a queue's first record, it also has to
-/// open a connection to the new stream.
+/// How long a worker that must read a record before it replies is awaited at least. For a queue's
+/// first record, it also has to open a connection to the new stream.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The round trips of that work, for a worker that is as distant as the client.

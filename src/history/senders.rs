@@ -19,7 +19,7 @@ const MAX_SENDERS: usize = 10_000;
 #[derive(Debug, Default)]
 pub struct RecentSenders {
     pub active: Vec<String>,
-    /// Those that have written their last message.
+    /// The senders that have written their last message.
     pub finished: Vec<String>,
 }
 
