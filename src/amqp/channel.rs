@@ -55,6 +55,12 @@ impl Channel {
         self
     }
 
+    /// Gives `requests` the timeout of a foreground request, even on a background channel.
+    pub fn with_usual_timeout<T>(&self, requests: impl FnOnce() -> T) -> T {
+        let _guard = self.kill_switch.guard_with_grace(RPC_TIMEOUT, RPC_TIMEOUT);
+        requests()
+    }
+
     fn guard(&self, timeout: Duration) -> Guard<'_> {
         if self.is_background {
             self.kill_switch

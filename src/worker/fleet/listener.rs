@@ -8,10 +8,7 @@ use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
 use super::duties::Schedule;
 use super::topology::Topology;
 use crate::amqp::connector::Connector;
-use crate::amqp::{
-    Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, DIRECT_REPLY_TO, Delivery,
-    Prefetch,
-};
+use crate::amqp::{Channel, Connection, ConsumerEvent, Consuming, DIRECT_REPLY_TO, Delivery};
 use crate::base::{Fault, Kind, spawn};
 use crate::control::{Request, stream};
 use crate::queues::{Auxiliary, QueueName, QueueType};
@@ -25,9 +22,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// A worker that exits sooner never declares its control queues, which costs the broker several
 /// disk writes. Clients repeat their requests for workers that have not joined yet.
 const JOIN_DELAY: Duration = Duration::from_millis(100);
-
-/// With less, a distant worker would receive requests more slowly than nearby clients repeat them.
-const PREFETCH: u16 = 100;
 
 /// How many request IDs are kept to recognize repeated requests.
 const REMEMBERED_REQUESTS: usize = 64;
@@ -285,7 +279,7 @@ impl Listener {
         };
         self.cancel(&mut requests)?;
         self.perform(duty, connection, channel, consumers)?;
-        let requests = consume(connection, channel, self.topology.request_queue());
+        let requests = self.topology.resume_requests(connection, channel);
         consumers.insert(Duty::Requests, requests.map_err(|_| Closed::Channel)?);
         Ok(())
     }
@@ -298,14 +292,13 @@ impl Listener {
         consumers: &mut Consumers<'a>,
     ) -> Result<(), Closed> {
         let started = Instant::now();
-        let queue = match duty {
+        let consumer = match duty {
             Duty::Probe => return self.probe(connection, channel),
-            Duty::Requests => self.topology.declare_request_queue(channel),
-            Duty::Roster => self.topology.declare_shared(Auxiliary::Roster, channel),
-            Duty::PausedMark => self.topology.declare_paused_mark(channel),
-            Duty::UnlistedMark => self.topology.declare_shared(Auxiliary::Unlisted, channel),
+            Duty::Requests => self.topology.open_requests(connection, channel),
+            Duty::Roster => self.topology.join(Auxiliary::Roster, connection, channel),
+            Duty::PausedMark => self.topology.join(Auxiliary::Paused, connection, channel),
+            Duty::UnlistedMark => self.topology.join(Auxiliary::Unlisted, connection, channel),
         };
-        let consumer = queue.and_then(|queue| consume(connection, channel, &queue));
         let consumer = consumer.map_err(|fault| self.failed(duty, fault, started, connection))?;
         consumers.insert(duty, consumer);
         self.schedule.succeeded(duty);
@@ -370,16 +363,4 @@ impl Listener {
         let generation = self.generation;
         (self.notify)(Notice::Stream { generation, event });
     }
-}
-
-fn consume<'a>(
-    connection: &Connection,
-    channel: &'a Channel,
-    queue: &str,
-) -> Result<Consuming<'a>, Fault> {
-    channel.consume(
-        connection,
-        queue,
-        ConsumeOptions::new(Prefetch::from(PREFETCH)),
-    )
 }

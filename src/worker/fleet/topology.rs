@@ -1,10 +1,13 @@
-//! Declares and deletes the queues that the listener consumes from.
+//! Declares, consumes from and deletes the listener's queues.
 
 use crate::amqp::connector::Connector;
-use crate::amqp::{Channel, ExchangeKind};
+use crate::amqp::{Channel, Connection, ConsumeOptions, Consuming, ExchangeKind, Prefetch};
 use crate::base::Fault;
 use crate::queues::{Auxiliary, QueueName, QueueType, inspect_briefly};
 use std::collections::BTreeSet;
+
+/// With less, a distant worker would receive requests more slowly than nearby clients repeat them.
+const PREFETCH: u16 = 100;
 
 pub struct Topology {
     connector: Connector,
@@ -37,45 +40,69 @@ impl Topology {
         self.request_queue = new_request_queue(&self.queue);
     }
 
-    pub fn request_queue(&self) -> &str {
-        &self.request_queue
-    }
-
-    pub fn declare_request_queue(&mut self, channel: &Channel) -> Result<String, Fault> {
-        let name = self.request_queue.clone();
+    /// Declares this worker's request queue, and consumes from it.
+    pub fn open_requests<'a>(
+        &mut self,
+        connection: &Connection,
+        channel: &'a Channel,
+    ) -> Result<Consuming<'a>, Fault> {
+        let name = &self.request_queue;
         let exchange = Auxiliary::ControlExchange.name(&self.queue);
-        channel.declare_exclusive_with(&name, &Auxiliary::Requests(0).arguments(&self.queue))?;
+        channel.declare_exclusive_with(name, &Auxiliary::Requests(0).arguments(&self.queue))?;
         self.declared.insert(name.clone());
         channel.declare_exchange(&exchange, ExchangeKind::Fanout)?;
-        channel.bind(&name, &exchange)?;
-        Ok(name)
+        channel.bind(name, &exchange)?;
+        self.resume_requests(connection, channel)
     }
 
-    /// Declares a queue that counts workers, and goes with the last of them.
-    pub fn declare_shared(&self, list: Auxiliary, channel: &Channel) -> Result<String, Fault> {
+    /// Consumes from the request queue, which exists already.
+    pub fn resume_requests<'a>(
+        &self,
+        connection: &Connection,
+        channel: &'a Channel,
+    ) -> Result<Consuming<'a>, Fault> {
+        consume(connection, channel, &self.request_queue)
+    }
+
+    /// Declares a queue that counts workers, and consumes from it.
+    pub fn join<'a>(
+        &mut self,
+        list: Auxiliary,
+        connection: &Connection,
+        channel: &'a Channel,
+    ) -> Result<Consuming<'a>, Fault> {
         let name = list.name(&self.queue);
-        self.check_node(&name)?;
-        channel.declare_auto_delete(&name, &list.arguments(&self.queue))?;
-        Ok(name)
-    }
-
-    pub fn declare_paused_mark(&mut self, channel: &Channel) -> Result<String, Fault> {
-        let name = Auxiliary::Paused.name(&self.queue);
-        self.check_node(&name)?;
-        channel.declare(&name, &Auxiliary::Paused.arguments(&self.queue))?;
-        self.declared.insert(name.clone());
-        Ok(name)
+        let may_be_elsewhere = self.check_node(&name)?;
+        let mut join = || {
+            let arguments = list.arguments(&self.queue);
+            if matches!(list, Auxiliary::Paused) {
+                channel.declare(&name, &arguments)?;
+                self.declared.insert(name.clone());
+            } else {
+                channel.declare_auto_delete(&name, &arguments)?;
+            }
+            consume(connection, channel, &name)
+        };
+        if may_be_elsewhere {
+            // If the queue's node has frozen since the check, the channel stalls for good. Unless
+            // the worker reconnects, it gives no replies, and `worker wait` takes it for lost.
+            channel.with_usual_timeout(join)
+        } else {
+            // Creating a queue may have to wait until the cluster has given up a frozen node.
+            join()
+        }
     }
 
     /// Fails if the node of a shared queue is down. Declaring the queue would stall the listener's
-    /// channel for a minute, so a disposable connection goes first.
-    fn check_node(&self, queue: &str) -> Result<(), Fault> {
+    /// channel, so a disposable connection goes first. Returns whether the queue exists in a cluster.
+    fn check_node(&self, queue: &str) -> Result<bool, Fault> {
         if !self.may_be_clustered {
-            return Ok(());
+            return Ok(false);
         }
         let mut connection = self.connector.connect()?;
-        inspect_briefly(&connection, queue)?;
-        connection.close()
+        let counts = inspect_briefly(&connection, queue)?;
+        connection.close()?;
+        Ok(counts.is_some())
     }
 
     pub fn schedule_deletions(&mut self) {
@@ -98,4 +125,16 @@ impl Topology {
 fn new_request_queue(work: &QueueName) -> String {
     let (_, random) = uuid::Uuid::now_v7().as_u64_pair();
     Auxiliary::Requests(random).name(work)
+}
+
+fn consume<'a>(
+    connection: &Connection,
+    channel: &'a Channel,
+    queue: &str,
+) -> Result<Consuming<'a>, Fault> {
+    channel.consume(
+        connection,
+        queue,
+        ConsumeOptions::new(Prefetch::from(PREFETCH)),
+    )
 }

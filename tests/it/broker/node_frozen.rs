@@ -1,12 +1,40 @@
 //! A cluster of three nodes, one of which stays frozen, like a machine that has lost its power.
 
 use crate::env::{self, Broker, Gate, Running, Version};
+use crossbeam_channel::{Sender, bounded};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 /// Covers the time until the cluster gives the node up, and that for which it may hide deliveries.
 const RECOVERY_DEADLINE: Duration = Duration::from_secs(360);
 
-/// The frozen node has the queue's leader, the roster, and a worker with a task.
+/// Whether `method` is a `queue.declare` of the roster that is not passive.
+fn declares_roster(method: &[u8]) -> bool {
+    let arguments = method.strip_prefix(b"\0\x32\0\x0a\0\0\x13job.control.workers");
+    arguments.is_some_and(|flags| flags[0] & 1 == 0)
+}
+
+/// Relays to `urls`. The first declaration of the roster waits until `steps` has been received from
+/// twice.
+fn holding_back_roster(urls: &str, steps: &Sender<()>) -> String {
+    let once = Arc::new(Once::new());
+    let relays = urls.split(',').map(|url| {
+        let (once, steps) = (Arc::clone(&once), steps.clone());
+        env::relay(url, move |method| {
+            if declares_roster(&method) {
+                once.call_once(|| {
+                    steps.send(()).unwrap();
+                    steps.send(()).unwrap();
+                });
+            }
+            method
+        })
+    });
+    relays.collect::<Vec<_>>().join(",")
+}
+
+/// The frozen node has the queue's leader, the roster, and a worker with a task. Another worker is
+/// just joining the roster.
 #[test]
 fn the_job_finishes_and_the_live_workers_are_reached() {
     let version = env::shared().version();
@@ -35,10 +63,15 @@ fn the_job_finishes_and_the_live_workers_are_reached() {
     let gate = Gate::new();
     let mut lost = start("worker", first, "-p 1 --", &gate.before("true"));
     wait_for_workers(1);
-    let live = [(); 3].map(|()| start("worker", others, "--until-done --", &gate.before("true")));
+    let join = |url: &str| start("worker", url, "--until-done --", &gate.before("true"));
+    let [second, third] = [others; 2].map(join);
     wait_for_workers(2);
+    let (steps, declaration) = bounded(0);
+    let live = [second, third, join(&holding_back_roster(others, &steps))];
 
+    declaration.recv_timeout(RECOVERY_DEADLINE).unwrap();
     cluster.script_for_node(1, "freeze");
+    declaration.recv().unwrap();
     lost.kill();
     gate.open();
     let waiting = start("worker", others, "wait", &[]);
