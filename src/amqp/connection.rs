@@ -196,6 +196,7 @@ impl Connection {
             {
                 Ok(())
             }
+            Some(_) if self.kill_switch.is_aborted() => Err(Fault::new(Kind::Lost, TIMED_OUT)),
             Some(error) => Err(error.into()),
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::env::{self, Admin, Broker, Gate, Terminal, sh, spawn, words, worker_with};
 use rustix::process::Signal;
+use std::time::Duration;
 
 fn queue_with(tasks: u32) -> Admin {
     let admin = Admin::new(env::shared(), "forgotten");
@@ -128,4 +129,23 @@ fn cancelling_part_of_a_body_names_the_task_that_keeps_running() {
         .ended()
         .expect(0)
         .says("is still running, and has the ID row-1");
+}
+
+#[test]
+fn a_worker_whose_close_gets_no_reply_says_so() {
+    const CONNECTION_CLOSE: [u8; 4] = [0, 10, 0, 50];
+    let admin = queue_with(1);
+    let url = env::relay(&env::shared().url, |method| {
+        if method.starts_with(&CONNECTION_CLOSE) {
+            std::thread::sleep(Duration::from_secs(60));
+        }
+        method
+    });
+    let mut command = env::on("worker", &url, &admin.queue);
+    command.args(["--exit-when-empty", "--", "true"]);
+    spawn(command)
+        .ended()
+        .expect(0)
+        .says("the broker did not reply in time")
+        .says("those tasks may run again");
 }
