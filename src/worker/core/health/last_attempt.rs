@@ -108,7 +108,7 @@ impl Wait {
             Self::WhileItProgresses(timeout) => (Some(peer.unchanged_since), timeout),
             Self::WhileItWorks => (peer.idle_since, DEFERRAL_TIMEOUT),
         };
-        stalled_since.is_none_or(|since| now.instant.saturating_duration_since(since) < timeout)
+        stalled_since.is_none_or(|since| peer.seen_at.saturating_duration_since(since) < timeout)
             || messages::deferred_for(task, now.wall) < timeout
             // The task may have spent that time behind a hanging command.
             || headers::count(task, headers::DEFERRALS) < IMMEDIATE_DEFERRALS

@@ -7,6 +7,7 @@ use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
 use crate::control::{RunningTask, WorkerState, WorkerStatus};
 use crate::worker::core::PeerSurvey;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 /// How long the result of a survey is used at least.
@@ -26,6 +27,8 @@ const MAX_MISSED_SURVEYS: u32 = 3;
 #[derive(Debug)]
 pub(super) struct Peer {
     pub status: WorkerStatus,
+    /// When the survey that returned `status` started. Nothing is known about the time since.
+    pub seen_at: Instant,
     /// The peer has completed no task since this time, as far as the surveys show.
     pub unchanged_since: Instant,
     /// The peer has been ready since this time, but has received nothing. The broker may be keeping it
@@ -35,7 +38,8 @@ pub(super) struct Peer {
 }
 
 impl Peer {
-    fn new(earlier: Option<&Self>, status: WorkerStatus, now: Instant) -> Self {
+    fn new(earlier: Option<&Self>, status: WorkerStatus, survey: &Range<Instant>) -> Self {
+        let now = survey.end;
         let unchanged_since = earlier
             .filter(|earlier| earlier.status.done == status.done)
             .map(|earlier| earlier.unchanged_since);
@@ -46,6 +50,7 @@ impl Peer {
             && status.running == 0;
         Self {
             status,
+            seen_at: survey.start,
             unchanged_since: unchanged_since.unwrap_or(now),
             idle_since: is_idle.then(|| idle_since.unwrap_or(now)),
             missed_surveys: 0,
@@ -133,7 +138,8 @@ impl Peers {
     }
 
     pub fn record(&mut self, survey: PeerSurvey, now: Instant) {
-        let took = now.saturating_duration_since(self.asked_at.take().unwrap_or(now));
+        let during = self.asked_at.take().unwrap_or(now)..now;
+        let took = now.saturating_duration_since(during.start);
         let replies = u32::try_from(survey.peers.len()).unwrap_or(u32::MAX);
         let lifetime = MIN_LIFETIME
             .max(LIFETIME_PER_PEER * replies)
@@ -144,7 +150,7 @@ impl Peers {
             peer.missed_surveys += 1;
         }
         for status in survey.peers.into_iter().filter(|peer| !peer.simulated) {
-            let peer = Peer::new(self.by_id.get(&status.id), status, now);
+            let peer = Peer::new(self.by_id.get(&status.id), status, &during);
             self.by_id.insert(peer.status.id.clone(), peer);
         }
         self.by_id.retain(|_, peer| {
