@@ -2,6 +2,7 @@
 
 use crate::run::{Record, Report, run};
 use crate::sabotage::Sabotage;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -96,7 +97,8 @@ pub struct Summary {
     pub runs: u64,
     pub events: u64,
     pub took: Duration,
-    /// The failed runs. Only the first has a trace.
+    /// The failed runs in the order of their seeds, however the threads were scheduled. Only
+    /// the first has a trace.
     pub failed: Vec<Report>,
 }
 
@@ -106,7 +108,7 @@ pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Su
     let next = AtomicU64::new(0);
     let runs = AtomicU64::new(0);
     let events = AtomicU64::new(0);
-    let failed: Mutex<Vec<Report>> = Mutex::new(Vec::new());
+    let failed: Mutex<BTreeMap<u64, Report>> = Mutex::default();
     let stop = AtomicBool::new(false);
     let work = || {
         while !stop.load(Ordering::Relaxed) && started.elapsed() < limits.time {
@@ -114,18 +116,14 @@ pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Su
             if number >= limits.runs {
                 return;
             }
-            let mut report = run(seeds.get(number), sabotage, Record::No);
+            let report = run(seeds.get(number), sabotage, Record::No);
             runs.fetch_add(1, Ordering::Relaxed);
             events.fetch_add(report.events, Ordering::Relaxed);
             if !report.violations.is_empty() && is_caused_by_sabotage(&report, sabotage) {
                 if limits.on_failure == OnFailure::Stop {
                     stop.store(true, Ordering::Relaxed);
                 }
-                let mut failed = failed.lock().unwrap();
-                if failed.is_empty() {
-                    report = run(report.seed, sabotage, Record::Yes);
-                }
-                failed.push(report);
+                failed.lock().unwrap().insert(number, report);
             }
         }
     };
@@ -135,11 +133,15 @@ pub fn simulate(seeds: &Seeds, limits: Limits, sabotage: Option<Sabotage>) -> Su
             scope.spawn(work);
         }
     });
+    let mut failed: Vec<Report> = failed.into_inner().unwrap().into_values().collect();
+    if let Some(first) = failed.first_mut() {
+        *first = run(first.seed, sabotage, Record::Yes);
+    }
     Summary {
         runs: runs.into_inner(),
         events: events.into_inner(),
         took: started.elapsed(),
-        failed: failed.into_inner().unwrap(),
+        failed,
     }
 }
 
