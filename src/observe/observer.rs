@@ -2,6 +2,7 @@
 
 use super::counter::{Counter, JobQueues};
 use super::pause::PauseReader;
+use super::plan::{Plan, Workers};
 use super::presence::Scope;
 use super::snapshot::{PauseState, Senders, Snapshot};
 use crate::amqp::Connection;
@@ -14,22 +15,6 @@ use std::time::{Duration, Instant};
 
 /// A consumer near the broker counts as silent this long after the last reply of any other.
 pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
-
-/// What a snapshot covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Plan {
-    pub workers: Workers,
-    pub scope: Scope,
-    pub reads_senders: bool,
-}
-
-/// Where the workers' replies in a snapshot come from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Workers {
-    Omitted,
-    /// A new survey, with this timeout for a consumer near the broker.
-    Surveyed(Duration),
-}
 
 pub struct Observer {
     work: QueueName,
