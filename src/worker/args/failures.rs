@@ -41,7 +41,7 @@ pub struct FailureArgs {
 
     /// Exit with 1 if a task was dead-lettered or dropped
     ///
-    /// The same applies if a persistent command had to be killed.
+    /// Also exit with 1 if a persistent command had to be killed.
     #[arg(long)]
     pub fail: bool,
 

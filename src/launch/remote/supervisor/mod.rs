@@ -88,12 +88,12 @@ struct HostState {
     heard_at: Duration,
     printed_at: Duration,
     backoff: Backoff,
-    /// Its current failure has been reported.
+    /// The user has been told of the current failure of this host.
     is_named: bool,
     was_lost: bool,
-    /// Its silence has been reported.
+    /// The user has been told that this host is silent.
     is_silent: bool,
-    /// Its worker has exited because the queue was empty, although the job may go on.
+    /// The worker on this host has exited because the queue was empty, although the job may go on.
     has_left_idle: bool,
     is_dismissed: bool,
     trouble: Option<Trouble>,
