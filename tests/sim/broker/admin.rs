@@ -3,6 +3,7 @@
 use super::declaration::{Arguments, Kind};
 use super::message::Expiry;
 use super::queue::{Lost, Queue};
+use super::timers::Due;
 use super::{Broker, QueueState, Time};
 use std::rc::Rc;
 use work_queue::task::Task;
@@ -70,6 +71,11 @@ impl Broker {
             .values()
             .flat_map(|connection| connection.channels.values());
         channels.map(|channel| channel.unsettled.len()).sum()
+    }
+
+    /// Whether a request still waits for a queue that had no leader, and will end in a failure.
+    pub fn awaits_leader(&self) -> bool {
+        self.timers.any(|due| matches!(due, Due::Fails(_)))
     }
 
     /// Takes the messages lost because their queue was created just before the broker was killed.

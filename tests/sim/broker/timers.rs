@@ -62,6 +62,10 @@ impl Timers {
         Some((at, due))
     }
 
+    pub fn any(&self, condition: impl Fn(&Due) -> bool) -> bool {
+        self.due.values().any(condition)
+    }
+
     pub fn clear(&mut self) {
         self.due.clear();
     }

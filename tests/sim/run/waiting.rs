@@ -129,7 +129,7 @@ impl Run {
 
     /// Whether the run is over: nothing is left to do, and all who wait have returned or are overdue.
     pub(super) fn is_over(&mut self) -> bool {
-        if !(self.is_repaired && self.is_quiet()) {
+        if !(self.is_repaired && self.is_quiet()) || self.world.broker.awaits_leader() {
             self.waiting.quiet_since = None;
             return false;
         }

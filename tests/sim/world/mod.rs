@@ -264,7 +264,7 @@ impl World {
         };
         wire.is_open = false;
         if in_flight == InFlight::Some {
-            wire.lose_some(&mut self.random);
+            wire.lose_some_unsent(self.now, &mut self.random);
         }
         let (at, number) = wire.last_up(self.now);
         self.schedule(at, Event::Arrives(id, number, Input::End));

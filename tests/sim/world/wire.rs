@@ -13,6 +13,9 @@ const BUFFERS: u64 = 200_000;
 /// How often the progress of a write is checked.
 const PROGRESS: Duration = Duration::from_millis(500);
 
+/// How long a request may stay in the buffers of the client's process and kernel.
+const TIME_IN_HOST: Duration = Duration::from_millis(2);
+
 /// The network state of one connection.
 pub struct Wire {
     pub port: Port,
@@ -112,8 +115,18 @@ impl Wire {
 
     /// Drops a random suffix of the requests in flight.
     pub fn lose_some(&mut self, random: &mut Random) {
+        self.lose_some_after(Time::ZERO, random);
+    }
+
+    /// Like [`Self::lose_some`], for a client that dies. What has left its host still arrives.
+    pub fn lose_some_unsent(&mut self, now: Time, random: &mut Random) {
+        self.lose_some_after((now + self.latency).saturating_sub(TIME_IN_HOST), random);
+    }
+
+    fn lose_some_after(&mut self, arrival: Time, random: &mut Random) {
         let kept = random.index(self.in_flight.len() + 1);
-        if let Some((number, _)) = self.in_flight.get(kept) {
+        let mut suffix = self.in_flight.iter().skip(kept);
+        if let Some((number, _)) = suffix.find(|(_, at)| *at >= arrival) {
             self.lost_from = self.lost_from.min(*number);
         }
     }
