@@ -2,13 +2,14 @@
 
 use super::count::Count;
 use super::delays::DelayFinder;
+use super::plan::{Plan, Workers};
 use super::presence::{Presence, Scope};
 use super::readers::readers;
 use super::snapshot::Snapshot;
 use crate::amqp::{Connection, Declared};
 use crate::base::{Fault, Kind};
 use crate::control::WorkerStatus;
-use crate::queues::{Auxiliary, QueueName, inspect_briefly, inspect_work_queue};
+use crate::queues::{Auxiliary, QueueName, inspect_briefly, verify_zeros};
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
 use std::time::Duration;
@@ -70,7 +71,8 @@ impl Counter {
     ///
     /// Far from the broker, the tasks are counted while the index is read again. That is repeated if the
     /// index has changed.
-    pub fn count(&mut self, connection: &Connection, scope: Scope) -> Result<Snapshot, Fault> {
+    pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
+        let scope = plan.scope;
         let knows_index =
             replace(&mut self.has_counted, true) && self.delays.index.content.indexed().is_some();
         let counts_early = knows_index && connection.hide_latency();
@@ -84,14 +86,14 @@ impl Counter {
                     |connection| index.update(connection, scope),
                 )
             },
-            |connection| counts_early.then(|| self.count_tasks(connection, scope)),
+            |connection| counts_early.then(|| self.count_tasks(connection, plan)),
         );
         let is_covered = index.adds_nothing_to(&self.delays.index.content);
         (self.delays.index, self.lists) = (index, lists);
         counted?;
         let tasks = match early {
             Some(tasks) if is_covered => tasks?,
-            _ => self.count_tasks(connection, scope)?,
+            _ => self.count_tasks(connection, plan)?,
         };
         Ok(Snapshot {
             roster: workers.roster,
@@ -102,14 +104,19 @@ impl Counter {
         })
     }
 
-    fn count_tasks(&mut self, connection: &Connection, scope: Scope) -> Result<Snapshot, Fault> {
+    fn count_tasks(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
+        let scope = plan.scope;
         let mut snapshot = Snapshot {
             delays: self.delays.count(connection, scope)?,
             ..Snapshot::default()
         };
         let (work, dead) = (&self.work, &self.dead_letter_queues);
         let (counts, counted) = connection.overlap(
-            |connection| work_queue(connection, work),
+            |connection| match plan.workers {
+                Workers::Surveyed(_) => work_queue(connection, work),
+                // Nothing is decided on these zeros: a survey follows them.
+                Workers::Omitted => unverified_work_queue(connection, work),
+            },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
         );
         match counts {
@@ -184,7 +191,11 @@ fn count_dead(
 
 /// The counts of the work queue, which must exist.
 pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
-    inspect_work_queue(connection, name)?.ok_or_else(|| {
+    verify_zeros(connection, name, unverified_work_queue(connection, name)?)
+}
+
+fn unverified_work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+    inspect_briefly(connection, name.as_str())?.ok_or_else(|| {
         let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
         Fault::new(Kind::Queue, text)
     })

@@ -99,7 +99,7 @@ impl Observer {
                 (read(), ask())
             }
         };
-        let mut count = || counter.count(connection, plan.scope);
+        let mut count = || counter.count(connection, plan);
         let ((senders, survey), mut counted) = if overlaps {
             concurrently(read_and_ask, count)
         } else {
@@ -114,7 +114,7 @@ impl Observer {
             && plan.scope > Scope::Known
             && self.counter.named_queues() > named_queues
         {
-            counted = self.counter.count(connection, plan.scope);
+            counted = self.counter.count(connection, plan);
         }
         let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
         match survey {

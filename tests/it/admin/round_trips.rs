@@ -10,7 +10,7 @@ const LIMITS: [(&str, u32); 7] = [
     ("new_task --history a", 12),
     ("worker --history --until-done -- true", 50),
     ("worker status", 20),
-    ("worker wait", 21),
+    ("worker wait", 20),
     ("worker history", 23),
     ("worker pause", 21),
     ("worker delete --yes", 50),
