@@ -67,7 +67,7 @@ pub fn list_jobs(
         .any(|(_, it)| !matches!(it.state, State::Done | State::Running))
     {
         report.note(&format!(
-            "only jobs that are done are deleted, after {KEPT_JOBS} newer ones; to discard another:"
+            "the latest {KEPT_JOBS} jobs stay, and so do older ones that are not done; to delete a job:"
         ));
         report.line_on_stderr(&format!("  {}", broker.hint("delete --yes", "-q NAME")));
     }

@@ -59,7 +59,6 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
     let queue_type = queue_type.and_then(|it| QueueType::from_str(it.value().to_str()?, true).ok());
     let earlier = broker.store.jobs();
     let (job, lock) = with_connection(&connector, report, |connection| {
-        note_unfinished(&earlier, &record, &broker, connection, report);
         let mut create = |name: &QueueName| {
             let queue = WorkQueue {
                 queue_type,
@@ -67,12 +66,16 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
             };
             create(&queue, &record, &broker, connection)
         };
-        let Some(name) = &plan.name else {
-            let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
-            let created = names.find_map(|name| create(&name).transpose());
-            return created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")));
+        let created = match &plan.name {
+            Some(name) => create(name)?.ok_or_else(|| is_taken(name, &broker))?,
+            None => {
+                let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
+                let created = names.find_map(|name| create(&name).transpose());
+                created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
+            }
         };
-        create(name)?.ok_or_else(|| is_taken(name, &broker))
+        note_unfinished(&earlier, &record, &broker, connection, report);
+        Ok(created)
     })?;
     let mut silent = report.for_thread(Verbosity::Quiet);
     let session = Session::new(job, lock, &broker, &signals);

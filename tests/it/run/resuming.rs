@@ -18,6 +18,10 @@ fn an_interrupted_job_continues_where_it_was() {
     let name = user.latest_name();
     first.says(&format!("to continue:\n  worker run --resume {name}\n"));
 
+    let named = user.start(&format!("-j 1 -q {name}"), "d").ended();
+    let named = named.expect(73).says("is in use");
+    assert!(!named.stderr.contains("new job;"), "{named}");
+
     // The same line is a new job, and a later one that is done does not hide this one.
     let again = user.start("-j 1", "d").ended().expect(0);
     again.says(&format!("job {name} still has 2 tasks"));
