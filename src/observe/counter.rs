@@ -114,7 +114,7 @@ impl Counter {
         let (counts, counted) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
-                // Nothing is decided on these zeros: a survey follows them.
+                // No verdict rests on these zeros: a survey follows them, and checks its own.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),

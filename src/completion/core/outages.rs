@@ -33,6 +33,8 @@ const OWN: &str = "";
 #[derive(Debug)]
 struct Witness {
     seen_at: Instant,
+    /// When the worker's process had started at the latest. `None` for this observer.
+    started_at: Option<Instant>,
     connected_at: Option<Instant>,
     indexed_delays: Option<Vec<u64>>,
     retry_delays: Vec<u64>,
@@ -123,10 +125,11 @@ impl Outages {
     /// Applies what `workers` have replied `during` this time. They may exit before the next survey.
     pub fn on_replies(&mut self, during: &Range<Instant>, workers: &[WorkerStatus]) {
         for worker in workers.iter().filter(|worker| worker.id != OWN) {
-            let witness = match &worker.connection {
+            let mut witness = match &worker.connection {
                 Some(report) => Witness::of(report, worker.delays_ms.clone(), during),
                 None => Witness::without_report(worker, during),
             };
+            witness.started_at = Some(before(during.end, worker.uptime_ms));
             self.record(&worker.id, witness);
         }
     }
@@ -234,10 +237,11 @@ impl Outages {
                     return false;
                 }
                 Some(interruption) if is_just_after(interruption.began) => {
-                    back += 1;
+                    // A worker that started after the count must not stand in for one that is not back.
+                    back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
-                // This worker is not back. One that joined after the count must not stand in for it.
+                // This worker is not back.
                 None if id != OWN && was_there(worker) => {
                     return false;
                 }
@@ -254,6 +258,7 @@ impl Witness {
     fn of(report: &ConnectionReport, retry_delays: Vec<u64>, during: &Range<Instant>) -> Self {
         Self {
             seen_at: during.start,
+            started_at: None,
             connected_at: Some(before(during.end, report.age_ms)),
             indexed_delays: report.indexed_delays.clone(),
             retry_delays,
@@ -274,6 +279,7 @@ impl Witness {
         let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
         Self {
             seen_at: during.start,
+            started_at: None,
             connected_at: None,
             indexed_delays: None,
             retry_delays: Vec::new(),

@@ -38,6 +38,7 @@ fn returned(id: &str, change: impl FnOnce(&mut ConnectionReport)) -> WorkerStatu
     change(&mut connection);
     WorkerStatus {
         id: id.to_owned(),
+        uptime_ms: 120_000,
         delays_ms: vec![1000],
         connection: Some(connection),
         ..WorkerStatus::default()
@@ -121,6 +122,15 @@ fn an_empty_retry_queue_holds_nothing_if_all_workers_are_back_without_retries() 
         let workers = [workers[0].clone(), retrying];
         assert_eq!(waits_after(99, &counts(1, 0, 1), &workers), waits);
     }
+}
+
+#[test]
+fn a_worker_that_started_after_the_count_does_not_stand_in_for_a_lost_one() {
+    let newcomer = WorkerStatus {
+        uptime_ms: 20_500,
+        ..returned("b", |_| {})
+    };
+    assert!(waits_after(99, &counts(1, 0, 1), &[newcomer]));
 }
 
 #[test]
