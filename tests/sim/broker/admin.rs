@@ -75,7 +75,8 @@ impl Broker {
 
     /// Whether a request still waits for a queue that had no leader, and will end in a failure.
     pub fn awaits_leader(&self) -> bool {
-        self.timers.any(|due| matches!(due, Due::Fails(_)))
+        self.timers
+            .any(|due| matches!(due, Due::Fails(id) if self.has(*id)))
     }
 
     /// Takes the messages lost because their queue was created just before the broker was killed.

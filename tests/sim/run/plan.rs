@@ -6,7 +6,7 @@ use crate::broker::Power;
 use crate::broker::method::ConnectionId;
 use crate::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
 use crate::scenario::ScheduleKind;
-use crate::world::ActorId;
+use crate::world::{ActorId, InFlight};
 use std::time::Duration;
 use work_queue::control::Request;
 use work_queue::worker::core::Input;
@@ -125,7 +125,7 @@ impl Run {
             self.world
                 .trace
                 .note(self.world.now, || format!("worker {actor} is killed"));
-            worker.kill(&mut self.world, &mut self.ledger);
+            worker.kill(&mut self.world, &mut self.ledger, InFlight::Some);
             worker.state = ProcessState::Crashed;
         }
     }

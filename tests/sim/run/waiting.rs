@@ -41,6 +41,8 @@ pub(super) struct Waiting {
     quiet_since: Option<Time>,
     /// Some user has been told that the broker may hold back delayed tasks.
     has_warned_of_hold: bool,
+    /// The latest verdict has missed such tasks, which may be released before a worker acts on it.
+    has_missed_held_tasks: bool,
 }
 
 impl Run {
@@ -88,6 +90,9 @@ impl Run {
         };
         waiter.handle(&mut self.world, event);
         waiting.has_warned_of_hold |= waiter.has_warned_of_hold;
+        if waiter.verdict.is_some() {
+            waiting.has_missed_held_tasks = waiter.has_missed_held_tasks;
+        }
         let input = match (waiter.verdict.clone(), waiter.watcher) {
             (None, _) => return,
             (Some(Ok(())), None) => return self.declare_finished(),
@@ -121,7 +126,9 @@ impl Run {
         let mut workers = self.workers.iter();
         let are_known = held_delays::is_drawn(&self.scenario)
             && workers.all(|it| it.generation() == 0 && it.state != ProcessState::Crashed);
-        if are_known || !self.world.broker.has_refused_transfers() {
+        let are_held =
+            self.waiting.has_missed_held_tasks || self.world.broker.has_refused_transfers();
+        if are_known || !are_held {
             let dead = self.world.broker.messages(&format!("{WORK}.dead"));
             self.ledger.declare_finished(&dead);
         }
@@ -167,8 +174,10 @@ impl Run {
     /// Whether a worker was cut off before it could learn the marker. If its peers have exited by its
     /// return, nothing tells that from a restart.
     fn has_lost_link_before_marker(&self, distance: Duration) -> bool {
-        let marked_at = self.world.broker.marker.map(Duration::from_millis);
-        let known_at = marked_at.unwrap_or(self.world.now) + distance / 2;
+        let Some(marked_at) = self.world.broker.marker.map(Duration::from_millis) else {
+            return false;
+        };
+        let known_at = marked_at + distance / 2;
         let mut faults = self.scenario.faults.iter();
         !self.waiting.finished.is_empty()
             && faults.any(|(at, fault)| matches!(fault, Fault::LinkDown(..)) && *at < known_at)

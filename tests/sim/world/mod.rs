@@ -263,8 +263,10 @@ impl World {
             return;
         };
         wire.is_open = false;
-        if in_flight == InFlight::Some {
-            wire.lose_some_unsent(self.now, &mut self.random);
+        match in_flight {
+            InFlight::All => {}
+            InFlight::Sent => wire.lose_some_unsent(self.now, &mut self.random),
+            InFlight::Some => wire.lose_some(&mut self.random),
         }
         let (at, number) = wire.last_up(self.now);
         self.schedule(at, Event::Arrives(id, number, Input::End));
@@ -338,5 +340,7 @@ impl World {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InFlight {
     All,
+    /// Those that have left the host, and perhaps more: only the process has died.
+    Sent,
     Some,
 }

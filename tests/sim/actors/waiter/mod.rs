@@ -39,6 +39,8 @@ pub struct Waiter {
     core: Completion,
     /// The core's last step.
     pub verdict: Option<Result<(), Fault>>,
+    /// When the last question was asked, the broker held back tasks that no count includes.
+    pub has_missed_held_tasks: bool,
     /// The user has been told that delayed tasks may be held back.
     pub has_warned_of_hold: bool,
     wire: Option<ConnectionId>,
@@ -77,6 +79,7 @@ impl Waiter {
             },
             core: Completion::new(role, WORK.parse().unwrap(), world.instant()),
             verdict: None,
+            has_missed_held_tasks: false,
             has_warned_of_hold: false,
             wire: None,
             disruption: Disruption::default(),
@@ -182,6 +185,7 @@ impl Waiter {
     }
 
     fn ask(&mut self, world: &mut World, question: Question, started: Time) {
+        self.has_missed_held_tasks = world.broker.has_refused_transfers();
         let mut senders = Senders::default();
         match question {
             Question::Announce {

@@ -220,9 +220,9 @@ impl WorkerActor {
     }
 
     /// Kills the worker and its commands.
-    pub fn kill(&mut self, world: &mut World, ledger: &mut Ledger) {
-        self.consuming.end(world, InFlight::Some);
-        self.publishing.end(world, InFlight::Some);
+    pub fn kill(&mut self, world: &mut World, ledger: &mut Ledger, in_flight: InFlight) {
+        self.consuming.end(world, in_flight);
+        self.publishing.end(world, in_flight);
         for (slot, _) in std::mem::take(&mut self.runs) {
             ledger.ended(self.port.actor, slot, None);
         }
@@ -336,7 +336,7 @@ impl WorkerActor {
         let Some(mut outcome) = run.outcome else {
             // The command crashes its worker.
             ledger.ended(self.port.actor, slot, None);
-            self.kill(world, ledger);
+            self.kill(world, ledger, InFlight::Sent);
             self.state = ProcessState::Crashed;
             return;
         };
