@@ -21,8 +21,8 @@
 //! 4. If there are delay queues, *recount* them towards the end of the settle time.
 //! 5. After the settle time, search again to *confirm* the end.
 //!
-//! A job is often finished when an observer starts, or when the watcher's own worker becomes idle. So the
-//! survey that follows is a search at once.
+//! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become
+//! idle. So the survey that follows is a search at once.
 //!
 //! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
 //! if the end cannot be seen, and `warnings` explains why the job is not finished. `pace` has the
@@ -84,7 +84,7 @@ pub struct Completion {
     workers: u16,
     /// The watcher's own worker has tasks, or no connection.
     is_worker_busy: bool,
-    /// No survey has followed the start, or the last time that its worker was busy.
+    /// No survey has followed the start, or the last time that a worker said that it was busy.
     expects_end: bool,
     /// The latest counts have shown no waiting or delayed task.
     was_queue_empty: bool,
@@ -246,7 +246,10 @@ impl Completion {
 
     fn on_announced(&mut self, is_any_busy: bool) {
         match self.stage {
-            Stage::AskBusy if is_any_busy => self.on_tasks(),
+            Stage::AskBusy if is_any_busy => {
+                self.expects_end = true;
+                self.on_tasks();
+            }
             Stage::AskBusy => self.look(Depth::Survey),
             _ => self.count(),
         }

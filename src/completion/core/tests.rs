@@ -10,13 +10,21 @@ struct Script {
     now: Instant,
     /// What the job looks like.
     change: fn(&mut Snapshot),
+    /// The workers that say that they are busy.
+    busy: Vec<WorkerStatus>,
 }
 
 impl Script {
     fn new(role: Role, change: fn(&mut Snapshot)) -> Self {
         let now = Instant::now();
         let core = Completion::new(role, "q".parse().unwrap(), now);
-        Self { core, now, change }
+        let busy = vec![WorkerStatus::default()];
+        Self {
+            core,
+            now,
+            change,
+            busy,
+        }
     }
 
     fn wait(change: fn(&mut Snapshot)) -> Self {
@@ -53,7 +61,7 @@ impl Script {
     fn answer(&mut self, question: Question) -> &'static str {
         let (name, answer) = match question {
             Question::Announce { timeout: None, .. } => ("announce", Answer::Busy(Vec::new())),
-            Question::Announce { .. } => ("ask busy", Answer::Busy(vec![WorkerStatus::default()])),
+            Question::Announce { .. } => ("ask busy", Answer::Busy(self.busy.clone())),
             Question::Observe(plan) => {
                 let name = match (plan.workers, plan.scope) {
                     (Workers::Omitted, _) => "count",
@@ -147,6 +155,16 @@ fn a_watcher_asks_no_worker_while_its_own_is_busy() {
 fn a_large_fleet_is_not_surveyed_while_a_worker_says_that_it_is_busy() {
     let mut script = Script::watcher(|it| it.roster = Some(300));
     assert_eq!(script.round(), ["announce", "count", "ask busy"]);
+}
+
+#[test]
+fn a_large_fleet_is_surveyed_only_twice_after_its_last_task() {
+    let mut script = Script::watcher(|it| it.roster = Some(300));
+    script.core.expects_end = false;
+    script.round();
+    script.busy.clear();
+    assert_eq!(script.round(), ["announce", "count", "ask busy", "search"]);
+    assert_eq!(script.round(), ["search", "verdict", "end"]);
 }
 
 #[test]
