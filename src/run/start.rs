@@ -66,13 +66,12 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
             };
             create(&queue, &record, &broker, connection)
         };
-        let created = match &plan.name {
-            Some(name) => create(name)?.ok_or_else(|| is_taken(name, &broker))?,
-            None => {
-                let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
-                let created = names.find_map(|name| create(&name).transpose());
-                created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
-            }
+        let created = if let Some(name) = &plan.name {
+            create(name)?.ok_or_else(|| is_taken(name, &broker))?
+        } else {
+            let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
+            let created = names.find_map(|name| create(&name).transpose());
+            created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
         };
         note_unfinished(&earlier, &record, &broker, connection, report);
         Ok(created)
