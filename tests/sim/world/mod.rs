@@ -340,7 +340,7 @@ impl World {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InFlight {
     All,
-    /// Those that have left the host, and perhaps more: only the process has died.
+    /// The requests that have left the host, and perhaps more: only the process has died.
     Sent,
     Some,
 }
