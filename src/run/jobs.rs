@@ -67,7 +67,7 @@ pub fn list_jobs(
         .any(|(_, it)| !matches!(it.state, State::Done | State::Running))
     {
         report.note(&format!(
-            "the latest {KEPT_JOBS} jobs stay, and so do older ones that are not done; to delete a job:"
+            "a job that is done is deleted after {KEPT_JOBS} newer ones; to delete any other:"
         ));
         report.line_on_stderr(&format!("  {}", broker.hint("delete --yes", "-q NAME")));
     }
