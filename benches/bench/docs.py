@@ -29,6 +29,7 @@ HEADLINE_ROUNDS = 5
 # The manual's comparisons. It also shows every loss to another tool.
 MANUAL_PEERS = {
     *HEADLINES,
+    ("run-one", "parallel"),
     ("run-sleep", "parallel"),
     ("run-true", "parallel"),
     ("one", "celery"),

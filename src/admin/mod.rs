@@ -22,7 +22,7 @@ pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
 pub use dead::{Selection, Terminator, causes};
 pub use delete::delete_if_empty;
-pub use history::{Filter, Outcomes, Period, outcomes};
+pub use history::{Filter, Period, attempts};
 pub use status::{ProgressDisplay, columns, terminal_size};
 pub use steer::Steering;
 

@@ -32,6 +32,8 @@ pub enum Kind {
     Other,
     /// The user interrupted the command before the work was safe.
     Interrupted,
+    /// `-S` could start a worker on none of its hosts.
+    NoHost,
     /// Another process has failed with this exit code.
     Relayed(ExitCode),
 }
@@ -175,7 +177,8 @@ impl Fault {
             | Kind::NotAmqp
             | Kind::Lost
             | Kind::Unavailable
-            | Kind::AcknowledgementTimeout => ExitCode::UNAVAILABLE,
+            | Kind::AcknowledgementTimeout
+            | Kind::NoHost => ExitCode::UNAVAILABLE,
             // `EX_CANTCREAT`
             Kind::Queue => ExitCode(73),
             // `EX_IOERR`

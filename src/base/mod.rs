@@ -12,6 +12,7 @@ pub mod private_broker;
 pub mod refusal;
 mod signals;
 pub mod system;
+mod table;
 mod text;
 mod threads;
 mod time;
@@ -22,6 +23,7 @@ pub use file::{read_bounded, replace_file, state_home, try_lock, working_directo
 pub use init::{is_pid_1, supervise};
 pub use password::Password;
 pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, signal_flag};
+pub use table::Table;
 pub(crate) use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{

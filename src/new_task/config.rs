@@ -64,6 +64,8 @@ pub struct SendConfig {
     pub confirm_timeout: Duration,
     pub max_backlog: Option<NonZeroU32>,
     pub backlog_timeout: Duration,
+    /// `worker run` has chosen the backlog, not the user.
+    pub is_backlog_implied: bool,
     pub records_history: bool,
 }
 

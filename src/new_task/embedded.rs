@@ -11,6 +11,11 @@ use crate::amqp::connector::Connector;
 use crate::base::{Fault, Kind, concurrently, counted};
 use crate::output::Report;
 use crate::queues::WorkQueue;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+/// How far a pipe is read ahead of the work. An endless one would otherwise fill the broker's disk.
+const MAX_BACKLOG: u32 = 1_000_000;
 
 /// A list that is open, and not sent yet.
 pub struct List {
@@ -30,6 +35,11 @@ impl List {
             return Err(Fault::new(Kind::Config, "no list is given"));
         };
         let list = TaskList::open(&files.source, files.group, files.empty)?;
+        if list.size().is_none() {
+            config.send.max_backlog = NonZeroU32::new(MAX_BACKLOG);
+            config.send.backlog_timeout = Duration::MAX;
+            config.send.is_backlog_implied = true;
+        }
         let prompt = files.source.terminal_prompt();
         if let Some(prompt) = &prompt {
             report.note(prompt);

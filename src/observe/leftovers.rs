@@ -31,6 +31,11 @@ impl Leftovers {
         }))
     }
 
+    /// Whether no task is waiting or delayed, and no worker may be running one.
+    pub fn has_no_tasks(self) -> bool {
+        self.tasks == 0 && self.consumers == 0
+    }
+
     pub fn is_empty(self) -> bool {
         self == Self::default()
     }

@@ -48,8 +48,8 @@ impl SpillBuffer {
     }
 
     /// Writes all bytes to `to`, and flushes it.
-    pub fn write(self, to: &mut impl Write) -> io::Result<()> {
-        if let Some(mut file) = self.file {
+    pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
+        if let Some(mut file) = self.file.as_ref() {
             file.rewind()?;
             io::copy(&mut file, to)?;
         }

@@ -9,6 +9,9 @@ use strum::{AsRefStr, EnumString};
 /// The environment variable that holds the mark.
 pub const MARK_VARIABLE: &str = "WORK_QUEUE_MARK";
 
+/// The environment variable with the descriptor from which a worker of `worker run` reads its notices.
+pub const NOTICES_VARIABLE: &str = "WORK_QUEUE_NOTICES";
+
 /// The kind of a marked message.
 #[derive(AsRefStr, Clone, Copy, Debug, EnumString, PartialEq, Eq)]
 #[strum(serialize_all = "lowercase")]
@@ -26,9 +29,11 @@ pub enum Tag {
     Stopped,
     /// The stream's output from here to [`Self::End`] belongs together.
     Begin,
-    /// Stdout from here to [`Self::End`] is the whole output of the task that the text labels.
+    /// Stdout from here to [`Self::End`] is the whole output of a task, whose outcome the text has as JSON.
     Task,
     End,
+    /// The worker has started a task that is not from the list of its `worker run`.
+    Added,
 }
 
 /// A part of a worker's stdout or stderr.

@@ -2,21 +2,16 @@
 
 mod buffer;
 mod color;
-mod fault;
 pub mod marked;
 pub mod progress;
 mod report;
-mod spool;
-mod success_log;
-mod task_label;
+pub mod sink;
+mod stdout;
 
 pub use buffer::SpillBuffer;
 pub use color::Color;
-pub use fault::stdout_fault;
 pub use report::{Fields, LogFormat, Report, Verbosity};
-pub use spool::Spool;
-pub use success_log::SuccessLog;
-pub use task_label::TaskLabel;
+pub use stdout::{stdout_fault, stdout_file};
 
 use crate::base::is_terminal_control;
 use base64::Engine as _;

@@ -3,13 +3,13 @@
 use super::color::{Color, style_of};
 use super::marked::{MARK_VARIABLE, Tag};
 use super::progress::{JobBar, fresh_line};
-use super::{SpillBuffer, Spool, SuccessLog, TaskLabel, stdout_fault, to_line};
+use super::{stdout_fault, to_line};
 use crate::base::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
 use console::Term;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
-use std::io::{self, BufWriter, IsTerminal as _, StdoutLock, Write as _};
+use std::io::{self, IsTerminal as _, StdoutLock, Write as _};
 use std::time::SystemTime;
 
 /// The output format of events.
@@ -54,9 +54,6 @@ pub struct Report {
     pending: Vec<u8>,
     failure: Option<Fault>,
     bar: JobBar,
-    /// Orders the output of tasks, under `--keep-order`.
-    spool: Option<Spool>,
-    success_log: Option<SuccessLog>,
 }
 
 impl Report {
@@ -81,8 +78,6 @@ impl Report {
             pending: Vec::new(),
             failure: None,
             bar: JobBar::default(),
-            spool: None,
-            success_log: None,
         }
     }
 
@@ -98,44 +93,6 @@ impl Report {
     /// The progress display of a whole job. All output of this report goes above it.
     pub fn bar(&self) -> &JobBar {
         &self.bar
-    }
-
-    /// Makes [`Self::task_output`] keep the order of the list.
-    pub fn set_spool(&mut self, spool: Spool) {
-        self.spool = Some(spool);
-    }
-
-    /// Prints the whole stdout of a task, or passes it to `worker -S`.
-    pub fn task_output(&mut self, label: &TaskLabel, output: SpillBuffer) {
-        let written = if self.mark.is_some() {
-            let marks = [(Tag::Task, &*label.to_string()), (Tag::End, "")];
-            let [begin, end] = marks.map(|(tag, text)| self.tagged(tag, text) + "\n");
-            write_between(&begin, output, &end).map_err(|error| stdout_fault(&error))
-        } else if let Some(mut spool) = self.spool.take() {
-            let added = self.on_stdout(|stdout| spool.add(label, output, stdout));
-            self.spool = Some(spool);
-            added
-        } else if output.is_empty() {
-            Ok(())
-        } else {
-            let written = self.on_stdout(|stdout| output.write(stdout));
-            written.map_err(|error| stdout_fault(&error))
-        };
-        self.failure = self.failure.take().or(written.err());
-        let success = label.success.filter(|_| self.output_loss().is_none());
-        if let Some((log, id)) = self.success_log.as_mut().zip(success) {
-            log.add(id);
-        }
-    }
-
-    /// Makes [`Self::task_output`] record the tasks that have succeeded.
-    pub fn set_success_log(&mut self, log: SuccessLog) {
-        self.success_log = Some(log);
-    }
-
-    /// Ends the ordering, and returns the spool with the output that still waits.
-    pub fn take_spool(&mut self) -> Option<Spool> {
-        self.spool.take()
     }
 
     /// Calls `write` with stdout, and keeps the progress display out of its way.
@@ -300,8 +257,7 @@ impl Report {
     /// Why the output of tasks is being lost. A closed terminal does not count: no program relied on the
     /// output, and SIGHUP decides what happens.
     pub fn output_loss(&self) -> Option<&Fault> {
-        let of_spool = self.spool.as_ref().and_then(Spool::failure);
-        of_spool.or(self.failure().filter(|_| !self.is_terminal))
+        self.failure().filter(|_| !self.is_terminal)
     }
 
     /// Returns [`Report::failure`] as a `Result`.
@@ -364,12 +320,4 @@ impl Report {
         let write = || drop(io::stderr().write_all((line + "\n").as_bytes()));
         self.bar.suspend(write);
     }
-}
-
-fn write_between(begin: &str, output: SpillBuffer, end: &str) -> io::Result<()> {
-    let mut stdout = BufWriter::new(io::stdout().lock());
-    stdout.write_all(begin.as_bytes())?;
-    output.write(&mut stdout)?;
-    stdout.write_all(end.as_bytes())?;
-    stdout.flush()
 }

@@ -1,11 +1,13 @@
 //! The end of a session: finds out how the job stands, records that, and chooses the exit code.
 
 use super::broker::{Broker, admin_config, with_connection};
-use super::figures::{Figures, State, Workers};
+use super::figures::{Figures, Progress, State};
 use super::habits::WORDS_TIP;
+use super::ledger::Totals;
+use super::others::Others;
 use super::record::End;
+use super::sink::LedgerSink;
 use super::store::{Job, Lock};
-use super::successes::Successes;
 use super::summary::Summary;
 use crate::admin::{self, Action, Consent};
 use crate::base::{ExitCode, Fault, Kind, WhenInterrupted, counted};
@@ -13,14 +15,24 @@ use crate::observe::Leftovers;
 use crate::output::{Report, Verbosity};
 use std::time::Instant;
 
+/// Why a job is known to be finished.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Verdict {
+    /// The counts that have confirmed the ledger, or `None` if the workers have found the end.
+    pub leftovers: Option<Leftovers>,
+    /// A persistent command may have given wrong replies.
+    pub is_doubtful: bool,
+}
+
 /// What a session has come to.
 pub(super) struct Conclusion<'a> {
     pub job: Job,
     pub lock: Lock,
     pub broker: &'a Broker,
     pub started: Instant,
-    /// The judgement of the workers, unless they have stopped before the end.
-    pub verdict: Option<End>,
+    pub sink: LedgerSink,
+    /// `None` if the workers have stopped before the end.
+    pub verdict: Option<Verdict>,
     /// The job is new, and has got no task.
     pub is_empty: bool,
     /// The job is new, and no worker can start with its command line.
@@ -35,9 +47,9 @@ impl Conclusion<'_> {
         interrupt: &WhenInterrupted,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        // The history calls a task done even if its output was lost.
-        let has_lost_output = report.output_loss().is_some();
-        let is_printed = self.print_held_output(report) && !has_lost_output;
+        if self.verdict.is_some() {
+            self.sink.finish();
+        }
         let mut connector = self.broker.connector(admin::RETRY_FOR, interrupt, None)?;
         // Whoever has stopped the job does not want to wait for a broker that is down.
         if self.verdict.is_none() {
@@ -48,7 +60,7 @@ impl Conclusion<'_> {
         if self.is_empty && admin::delete_if_empty(&config, &mut silent).unwrap_or(false) {
             return self.discard(report);
         }
-        let figures = self.figures(&config, report);
+        let mut figures = self.figures(&config, report);
         let is_untouched = |it: &Figures| it.done + it.dead + it.discarded == 0;
         if self.is_mistyped && figures.as_ref().is_ok_and(is_untouched) {
             let delete = Action::Delete(Consent::Given);
@@ -56,11 +68,19 @@ impl Conclusion<'_> {
                 return self.discard(report);
             }
         }
-        if let Some(figures) = figures.as_ref().ok().filter(|_| is_printed) {
-            self.job.record.discarded = figures.discarded;
-            self.job.record.end = figures.end();
+        // The record must not say more than the ledger on disk.
+        let failure = self.sink.close();
+        if let (Ok(figures), Some(verdict), None) = (&mut figures, self.verdict, &failure) {
+            if figures.state == State::Done && verdict.is_doubtful {
+                (figures.state, self.job.record.end) = (State::Failed, Some(End::Failed));
+            } else if figures.state == State::Done {
+                self.job.record.end = Some(End::Succeeded);
+            }
         }
-        self.errors.extend(self.job.save().err().map(Into::into));
+        let failure = failure.or(self.job.save().err());
+        if let Some(fault) = failure {
+            self.errors.insert(0, fault.into());
+        }
         let code = self.exit_code(figures.as_ref());
         for error in &self.errors {
             report.error(error);
@@ -69,28 +89,11 @@ impl Conclusion<'_> {
             job: &self.job,
             broker: self.broker,
             figures,
+            held: self.sink.totals().held,
             elapsed: self.started.elapsed(),
         };
         summary.print(code, &config, report);
         Ok(code)
-    }
-
-    /// Prints what `--keep-order` still holds, if the job is finished. Returns whether nothing stays.
-    fn print_held_output(&mut self, report: &mut Report) -> bool {
-        let Some(mut spool) = report.take_spool() else {
-            return true;
-        };
-        if self.verdict.is_some() {
-            let printed = report.on_stdout(|stdout| spool.finish(stdout));
-            self.errors.extend(printed.err().map(Into::into));
-        }
-        if spool.held() > 0 {
-            let tasks = counted(spool.held() as u64, "task");
-            report.note(&format!(
-                "--keep-order holds the output of {tasks} until the job is resumed"
-            ));
-        }
-        spool.held() == 0
     }
 
     /// Ends a job in which nothing has run, and whose queue is deleted.
@@ -107,33 +110,64 @@ impl Conclusion<'_> {
     }
 
     fn figures(&self, config: &admin::Config, report: &Report) -> Result<Figures, Fault> {
-        let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
-        let leftovers = with_connection(&config.connector, report, count)?;
-        let leftovers = leftovers.ok_or_else(|| Fault::new(Kind::Queue, "its queue is gone"))?;
-        let mut successes = Successes::logged(&self.job);
-        let with_output = successes.count();
-        let history = match successes.read_history(config, report) {
-            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
-                return Err(fault);
-            }
-            // The history is optional.
-            history => history.ok(),
-        };
-        let without_output = successes.count() - with_output;
-        if without_output > 0 && self.verdict.is_some() {
-            report.warn_always(&format!(
-                "the output of {} is missing; it went to a lost host or to another worker",
-                counted(without_output, "successful task")
+        let record = &self.job.record;
+        if let Some(leftovers) = self.verdict.and_then(|verdict| verdict.leftovers) {
+            return Ok(Figures::new(
+                record,
+                self.sink.totals(),
+                leftovers,
+                Progress::Exhausted,
             ));
         }
-        let workers = self.verdict.map_or(Workers::Absent, Workers::Finished);
-        Ok(Figures::new(
-            &self.job.record,
-            workers,
-            leftovers,
-            history,
-            successes.count(),
-        ))
+        let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
+        let leftovers = match with_connection(&config.connector, report, count) {
+            Err(_) if self.verdict.is_none() => {
+                let totals = self.sink.totals();
+                let dead = totals.inputs.dead;
+                let leftovers = Leftovers {
+                    dead,
+                    ..Leftovers::default()
+                };
+                return Ok(Figures::new(record, totals, leftovers, Progress::Stopped));
+            }
+            counted => counted?.ok_or_else(|| Fault::new(Kind::Queue, "its queue is gone"))?,
+        };
+        let is_exhausted = self.verdict.is_some() && leftovers.tasks == 0;
+        if is_exhausted {
+            self.store_other_outcomes(config, report)?;
+            return Ok(Figures::new(
+                record,
+                self.sink.totals(),
+                leftovers,
+                Progress::Exhausted,
+            ));
+        }
+        let mut totals = self.sink.totals();
+        if Figures::lacks_outcomes(record, totals, leftovers) {
+            let mut ledger = self.job.read_ledger()?;
+            let others = Others::read(record, config, report).unwrap_or_default();
+            others.enter(&mut ledger, &mut |_| {});
+            totals = Totals {
+                held: totals.held,
+                ..ledger.totals()
+            };
+        }
+        Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
+    }
+
+    /// The history also calls a task done whose output has not reached the ledger. So its outcomes are stored
+    /// only when the broker has no task left that could deliver that output.
+    fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
+        let others = Others::read(&self.job.record, config, report)?;
+        let before = self.sink.totals().inputs.done;
+        self.sink.enter(&others);
+        if let count @ 1.. = self.sink.totals().inputs.done - before {
+            report.warn_always(&format!(
+                "the output of {} is missing; another worker has it, or a power cut has lost it",
+                counted(count, "successful task")
+            ));
+        }
+        Ok(())
     }
 
     fn exit_code(&self, figures: Result<&Figures, &Fault>) -> ExitCode {

@@ -1,7 +1,7 @@
-//! The state and the counts of a job, from its record and from what the broker says. No I/O.
+//! The state and the counts of a job, from its ledger. No I/O.
 
+use super::ledger::Totals;
 use super::record::{End, Record, display};
-use crate::admin::Outcomes;
 use crate::observe::Leftovers;
 use crate::output::Fields;
 use serde_json::json;
@@ -20,13 +20,13 @@ pub(super) enum State {
     Done,
 }
 
-/// What is known about the job's workers.
+/// Whether an input without an outcome may still get one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Workers {
+pub(super) enum Progress {
     Running,
-    Absent,
-    /// They have just found the job finished, and have judged it.
-    Finished(End),
+    Stopped,
+    /// The broker has no task left.
+    Exhausted,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,84 +41,56 @@ pub(super) struct Figures {
 }
 
 impl Figures {
-    /// Whether the record and the counts are too little for these figures.
-    pub fn need_history(
-        record: &Record,
-        workers: Workers,
-        leftovers: Leftovers,
-        succeeded: u64,
-    ) -> bool {
-        let known = succeeded + leftovers.tasks + leftovers.dead;
-        workers != Workers::Absent
-            || leftovers.consumers > 0
-            || (record.end.is_none() && (leftovers.is_empty() || record.sent != Some(known)))
-    }
-
-    /// `succeeded` counts the inputs with evidence of their success. No other input counts as done.
-    pub fn new(
-        record: &Record,
-        workers: Workers,
-        leftovers: Leftovers,
-        history: Option<Outcomes>,
-        succeeded: u64,
-    ) -> Self {
-        let left = leftovers.tasks.max(history.map_or(0, |it| it.left));
-        let dead = leftovers.dead;
-        let totals = history.unwrap_or_default().totals;
-        let inputs = record.sent.unwrap_or(totals.sent);
-        let succeeded = if record.has_succeeded() {
-            inputs
+    /// The broker's `leftovers` say how many of the unfinished inputs are dead letters, which a user may
+    /// replay at any time, and count the tasks that are not on the list.
+    pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
+        let Totals { inputs, added, .. } = totals;
+        // Release 0.4.0 kept no outcomes of a job that had succeeded.
+        let done = record.sent.filter(|_| record.has_succeeded());
+        let done = done.unwrap_or(inputs.done);
+        let unfinished = record
+            .sent
+            .map_or(0, |sent| sent.saturating_sub(done + inputs.discarded));
+        let has_ended = progress == Progress::Exhausted || record.end.is_some();
+        let has_other_tasks =
+            totals.is_shared || record.sent.is_none() || (unfinished == 0 && has_ended);
+        // Otherwise, whatever else the broker has are copies of the inputs.
+        let (other_tasks, dead) = if has_other_tasks {
+            (leftovers.tasks, leftovers.dead)
         } else {
-            succeeded
+            (0, leftovers.dead.min(unfinished))
         };
-        let remaining = left.saturating_add(dead);
-        let missing = inputs.saturating_sub(remaining).saturating_sub(succeeded);
-        // Otherwise a worker that does not reply may hold the missing tasks.
-        let has_all_outcomes = missing == 0
-            || matches!(workers, Workers::Finished(_))
-            || history.is_some_and(|it| it.is_complete);
-        let discarded = if has_all_outcomes {
-            missing
-        } else {
-            record.discarded
+        let open = unfinished.saturating_sub(dead);
+        let (left, gone) = match progress {
+            Progress::Exhausted => (0, open),
+            Progress::Running | Progress::Stopped => (open, 0),
         };
-        // The history also covers the tasks that others have added.
-        let discarded = discarded.max(totals.dropped + totals.cancelled);
-        let gone = inputs.max(totals.sent).saturating_sub(remaining);
-        let done = match record.sent {
-            Some(_) => succeeded.max(totals.done).min(gone),
-            None => succeeded.max(totals.done),
-        };
-        let end = match workers {
-            Workers::Finished(End::Succeeded) if record.end.is_some() => record.end,
-            Workers::Finished(end) => Some(end),
-            _ => record.end.or(has_all_outcomes.then_some(End::Succeeded)),
-        };
-        let state = match end {
-            _ if workers == Workers::Running => State::Running,
+        let (left, discarded) = (
+            left.max(other_tasks),
+            gone + inputs.discarded + added.discarded,
+        );
+        let state = match record.end {
+            _ if progress == Progress::Running => State::Running,
             _ if record.sent.is_none() => State::Incomplete,
-            _ if left > 0 => State::Unfinished,
+            _ if left > 0 || totals.held > 0 => State::Unfinished,
             _ if dead > 0 || discarded > 0 => State::Failed,
-            Some(End::Succeeded) => State::Done,
             Some(End::Failed) => State::Failed,
-            None => State::Unfinished,
+            _ if has_ended => State::Done,
+            _ => State::Unfinished,
         };
         Self {
             state,
-            done,
+            done: done + added.done,
             left,
             dead,
             discarded,
         }
     }
 
-    /// The end that is to be recorded. A failure that the counts show needs none.
-    pub fn end(&self) -> Option<End> {
-        match self.state {
-            State::Done => Some(End::Succeeded),
-            State::Failed if self.dead == 0 && self.discarded == 0 => Some(End::Failed),
-            _ => None,
-        }
+    /// Whether inputs have neither an outcome nor a task in the broker, so that another worker may have run them.
+    pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
+        let known = totals.inputs.done + totals.inputs.discarded + leftovers.tasks + leftovers.dead;
+        record.end.is_none() && (totals.is_shared || record.sent.is_none_or(|sent| sent > known))
     }
 
     /// The fields of the JSON event `job`.

@@ -2,11 +2,11 @@
 
 use super::args::JobsArgs;
 use super::broker::{Broker, admin_config, with_connection};
-use super::figures::{Figures, State, Workers};
+use super::figures::{Figures, Progress, State};
+use super::others::Others;
 use super::prune::KEPT_JOBS;
 use super::record::display;
 use super::store::Job;
-use super::successes::Successes;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
 use crate::admin::{self, terminal_size};
@@ -14,14 +14,12 @@ use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
 use crate::cli::Common;
-use crate::history::now_ms;
 use crate::launch::broker as private;
 use crate::observe::Leftovers;
 use crate::output::{Report, Verbosity};
 use crate::queues::{Auxiliary, QueueName};
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
 
@@ -107,26 +105,28 @@ fn own_jobs(
 ) -> Result<Vec<(Job, Figures)>, Fault> {
     let mut jobs = Vec::new();
     for job in broker.store.jobs().into_iter().rev() {
-        let workers = if job.is_running() {
-            Workers::Running
-        } else {
-            Workers::Absent
-        };
+        let is_running = job.is_running();
         let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
             // On another machine with the same home, `localhost` is another broker.
-            if workers == Workers::Absent && job.record.host == report.host() {
+            if !is_running && job.record.host == report.host() {
                 job.try_lock()?
                     .into_iter()
                     .for_each(|lock| job.remove(lock));
             }
             continue;
         };
-        let (mut successes, mut history) = (Successes::logged(&job), None);
-        if Figures::need_history(&job.record, workers, leftovers, successes.count()) {
+        let mut ledger = job.read_ledger()?;
+        if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
             let config = admin_config(connector, &job.name)?;
-            history = successes.read_history(&config, report).ok();
+            let others = Others::read(&job.record, &config, report).unwrap_or_default();
+            others.enter(&mut ledger, &mut |_| {});
         }
-        let figures = Figures::new(&job.record, workers, leftovers, history, successes.count());
+        let progress = match leftovers {
+            _ if is_running => Progress::Running,
+            _ if leftovers.has_no_tasks() => Progress::Exhausted,
+            _ => Progress::Stopped,
+        };
+        let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
         jobs.push((job, figures));
     }
     Ok(jobs)
@@ -173,10 +173,9 @@ fn print(jobs: &[(Job, Figures)], queues: &[(QueueName, Leftovers)], report: &mu
     }
     for (Job { record, .. }, figures) in jobs {
         report.json_event("job", || figures.fields(record));
-        let age = Duration::from_millis(now_ms().saturating_sub(record.started_ms));
         rows.push([
             record.name.clone(),
-            compact(age),
+            compact(record.age()),
             <&str>::from(figures.state).to_owned(),
             figures.done.to_string(),
             figures.left.to_string(),

@@ -5,18 +5,21 @@
 //! command lines that `plan` writes for them.
 //!
 //! - `args` has the command lines, and `habits` refuses those that only GNU parallel understands.
-//! - `broker` chooses the broker, and its `store` keeps a `record` per job. `figures` says, without
-//!   I/O, what state follows from a record, its `successes` and the broker's counts.
-//! - `start` and `resume` each prepare a `session`, in which `sending` and the worker run. Its
-//!   `conclusion` chooses the exit code, and prints a `summary`.
+//! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. The ledger
+//!   decides what is done; `sink` carries that out on `stdout`, and `others` adds the history's outcomes.
+//! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
+//!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
 //! - `prune` deletes old jobs, and `jobs` lists the others.
 
 mod args;
 mod broker;
+mod choice;
 mod conclusion;
 mod figures;
 mod habits;
 mod jobs;
+pub mod ledger;
+mod others;
 mod plan;
 mod prune;
 mod record;
@@ -24,9 +27,10 @@ mod resume;
 mod sending;
 mod session;
 mod signals;
+mod sink;
 mod start;
+mod stdout;
 mod store;
-mod successes;
 mod summary;
 
 pub use args::{JobsArgs, RunArgs};

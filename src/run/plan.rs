@@ -34,7 +34,7 @@ const CALL_OPTIONS: [&str; 8] = [
 const CREATION_OPTIONS: [&str; 3] = ["keep-order", "queue", "queue-type"];
 
 /// The worker's options that always apply.
-const IMPLIED_OPTIONS: [&str; 4] = ["until-done", "fail", "history", "internal-embedded"];
+const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 /// A broker that blocks the sender for a while, as during a memory alarm, must not cut the list short.
 const CONFIRM_TIMEOUT: &str = "1year";

@@ -1,12 +1,14 @@
-//! What is remembered about a job. The broker holds everything else.
+//! What is remembered about a job. Its ledger has the outcomes, and the broker the tasks.
 
 use super::plan::Work;
 use crate::base::quoted;
 use crate::cli::{GivenOption, without_password};
+use crate::history::now_ms;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Stored data: later releases must still read it. It holds no URL and no environment.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -24,8 +26,9 @@ pub(super) struct Record {
     pub batch: String,
     /// The number of tasks, once the whole list has been sent.
     pub sent: Option<u64>,
-    /// The tasks that are known to be gone without having succeeded.
-    pub discarded: u64,
+    /// A task of another job has started this one.
+    #[serde(default)]
+    pub is_nested: bool,
     pub end: Option<End>,
 }
 
@@ -92,9 +95,18 @@ impl Record {
         self.options = options.map(|option| option.word.into()).collect();
     }
 
+    pub fn age(&self) -> Duration {
+        Duration::from_millis(now_ms().saturating_sub(self.started_ms))
+    }
+
     pub fn has_succeeded(&self) -> bool {
         self.end == Some(End::Succeeded)
     }
+}
+
+/// Whether a worker has started this process, directly or not. Every command gets its slot's number.
+pub(super) fn is_inside_task() -> bool {
+    std::env::var_os("WORKER_SLOT").is_some()
 }
 
 /// `words` as a user would type them, without the password of any URL.

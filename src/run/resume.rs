@@ -2,26 +2,20 @@
 
 use super::args::RunArgs;
 use super::broker::{Broker, admin_config, with_connection};
+use super::choice::{self, Choice};
 use super::plan::{FILE_OPTIONS, find};
 use super::record::display;
 use super::session::{Origin, Session};
 use super::signals::Signals;
 use super::store::Job;
-use super::summary::INCOMPLETE;
 use crate::admin::{self, Action, Selection};
-use crate::amqp::Connection;
 use crate::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use crate::cli::{CONCEALED, Common, GivenOption};
-use crate::launch::broker as private;
-use crate::observe::{Leftovers, hold_time};
 use crate::output::{Report, Verbosity};
-use crate::queues::{Auxiliary, QueueName, inspect_briefly};
+use crate::queues::QueueName;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
-use std::{env, io, path, thread};
-
-const WHERE_TO_LOOK: &str =
-    "`worker jobs` lists yours; a job on another broker needs the same --url or AMQP_URL again";
+use std::{env, io, path};
 
 pub fn resume(
     args: &RunArgs,
@@ -32,9 +26,13 @@ pub fn resume(
     let broker = Broker::open(common, &args.given, report)?;
     let (_handle, never) = interrupt_handle();
     let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
-    let (job, leftovers) = with_connection(&connector, report, |connection| match name {
-        Some(name) => named_job(name, &broker, connection, report),
-        None => latest_job(&broker, connection, report),
+    let Choice {
+        job,
+        leftovers,
+        finished_since,
+    } = with_connection(&connector, report, |connection| match name {
+        Some(name) => choice::named(name, &broker, connection, report),
+        None => choice::latest(&broker, connection, report),
     })?;
     let name = job.name.clone();
     if job.record.has_succeeded() {
@@ -50,6 +48,9 @@ pub fn resume(
             ));
         }
         return Ok(ExitCode::DONE);
+    }
+    if let Some(newer) = finished_since.filter(|_| !job.is_running()) {
+        choice::announce_old_job(&job, &newer, report);
     }
     if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
         return Err(restart_in_directory(&job, args, common).into());
@@ -83,74 +84,6 @@ pub fn resume(
     }
     let origin = Origin::Resumed { earlier_options };
     Session::new(job, lock, &broker, &signals).run(origin, report)
-}
-
-fn named_job(
-    name: &QueueName,
-    broker: &Broker,
-    connection: &mut Connection,
-    report: &Report,
-) -> Result<(Job, Leftovers), Fault> {
-    let missing = |text| Fault::new(Kind::Queue, text);
-    let job = broker.store.find(name)?;
-    let job = job.ok_or_else(|| missing(format!("there is no job `{name}`; {WHERE_TO_LOOK}")))?;
-    let leftovers = count(&job, broker, connection, report)?;
-    let leftovers =
-        leftovers.ok_or_else(|| missing(format!("the queue of job `{name}` is gone")))?;
-    Ok((job, leftovers))
-}
-
-/// This directory's latest job with leftovers, or else its latest, which then says how it has ended.
-fn latest_job(
-    broker: &Broker,
-    connection: &mut Connection,
-    report: &Report,
-) -> Result<(Job, Leftovers), Fault> {
-    let directory = working_directory()?;
-    let (mut latest, mut cut_short) = (None, Vec::new());
-    for job in broker.store.jobs() {
-        let has_ended = job.record.end.is_some();
-        if !job.record.runs_in(&directory) || (has_ended && latest.is_some()) {
-            continue;
-        }
-        match count(&job, broker, connection, report)? {
-            Some(leftovers) if !leftovers.is_empty() && !has_ended => {
-                for name in cut_short {
-                    report.warn_always(&format!(
-                        "skipping the newer job {name}, which has no tasks left: {INCOMPLETE}"
-                    ));
-                }
-                return Ok((job, leftovers));
-            }
-            Some(leftovers) => {
-                cut_short.extend(job.record.sent.is_none().then(|| job.name.clone()));
-                latest = latest.or(Some((job, leftovers)));
-            }
-            None => {}
-        }
-    }
-    let text = format!("no job was started in this directory; {WHERE_TO_LOOK}");
-    latest.ok_or_else(|| Fault::new(Kind::Queue, text))
-}
-
-/// Counts what a job has left, once the private broker can no longer hide a retry.
-fn count(
-    job: &Job,
-    broker: &Broker,
-    connection: &mut Connection,
-    report: &Report,
-) -> Result<Option<Leftovers>, Fault> {
-    let uptime = private::uptime(report).filter(|_| broker.is_private && job.record.end.is_none());
-    if let Some(rest) = uptime.and_then(|uptime| hold_time(connection).checked_sub(uptime)) {
-        if inspect_briefly(connection, &Auxiliary::DelayIndex.name(&job.name))?.is_some() {
-            report.note(&format!(
-                "waiting {}s, because a broker that has just started may hold back retries",
-                rest.as_secs() + 1
-            ));
-            thread::sleep(rest);
-        }
-    }
-    Leftovers::count(connection, &job.name)
 }
 
 /// Executes this command anew in the job's directory, so that commands inherit the right `PWD`. Returns

@@ -1,6 +1,7 @@
 //! The thread that sends a job's list while the worker runs.
 
 use super::broker::{Broker, work_queue};
+use super::sink::{LedgerSink, SIGNAL_DELAY};
 use super::store::Job;
 use crate::amqp::connector::RetryFor;
 use crate::base::{Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn};
@@ -8,9 +9,6 @@ use crate::new_task::List;
 use crate::output::{Report, Verbosity};
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
 use std::time::{Duration, Instant};
-
-/// Ctrl+C also ends the program that writes to our pipe, and may reach us this much after its end.
-const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 
 /// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
 const GRACE: Duration = Duration::from_secs(1);
@@ -29,7 +27,13 @@ impl Sending {
     ///
     /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
     /// unless there is a second signal, because only a whole list lets the job succeed later.
-    pub fn start(list: List, job: &Job, broker: &Broker, report: &Report) -> Result<Self, Fault> {
+    pub fn start(
+        list: List,
+        job: &Job,
+        sink: LedgerSink,
+        broker: &Broker,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let may_stall = list.may_stall();
         let (stop, requests) = unbounded();
         let stop_pipe = may_stall.then(|| stop.clone());
@@ -51,7 +55,10 @@ impl Sending {
                     sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
                 }
                 job.record.sent = Some(count);
-                job.save()
+                // The end of the session saves the record again, and reports an error.
+                let _ = job.save();
+                sink.set_length(count);
+                Ok(())
             };
             let _ = sender.send(list.send(queue, &connector, &mut report, record));
         })?;

@@ -1,20 +1,20 @@
 //! Works on a job until it is finished or interrupted.
 
 use super::broker::{Broker, admin_config, with_connection};
-use super::conclusion::Conclusion;
-use super::record::{End, Word};
+use super::conclusion::{Conclusion, Verdict};
+use super::record::Word;
 use super::sending::Sending;
 use super::signals::Signals;
+use super::sink::LedgerSink;
 use super::store::{Job, Lock};
 use crate::admin::{self, ProgressDisplay};
-use crate::amqp::connector::Connector;
+use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use crate::cli::GivenOption;
-use crate::launch::remote::NO_HOST_STARTED;
 use crate::new_task::List;
 use crate::observe::Leftovers;
-use crate::output::{Report, Spool};
-use crate::worker::{self, WorkerArgs};
+use crate::output::Report;
+use crate::worker::{self, JobEnd, WorkerArgs};
 use std::time::{Duration, Instant};
 
 /// How often the queue is counted while there is a sender and no worker.
@@ -26,6 +26,12 @@ pub(super) enum Origin {
     Resumed {
         earlier_options: Vec<Word>,
     },
+}
+
+enum Look {
+    HasTasks,
+    /// The counts are those that have confirmed the ledger, if it has ended the job.
+    Finished(Option<Leftovers>),
 }
 
 pub(super) struct Session<'a> {
@@ -57,9 +63,9 @@ impl<'a> Session<'a> {
         options.push(GivenOption::with_value("queue", self.job.name.as_str()));
         let worker = self.job.record.work().worker(&options);
         let worker = worker.map_err(|text| Fault::new(Kind::Config, text))?;
-        report.set_success_log(self.job.open_success_log()?);
-        if self.job.record.keep_order {
-            report.set_spool(Spool::open(&self.job.spool_path(), &self.job.record.batch)?);
+        let sink = LedgerSink::open(&self.job, &self.signals.first, report)?;
+        if worker.passes_url() {
+            sink.expect_other_tasks();
         }
         let connector = self
             .broker
@@ -69,9 +75,10 @@ impl<'a> Session<'a> {
         let shows_progress = !list.as_ref().is_some_and(List::is_typed);
         let progress =
             shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
-        let sending = list.map(|list| Sending::start(list, &self.job, self.broker, report));
+        let sending =
+            list.map(|list| Sending::start(list, &self.job, sink.clone(), self.broker, report));
         let sending = sending.transpose()?;
-        let outcome = self.work(&worker, sending.as_ref(), &connector, report);
+        let outcome = self.work(&worker, sending.as_ref(), &sink, report);
         drop(progress);
         let verdict = outcome.as_ref().ok().copied().flatten();
         let cannot_start = outcome.as_ref().is_err_and(prevents_start);
@@ -96,6 +103,7 @@ impl<'a> Session<'a> {
             lock: self.lock,
             broker: self.broker,
             started: self.started,
+            sink,
             verdict,
             is_empty,
             is_mistyped,
@@ -104,33 +112,69 @@ impl<'a> Session<'a> {
         conclusion.finish(&self.signals.next()?, report)
     }
 
-    /// Returns the workers' verdict, or `None` if they have stopped before the end.
+    /// Works until the job is finished. Returns `None` if the workers have stopped before that.
     ///
-    /// Workers learn from the history that the list is still being sent. Where they cannot, they exit too
-    /// early, and are started again.
+    /// The ledger ends a job that has only its own inputs. Otherwise the workers find the end, as with
+    /// `--until-done`. They learn from the history that the list is still being sent. Where they cannot, they
+    /// exit too early, and are started again.
     fn work(
         &self,
         worker: &WorkerArgs,
         sending: Option<&Sending>,
-        connector: &Connector,
+        sink: &LedgerSink,
         report: &mut Report,
-    ) -> anyhow::Result<Option<End>> {
-        loop {
-            let end = match worker::run(worker, report)? {
-                ExitCode::DONE => End::Succeeded,
-                ExitCode::FAILURE => End::Failed,
-                _ => return Ok(None),
-            };
-            let Some(sending) = sending else {
-                return Ok(Some(end));
-            };
-            match self.await_tasks(sending, connector, report) {
-                Ok(true) => {}
-                Ok(false) => return Ok(Some(end)),
-                Err(_) if is_interrupted(&self.signals.first) => return Ok(None),
+    ) -> anyhow::Result<Option<Verdict>> {
+        let connector = self
+            .broker
+            .connector(RetryFor::Forever, &self.signals.first, None)?;
+        let mut verdict = Verdict::default();
+        let mut has_workers_verdict = false;
+        while !sink.is_halted() {
+            match self.look(sink, sending, has_workers_verdict, &connector, report) {
+                Ok(Look::Finished(leftovers)) => {
+                    return Ok(Some(Verdict {
+                        leftovers,
+                        ..verdict
+                    }));
+                }
+                Ok(Look::HasTasks) => {}
+                Err(_) if is_interrupted(&self.signals.first) => break,
                 Err(fault) => return Err(fault.into()),
             }
+            match worker::run_job(worker, sink, report)? {
+                JobEnd::Stopped => break,
+                end => verdict.is_doubtful |= end == JobEnd::Doubtful,
+            }
+            has_workers_verdict = !sink.was_complete();
         }
+        Ok(None)
+    }
+
+    /// Finds out whether workers are needed.
+    fn look(
+        &self,
+        sink: &LedgerSink,
+        sending: Option<&Sending>,
+        has_workers_verdict: bool,
+        connector: &Connector,
+        report: &Report,
+    ) -> Result<Look, Fault> {
+        if has_workers_verdict {
+            return Ok(match sending {
+                Some(sending) if self.await_tasks(sending, connector, report)? => Look::HasTasks,
+                _ => Look::Finished(None),
+            });
+        }
+        if sink.is_complete() {
+            let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
+            let leftovers = with_connection(connector, report, count)?;
+            if leftovers.is_none_or(Leftovers::has_no_tasks) {
+                return Ok(Look::Finished(leftovers));
+            }
+            report.detail("the queue has further tasks or workers; waiting for them");
+            sink.expect_other_tasks();
+        }
+        Ok(Look::HasTasks)
     }
 
     /// Waits until tasks are left or the list has ended, and returns whether tasks are left.
@@ -156,7 +200,7 @@ impl<'a> Session<'a> {
 
 /// Whether `error` says that no worker can start with this command line.
 fn prevents_start(error: &anyhow::Error) -> bool {
-    kind(error) == Some(Kind::Config) || error.to_string() == NO_HOST_STARTED
+    matches!(kind(error), Some(Kind::Config | Kind::NoHost))
 }
 
 fn kind(error: &anyhow::Error) -> Option<Kind> {

@@ -5,7 +5,7 @@ use super::broker::{Broker, with_connection, work_queue};
 use super::habits::WORDS_TIP;
 use super::plan::{Plan, find};
 use super::prune::prune;
-use super::record::Record;
+use super::record::{Record, is_inside_task};
 use super::session::{Origin, Session};
 use super::signals::Signals;
 use super::store::{Job, Lock};
@@ -49,6 +49,7 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
         directory: working_directory()?.into_os_string().into(),
         keep_order: args.keep_order,
         batch: list.batch(),
+        is_nested: is_inside_task(),
         ..Record::default()
     };
     record.set_work(plan.work);

@@ -1,8 +1,8 @@
 //! The directory with the user's jobs on one broker. Each job has a directory in it.
 
+use super::ledger::{Journal, Ledger, Order};
 use super::record::Record;
 use crate::base::{Fault, Kind, replace_file, try_lock};
-use crate::output::SuccessLog;
 use crate::queues::QueueName;
 use ring::digest::{SHA256, digest};
 use std::cmp::Reverse;
@@ -18,9 +18,6 @@ const RECORD_FILE: &str = "record.json";
 
 /// Is locked while the job runs. Unlike a process ID, a lock is never stale.
 const LOCK_FILE: &str = "lock";
-
-const SPOOL_FILE: &str = "spool";
-const SUCCESS_FILE: &str = "succeeded";
 
 /// `worker jobs` holds a lock for a moment, to see whether it is free.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
@@ -74,7 +71,7 @@ impl Store {
         let Some(lock) = job.lock()? else {
             return Ok(None);
         };
-        let _ = fs::remove_file(job.spool_path());
+        Journal::remove(&job.path);
         job.save()?;
         Ok(Some((job, lock)))
     }
@@ -104,24 +101,38 @@ impl Job {
         let file = self.path.join(RECORD_FILE);
         let json = serde_json::to_string_pretty(&self.record).map_err(io::Error::from);
         let saved = json.and_then(|json| replace_file(&file, json.as_bytes()));
-        saved.map_err(|error| cannot_use(&file, &error))?;
-        if self.record.has_succeeded() {
-            let _ = fs::remove_file(self.success_log_path());
+        saved.map_err(|error| self.cannot_write(&error))
+    }
+
+    /// The ledger as it is now, for a process that does not run the job.
+    pub fn read_ledger(&self) -> Result<Ledger, Fault> {
+        let mut ledger = self.empty_ledger();
+        let read = Journal::read(&self.path, &self.record.batch, &mut ledger);
+        read.map_err(|error| cannot_use(&self.path, &error))?;
+        Ok(ledger)
+    }
+
+    pub fn open_ledger(&self) -> Result<(Ledger, Journal), Fault> {
+        let mut ledger = self.empty_ledger();
+        let journal = Journal::open(&self.path, &self.record.batch, &mut ledger);
+        Ok((ledger, journal.map_err(|error| self.cannot_write(&error))?))
+    }
+
+    fn empty_ledger(&self) -> Ledger {
+        let mut ledger = Ledger::new(if self.record.keep_order {
+            Order::OfList
+        } else {
+            Order::AsFinished
+        });
+        if let Some(length) = self.record.sent {
+            ledger.set_length(length);
         }
-        Ok(())
+        ledger
     }
 
-    pub fn spool_path(&self) -> PathBuf {
-        self.path.join(SPOOL_FILE)
-    }
-
-    pub fn success_log_path(&self) -> PathBuf {
-        self.path.join(SUCCESS_FILE)
-    }
-
-    pub fn open_success_log(&self) -> Result<SuccessLog, Fault> {
-        let path = self.success_log_path();
-        SuccessLog::open(&path).map_err(|error| cannot_use(&path, &error))
+    pub fn cannot_write(&self, error: &io::Error) -> Fault {
+        let text = format!("cannot write to {}: {error}", self.path.display());
+        Fault::new(Kind::InputOutput, text)
     }
 
     /// Returns `None` if the job is running.

@@ -4,9 +4,10 @@ use super::broker::Broker;
 use super::figures::{Figures, State};
 use super::store::Job;
 use crate::admin::{self, columns::compact};
-use crate::base::{ExitCode, Fault, Kind, counted};
-use crate::output::{Report, Verbosity};
+use crate::base::{ExitCode, Fault, Kind, counted, quoted};
+use crate::output::{Report, Verbosity, stdout_file};
 use std::time::Duration;
+use std::{env, fs};
 
 /// So many causes fit on a screen with the rest.
 const MAX_CAUSES: usize = 4;
@@ -18,6 +19,8 @@ pub(super) struct Summary<'a> {
     pub job: &'a Job,
     pub broker: &'a Broker,
     pub figures: Result<Figures, Fault>,
+    /// The number of outputs that the next session prints.
+    pub held: u64,
     pub elapsed: Duration,
 }
 
@@ -31,7 +34,8 @@ impl Summary<'_> {
             report.json_event("job", || figures.fields(&self.job.record));
             report.flush();
         }
-        let resume = self.may_resume().then(|| self.broker.resume_hint(name));
+        let resume = self.broker.resume_hint(name) + &redirection();
+        let resume = self.may_resume().then_some(resume);
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
                 let fault = Fault::new(Kind::Other, self.totals());
@@ -40,6 +44,12 @@ impl Summary<'_> {
             return;
         }
         let mut lines = vec![self.totals()];
+        if self.held > 0 {
+            let tasks = counted(self.held, "task");
+            lines.push(format!(
+                "the output of {tasks} is kept until the job is resumed"
+            ));
+        }
         let hint = |subcommand| self.broker.hint(subcommand, &name.as_option("-q"));
         let figures = self.figures.as_ref().ok();
         if figures.is_some_and(|it| it.state == State::Done) && resume.is_none() {
@@ -73,7 +83,8 @@ impl Summary<'_> {
     fn may_resume(&self) -> bool {
         self.figures.as_ref().ok().is_none_or(|figures| {
             let is_open = matches!(figures.state, State::Unfinished | State::Done);
-            figures.left + figures.dead > 0 || (is_open && self.job.record.end.is_none())
+            figures.left + figures.dead + self.held > 0
+                || (is_open && self.job.record.end.is_none())
         })
     }
 
@@ -100,6 +111,21 @@ impl Summary<'_> {
         });
         format!("job {name}: {}", parts.join(", "))
     }
+}
+
+/// What makes a resumed job append to the file that this session has written, if there is one.
+fn redirection() -> String {
+    if stdout_file().is_none() {
+        return String::new();
+    }
+    // Only Linux has this link.
+    let path = fs::read_link("/proc/self/fd/1")
+        .ok()
+        .filter(|it| it.exists());
+    let path = path.unwrap_or_else(|| "FILE".into());
+    let directory = env::current_dir().unwrap_or_default();
+    let name = path.strip_prefix(directory).unwrap_or(&path);
+    format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
 }
 
 fn causes(config: &admin::Config, report: &Report) -> Vec<String> {

@@ -1,6 +1,7 @@
 //! A task, and what its properties say about its origin.
 
 use super::display::line;
+use super::template::{MAX_POSITION_OF_ID, position_of_id};
 use crate::amqp::{Delivery, Properties};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -35,6 +36,14 @@ impl Task {
     pub fn number(&self) -> Option<u64> {
         let id = self.properties.correlation_id()?;
         id.rsplit('/').next()?.parse().ok()
+    }
+
+    /// The position among the tasks that were sent as `batch`, from 1. Unlike [`Self::number`], it leaves no
+    /// gap for a record that was too large to send.
+    pub fn position_in(&self, batch: &str) -> Option<u64> {
+        let position = position_of_id(self.id(), batch).filter(|_| self.has_generated_id())?;
+        let laps = self.number()?.checked_sub(position)? / MAX_POSITION_OF_ID;
+        Some(position + laps * MAX_POSITION_OF_ID)
     }
 
     /// Whether `new_task` generated the ID, which is therefore unique.

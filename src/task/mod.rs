@@ -13,7 +13,7 @@ mod user_header;
 pub use body::{TaskBody, without_body};
 pub use display::line;
 pub use message::Task;
-pub use template::{TaskOptions, Template};
+pub use template::{MAX_POSITION_OF_ID, TaskOptions, Template, position_of_id};
 pub use trace::{TRACE_CONTEXT, is_valid_trace_value, trace_headers};
 pub use user_header::{Header, SHORT_STRING_MAX, ShortString};
 

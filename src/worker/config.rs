@@ -18,8 +18,7 @@ pub struct Config {
     pub may_lack_command: bool,
     /// `--fail`: exit with 1 if a task was given up.
     pub fail: bool,
-    /// The worker is part of a larger command. It prints only the output of tasks, each in one piece, and
-    /// says only by its exit code how the job ended.
+    /// The worker belongs to a `worker run`, which prints the output of tasks and judges the job.
     pub is_embedded: bool,
     /// `worker -S` has started this worker.
     pub hosted: Option<Hosted>,

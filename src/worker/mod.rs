@@ -7,6 +7,7 @@
 //! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
 //! - `executor` does the tasks, in `slots` or in the `simulator`. Each run ends in a `run_output`.
 //! - `publishing` sends retries, dead letters and results.
+//! - `outcomes` hands the result of each task to `worker run`, if that has started the worker.
 //! - [`fleet`] answers control requests, and reads cancellations and pauses.
 //! - `host`, `peers` and `rate_limit` help decide whether a task may start.
 //! - `watcher` finds out when the whole job is finished.
@@ -26,6 +27,7 @@ pub mod fleet;
 mod host;
 mod inbox;
 mod monitoring;
+mod outcomes;
 mod peers;
 mod publishing;
 mod rate_limit;
@@ -40,6 +42,8 @@ mod watcher;
 
 use crate::base::{ExitCode, Fault, Kind, quoted};
 use crate::launch;
+use crate::launch::remote::Uplink;
+use crate::output::sink::OutcomeSink;
 use crate::output::{Report, stdout_fault};
 pub use args::{CommandArgs, WorkerArgs};
 use slots::TaskCommand;
@@ -47,8 +51,42 @@ pub use slots::run_if_watchdog;
 use std::env;
 use std::io::{self, Write as _};
 
+/// Why the workers of a `worker run` have exited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JobEnd {
+    Finished,
+    /// The job is finished, but a persistent command may have given wrong replies.
+    Doubtful,
+    /// The workers were interrupted, halted or had reached a limit.
+    Stopped,
+}
+
 /// Runs the worker here or on hosts, or makes a dry run.
 pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let uplink = args.hosted.as_ref().map(|it| Uplink::open(it, report));
+    let uplink = uplink.transpose()?.flatten();
+    run_with(args, uplink.as_ref().map(|it| it as _), report)
+}
+
+/// Works on the job of a `worker run`, whose `sink` gets the outcomes.
+pub fn run_job(
+    args: &WorkerArgs,
+    sink: &dyn OutcomeSink,
+    report: &mut Report,
+) -> anyhow::Result<JobEnd> {
+    // The workers of `-S` can say this only by their exit code.
+    Ok(match run_with(args, Some(sink), report)? {
+        ExitCode::DONE => JobEnd::Finished,
+        ExitCode::FAILURE => JobEnd::Doubtful,
+        _ => JobEnd::Stopped,
+    })
+}
+
+fn run_with(
+    args: &WorkerArgs,
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
     let ends_with_dashes = env::args_os().last().is_some_and(|word| word == "--");
     if ends_with_dashes && !args.command.is_given() && args.hosted.is_none() {
         report.warn_always(
@@ -57,7 +95,7 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     }
     // The command may exist only on the hosts.
     if let Some(config) = args.remote_config() {
-        return launch::remote::run(&config, report);
+        return launch::remote::run(&config, sink, report);
     }
     let command = args.command.find(&args.common)?;
     for hint in args.command.hints() {
@@ -66,7 +104,7 @@ pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
         return dry_run(command, body.as_encoded_bytes(), report);
     }
-    startup::run(args, command, report)
+    startup::run(args, command, sink, report)
 }
 
 /// Prints the command for a task with this body and position 1, quoted for a shell.

@@ -4,18 +4,21 @@
 //! blocks connections that publish, and acks must still get through. A message's outcome is
 //! reported only after its confirm, so the worker can then safely acknowledge the original task.
 
+mod payload;
+
+use super::config::Config as WorkerConfig;
 use super::core::{Outgoing, PublishOutcome};
 use super::inbox::{Incoming, Outbox};
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{Fault, Kind, refusal, spawn};
-use crate::publisher::core::{Config, Core, DeclaredBy, Input, Notice, Scope, Sent, Size};
+use crate::publisher::core::{Config, Core, DeclaredBy, Input, Message, Notice, Scope, Sent, Size};
 use crate::publisher::{
     Client, ConfirmHandler, ConnectionEvent, Driver, MessageSource, WINDOW_BYTES,
     core as publishing,
 };
-use crate::queues::{Declare, QueueType, WorkQueue};
-use crate::task::Task;
+use crate::queues::{Declare, Destination, NEW_QUEUE_SYNC_TIME, QueueType, WorkQueue};
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use payload::Payload;
 use std::time::{Duration, Instant};
 
 /// How warnings refer to the published messages.
@@ -30,7 +33,7 @@ const MAX_GROUPS_PER_TURN: usize = 16;
 /// Consecutive lost connections before a warning. The worker already reports an ordinary outage.
 const LOSSES_BEFORE_WARNING: u32 = 5;
 
-type Requests = Vec<Input<Task>>;
+type Requests = Vec<Input<Payload>>;
 
 /// The handle to the publisher thread, whose outcomes arrive in the worker's inbox.
 pub struct Publishing {
@@ -42,16 +45,21 @@ pub struct Publishing {
     /// Requests to send as one group. Publishing messages one by one costs the broker several times
     /// as much.
     buffered: Requests,
+    /// In a `worker run`, the backoffs that are too short to hide the wait for a new delay queue.
+    short_delays: Option<Vec<Duration>>,
 }
 
 impl Publishing {
-    pub fn new(queue: WorkQueue, connector: &Connector, outbox: Outbox) -> Self {
+    pub fn new(config: &WorkerConfig, outbox: Outbox) -> Self {
         let connector = Connector {
             retry_for: RetryFor::Forever,
-            ..connector.clone()
+            ..config.connector.clone()
         };
+        let mut delays = config.core.policy.retry_delays();
+        delays.retain(|delay| *delay < NEW_QUEUE_SYNC_TIME);
         Self {
-            queue,
+            short_delays: config.is_embedded.then_some(delays),
+            queue: config.queue.clone(),
             connector,
             outbox,
             requests: None,
@@ -65,18 +73,25 @@ impl Publishing {
     /// Fails if the thread cannot be started.
     pub(super) fn publish(
         &mut self,
-        mut outgoing: Outgoing,
+        Outgoing {
+            number,
+            to,
+            payload,
+        }: Outgoing,
         queue_type: Option<QueueType>,
     ) -> Result<(), Fault> {
-        if let Some(after) = outgoing.to.expiration(self.queue.declare) {
-            let task = &mut outgoing.payload;
-            let properties = std::mem::take(&mut task.properties);
-            task.properties = properties.with_expiration(after.as_millis());
+        let mut payload = Payload::new(payload, to.expiration(self.queue.declare));
+        if self.short_delays.is_some() {
+            payload.start_delay_now();
         }
         if self.requests.is_none() {
             self.requests = Some(self.start(queue_type)?);
         }
-        self.buffered.push(Input::Message(outgoing));
+        self.buffered.push(Input::Message(Message {
+            number,
+            to,
+            payload,
+        }));
         Ok(())
     }
 
@@ -100,6 +115,7 @@ impl Publishing {
             is_closed: false,
             outbox: self.outbox.clone(),
             declare: self.queue.declare,
+            unprepared: self.short_delays.clone().unwrap_or_default(),
             losses: 0,
             has_reported_limit: false,
         };
@@ -134,6 +150,8 @@ struct Relay {
     is_closed: bool,
     outbox: Outbox,
     declare: Declare,
+    /// The delays whose queues are declared together with the first one, so that all wait at once.
+    unprepared: Vec<Duration>,
     /// Connections lost since something was confirmed.
     losses: u32,
     /// Whether a broker limit has been reported since the last confirm.
@@ -141,6 +159,21 @@ struct Relay {
 }
 
 impl Relay {
+    fn pass(&mut self, input: Input<Payload>, core: &mut Core<Payload>, now: Instant) {
+        if matches!(
+            input,
+            Input::Message(Message {
+                to: Destination::Delay(_),
+                ..
+            })
+        ) {
+            for delay in self.unprepared.drain(..) {
+                core.prepare(&Destination::Delay(delay));
+            }
+        }
+        core.handle(input, now);
+    }
+
     fn report(&self, number: u64, outcome: PublishOutcome) {
         self.outbox
             .input(super::core::Input::PublishOutcome(number, outcome));
@@ -156,7 +189,7 @@ impl Relay {
     }
 
     /// Reports `outcome` for every unfinished message.
-    fn abandon(&self, core: &mut Core<Task>, outcome: &PublishOutcome) {
+    fn abandon(&self, core: &mut Core<Payload>, outcome: &PublishOutcome) {
         for (number, ..) in core.take_unfinished() {
             self.report(number, outcome.clone());
         }
@@ -166,33 +199,36 @@ impl Relay {
 impl Client for Relay {}
 
 impl MessageSource for Relay {
-    type Payload = Task;
+    type Payload = Payload;
     type Item = Requests;
 
     fn inbox(&self) -> Option<&Receiver<Requests>> {
         (!self.is_closed).then_some(&self.requests)
     }
 
-    fn accept(&mut self, item: Option<Requests>, core: &mut Core<Task>, now: Instant) {
+    fn accept(&mut self, item: Option<Requests>, core: &mut Core<Payload>, now: Instant) {
         match item {
-            Some(inputs) => inputs.into_iter().for_each(|input| core.handle(input, now)),
+            Some(inputs) => inputs
+                .into_iter()
+                .for_each(|input| self.pass(input, core, now)),
             None => self.is_closed = true,
         }
     }
 
-    fn feed(&mut self, core: &mut Core<Task>, now: Instant) {
-        for input in self.requests.try_iter().take(MAX_GROUPS_PER_TURN).flatten() {
-            core.handle(input, now);
+    fn feed(&mut self, core: &mut Core<Payload>, now: Instant) {
+        let groups: Vec<_> = self.requests.try_iter().take(MAX_GROUPS_PER_TURN).collect();
+        for input in groups.into_iter().flatten() {
+            self.pass(input, core, now);
         }
     }
 
-    fn is_done(&self, core: &mut Core<Task>) -> bool {
+    fn is_done(&self, core: &mut Core<Payload>) -> bool {
         self.is_closed && core.is_idle()
     }
 }
 
-impl ConfirmHandler<Task> for Relay {
-    fn on_outcome(&mut self, outcome: publishing::PublishOutcome<Task>) -> Result<(), Fault> {
+impl ConfirmHandler<Payload> for Relay {
+    fn on_outcome(&mut self, outcome: publishing::PublishOutcome<Payload>) -> Result<(), Fault> {
         use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
         match outcome {
             Confirmed { number, queue, .. } => {
@@ -253,7 +289,7 @@ impl ConfirmHandler<Task> for Relay {
 
     /// Refuses the waiting messages after a permanent error. The next message triggers a new
     /// attempt.
-    fn on_give_up(&mut self, fault: Fault, core: &mut Core<Task>) -> Result<(), Fault> {
+    fn on_give_up(&mut self, fault: Fault, core: &mut Core<Payload>) -> Result<(), Fault> {
         if fault.kind == Kind::Interrupted {
             return Err(fault);
         }

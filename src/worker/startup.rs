@@ -11,6 +11,7 @@ use super::slots::{LogDir, Slots, Suspension, TaskCommand};
 use crate::amqp::connector::RetryFor;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
 use crate::output::Report;
+use crate::output::sink::OutcomeSink;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::path::Path;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 pub fn run(
     args: &WorkerArgs,
     command: Option<TaskCommand>,
+    sink: Option<&dyn OutcomeSink>,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
     let (outbox, inbox) = Outbox::new();
@@ -34,13 +36,14 @@ pub fn run(
     let mut connector = args.common.connector(name, retry_for, interrupt, None)?;
     let hosted = args.hosted.as_ref();
     connector.options.is_supervised = hosted.is_some_and(|it| it.is_tunnelled);
-    let config = args.work.config(
+    let mut config = args.work.config(
         &args.common,
         connector,
         command.as_ref(),
         report.host(),
         hosted,
     )?;
+    config.is_embedded = sink.is_some();
     warn_about_ack_mode(config.core.ack, report);
     args.common.check_history_variable(report);
 
@@ -55,7 +58,7 @@ pub fn run(
     };
     let logs = logs.map(open).transpose()?;
     let executor = start_executor(&config, command, logs, report, outbox.clone())?;
-    Ok(EventLoop::new(&config, executor, report, outbox, &inbox)?.run()?)
+    Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
 }
 
 fn start_executor(

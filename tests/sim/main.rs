@@ -62,6 +62,9 @@ mod scenario;
 /// One run, from its seed to its report.
 mod run;
 
+/// The ledger of `worker run`, with crashes.
+mod run_ledger;
+
 /// Deliberate bugs that the simulation must detect.
 mod sabotage;
 

@@ -1,5 +1,5 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py, bad_hosts.py, ordinary.py, runs.py and hosts.py. scripts/soak says how to use it."""
+pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py and crashes.py. scripts/soak says how to use it."""
 
 import argparse
 import itertools
@@ -16,6 +16,7 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import bad_hosts
+import crashes
 import hosts
 import ordinary
 import plan
@@ -113,7 +114,6 @@ class Soak:
         draws = bad_hosts.draws(self.chance("bad hosts"), count)
         jobs = [bad_hosts.BadHostJob(self, f"-host{number}", draw) for number, draw in enumerate(draws)]
         others = [ordinary.OrdinaryJob(self, number, has_slow_sender=number % 2 == 0) for number in range(count // 2)]
-        hosts.set_up(self.folder / "ssh")
         remote = [hosts.RunOnHosts(self, number) for number in range(count * len(hosts.FAULTS) // BAD_HOST_JOBS)]
         with ThreadPoolExecutor(len(bad_hosts.HEALTH) + 2) as pool, ThreadPoolExecutor(2) as remote_pool:
             remote_figures = remote_pool.map(hosts.RunOnHosts.run, remote)
@@ -127,6 +127,9 @@ class Soak:
             threading.Thread(target=runs.run_until_ended, args=(self, run_numbers), daemon=True)
             for _ in range(min(lanes, RUN_LANES))
         ]
+        if bad_host_jobs:
+            hosts.set_up(self.folder / "ssh")
+            threads.append(threading.Thread(target=crashes.run_until_ended, args=(self,), name="the crashing runs"))
         for thread in threads:
             thread.start()
         self.holds_within(60, lambda: self.jobs)

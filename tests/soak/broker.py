@@ -90,8 +90,8 @@ class Links:
 class Site:
     """A private broker of one node, or of three."""
 
-    def __init__(self, nodes, folder):
-        self.name = f"soak-{os.getpid()}"
+    def __init__(self, nodes, folder, purpose="soak"):
+        self.name = f"{purpose}-{os.getpid()}"
         (folder / "advanced").write_text(HAND_OVER)
         options = ["--advanced", folder / "advanced"]
         if nodes == 3:

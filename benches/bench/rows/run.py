@@ -14,6 +14,9 @@ from ..row import Contender, Goal, Row
 SLOTS = 4
 TIMEOUT = 300
 
+# The seconds that the three default retries wait in all.
+BACKOFF = 7
+
 Workload = tuple[Callable[[Lab], int], str]
 
 
@@ -44,6 +47,12 @@ def ours(workload: Workload, is_cold: bool) -> Contender:
     return Contender(name, contender, is_always_compared=is_cold)
 
 
+def failing(lab: Lab) -> Sample:
+    with tempfile.TemporaryDirectory() as state:
+        worker = shlex.join(["env", f"XDG_STATE_HOME={state}", lab.ours("worker")])
+        return job(lab, 1, f"{{ {worker} run false; [ $? = 1 ]; }}")
+
+
 def parallel(workload: Workload) -> Contender:
     size, command = workload
 
@@ -57,13 +66,28 @@ def rows(quick: bool) -> list[Row]:
     # `sleep` adds up its arguments, and `0e7` is zero.
     naps: Workload = (lambda lab: lab.size(100, 20), "sleep 0.1 0e{}")
     empty: Workload = (lambda lab: lab.size(5000, 500), "true")
+    one: Workload = (lambda lab: 1, "echo")
     return [
+        Row(
+            "run-one",
+            "a whole job of one `echo`",
+            "s",
+            [ours(one, is_cold=False), parallel(one)],
+            [Goal("s", "<=", 2, peer="parallel")],
+        ),
+        Row(
+            "run-failing",
+            f"a whole job of one input that always fails, with {BACKOFF} s of backoff",
+            "s",
+            [Contender("worker run", failing)],
+            [Goal("s", "<=", BACKOFF + 1.5)],
+        ),
         Row(
             "run-sleep",
             f"a whole job of {20 if quick else 100} × `sleep 0.1`, {SLOTS} slots",
             "s",
             [ours(naps, is_cold=False), ours(naps, is_cold=True), parallel(naps)],
-            [Goal("s", "<=", 1.2, peer="parallel")],
+            [Goal("s", "<=", 1.0, peer="parallel")],
         ),
         Row(
             "run-true",

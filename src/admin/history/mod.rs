@@ -16,7 +16,7 @@ pub(super) use follower::{Follower, Recorded};
 pub use list::Filter;
 pub(super) use list::list;
 pub(super) use logs::print_log;
-pub use outcomes::{Outcomes, outcomes};
+pub use outcomes::attempts;
 pub(super) use spreadsheet::list_csv;
 pub(super) use summary::summarize;
 

@@ -56,6 +56,8 @@ pub struct Hosted {
     pub is_tunnelled: bool,
     /// Other hosts work on the job, and get the tasks that the broker requeues.
     pub has_peers: bool,
+    /// The batch ID of the list, if the launcher is a `worker run`.
+    pub batch: Option<String>,
 }
 
 impl FromStr for Hosted {
@@ -73,6 +75,8 @@ pub(super) struct Job {
     pub proxy_logins: Gate,
     /// Tells the messages of workers from the output of their commands.
     pub mark: String,
+    /// See [`Hosted::batch`].
+    pub batch: Option<String>,
     connect_timeout: Duration,
     heartbeat: Duration,
     has_several_hosts: bool,
@@ -116,6 +120,7 @@ impl Job {
             installer: needs_ssh.then(|| Installer::new(cache)).transpose()?,
             proxy_logins: Gate::new(PROXY_LOGINS),
             mark: format!("<{}>", Uuid::now_v7()),
+            batch: None,
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
@@ -193,6 +198,7 @@ impl Job {
                 .map(|(url, node)| (self.url_for_hosts(url), node.is_loopback()))
                 .collect(),
             sends_tasks: self.has_option("pass-url"),
+            gets_notices: self.batch.is_some(),
             stdin: self.cacert.clone(),
             // Commands must be suspended before a broker that is reached directly requeues their tasks.
             lease: LEASE.min(self.silence_timeout() * 7 / 8),
@@ -246,6 +252,7 @@ impl Job {
             shares: host.shares,
             is_tunnelled: self.is_tunnelled(),
             has_peers: self.has_several_hosts,
+            batch: self.batch.clone(),
         };
         let hosted = GivenOption::with_value(
             "internal-hosted",

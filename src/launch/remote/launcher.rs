@@ -5,18 +5,23 @@ use super::host::Host;
 use super::job::{Config, Job};
 use super::keeper::Keeper;
 use super::notice::Notice;
+use super::outcomes::Outcomes;
 use super::output::{Output, Stream, Transcript};
 use super::protocol::{Frame, Packet, Request};
 use super::session::Session;
-use super::supervisor::{Action, Event, Exit, Failure, REQUEUE_TIME, Reason, Supervisor, TICK};
+use super::supervisor::{
+    Action, Event, Exit, Failure, REQUEUE_TIME, Reason, Settings, Supervisor, TICK,
+};
 use super::tunnel::Tunnel;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use crate::output::Report;
+use crate::output::sink::{self, OutcomeSink, Receipt};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, bounded};
 use signal_hook::consts::{SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -28,6 +33,8 @@ enum Input {
     /// A notice from a host's session with this serial number.
     Session(usize, u64, Notice),
     FreeWorkers(Option<usize>),
+    /// `worker run` has a notice.
+    Wake,
 }
 
 /// A host's current session.
@@ -36,6 +43,8 @@ struct Connection {
     session: Session,
     tunnel: Tunnel,
     transcript: Transcript,
+    /// How many outcomes of this session `worker run` has recorded.
+    recorded: u64,
 }
 
 struct Launcher<'a> {
@@ -53,13 +62,21 @@ struct Launcher<'a> {
     fleet: Fleet,
     supervisor: Supervisor,
     output: Output<'a>,
+    /// Present under `worker run`.
+    outcomes: Option<Outcomes<'a>>,
     outbox: Sender<Input>,
 }
 
-/// Runs a worker on each host until the job is over.
-pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
+/// Runs a worker on each host until the job is over. `sink` is that of a `worker run`.
+pub fn run(
+    config: &Config,
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> Result<ExitCode> {
     let hosts = config.args.hosts()?;
-    let job = Arc::new(Job::new(config, &hosts, report)?);
+    let mut job = Job::new(config, &hosts, report)?;
+    job.batch = sink.map(|sink| sink.batch().to_owned());
+    let job = Arc::new(job);
     // A worker would only see that its tunnel closes.
     if let Some(fault) = job.check_tunnel_targets() {
         report.warn(&fault.to_string());
@@ -71,7 +88,11 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
     let mut launcher = Launcher {
         supervisor: Supervisor::new(
             hosts.len(),
-            config.settings,
+            Settings {
+                // The ledger of `worker run` knows what has failed, even on a lost host.
+                counts_failures: config.settings.counts_failures && sink.is_none(),
+                ..config.settings
+            },
             job.silence_timeout(),
             job.is_tunnelled(),
         ),
@@ -92,18 +113,29 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
         abandoned: Vec::new(),
         machines: HashMap::new(),
         output: Output::new(report),
+        outcomes: sink.map(|sink| {
+            let outbox = outbox.clone();
+            Outcomes::new(sink, Box::new(move || send_soon(&outbox, Input::Wake)))
+        }),
         outbox,
     };
     let mut next_tick = Instant::now() + TICK;
     loop {
+        // The next frame may carry the acknowledgement of a task that could not be recorded.
+        if launcher.pass_on_notices().is_break() {
+            return Ok(ExitCode::NOT_ACCEPTED);
+        }
         launcher.perform_actions();
         if let Some(exit) = launcher.supervisor.outcome() {
             return Ok(launcher.finish(exit)?);
         }
-        match inbox.recv_deadline(next_tick) {
+        let announcement = launcher.outcomes.as_ref().and_then(Outcomes::wakes_at);
+        match inbox.recv_deadline(announcement.map_or(next_tick, |at| at.min(next_tick))) {
             Ok(Input::Signal(request)) => launcher.on_signal(&request),
             Ok(Input::Session(index, serial, notice)) => launcher.on_notice(index, serial, notice),
             Ok(Input::FreeWorkers(count)) => launcher.supervisor.on_free_workers(count),
+            Ok(Input::Wake) => {}
+            Err(_) if Instant::now() < next_tick => {}
             Err(_) => {
                 launcher.supervisor.on_tick();
                 launcher
@@ -115,22 +147,23 @@ pub fn run(config: &Config, report: &mut Report) -> Result<ExitCode> {
         // Workers would acknowledge tasks whose output is lost. Ctrl+C on `| tee log` is no error,
         // but `worker run` must then leave the tasks for `--resume`.
         if let Some(fault) = launcher.output.failure() {
-            if !launcher.supervisor.was_signalled() || launcher.job.has_option("internal-embedded")
-            {
+            if !launcher.supervisor.was_signalled() || sink.is_some() {
                 return Err(fault.clone().into());
             }
         }
     }
 }
 
+/// Does not block on the inbox. In a signal's handler, that would keep the last signal from ending this process.
+fn send_soon(outbox: &Sender<Input>, input: Input) {
+    let outbox = outbox.clone();
+    let _ = spawn("input", move || drop(outbox.send(input)));
+}
+
 fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
     let stops = outbox.clone();
-    // The handler must not block on the inbox, or the last signal could not end this process.
     let interrupt = on_signal(SignalEscalation::WORKER, move || {
-        let stops = stops.clone();
-        let _ = spawn("stop", move || {
-            let _ = stops.send(Input::Signal(Request::Stop));
-        });
+        send_soon(&stops, Input::Signal(Request::Stop));
     })?;
     let signals = Signals::new([SIGUSR1, SIGUSR2]);
     let mut signals = signals.context("cannot install the signal handlers")?;
@@ -171,9 +204,47 @@ impl Launcher<'_> {
             Notice::Frame(frame) => self.on_frame(index, frame),
             Notice::Failed(failure) => Some(Event::Failed(failure)),
         };
+        self.record_outcomes(index);
         if let Some(event) = event {
             self.supervisor.on_event(index, event);
         }
+    }
+
+    fn record_outcomes(&mut self, index: usize) {
+        let (Some(outcomes), Some(connection)) = (&mut self.outcomes, &mut self.connections[index])
+        else {
+            return;
+        };
+        if std::mem::take(&mut connection.transcript.has_added_task) {
+            outcomes.on_added_task();
+        }
+        let earlier = connection.recorded;
+        // A task is not finished until its JSON event is written.
+        let ended = connection.transcript.ended.drain(..);
+        for (outcome, stdout) in ended.filter(|_| self.output.failure().is_none()) {
+            connection.recorded +=
+                u64::from(outcomes.record(&outcome, &stdout) == Receipt::Recorded);
+        }
+        if connection.recorded > earlier && !self.job.is_tunnelled() {
+            let receipt = sink::Notice::Recorded(connection.recorded);
+            connection.session.send(Request::Notice(receipt));
+        }
+    }
+
+    /// Tells all hosts what `worker run` has decided. Breaks if that can record nothing more.
+    fn pass_on_notices(&mut self) -> ControlFlow<()> {
+        let notices = self.outcomes.as_mut().map(Outcomes::take_notices);
+        for notice in notices.into_iter().flatten() {
+            match notice {
+                sink::Notice::Closed => return ControlFlow::Break(()),
+                sink::Notice::Halt(_) => self.supervisor.on_halt(),
+                _ => {}
+            }
+            for connection in self.connections.iter().flatten() {
+                connection.session.send(Request::Notice(notice.clone()));
+            }
+        }
+        ControlFlow::Continue(())
     }
 
     fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
@@ -291,11 +362,11 @@ impl Launcher<'_> {
         let host = &self.hosts[index];
         if let Some(pid) = self.pids[index].filter(|_| !self.job.is_tunnelled()) {
             self.fleet.dismiss(&host.name, pid);
-            let text =
-                "the output of its last tasks may be missing, as it reaches the broker directly";
-            self.output
-                .report()
-                .note(&format!("{}: {text}", host.label()));
+            if self.outcomes.is_none() {
+                let text = "the output of its last tasks may be missing, as it reaches the broker directly";
+                let note = format!("{}: {text}", host.label());
+                self.output.report().note(&note);
+            }
         }
         self.output.abandon(connection.transcript);
         self.abandoned.push((
@@ -311,11 +382,15 @@ impl Launcher<'_> {
             Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
         match Session::start(&self.job, &self.hosts[index], self.pids[index], listener) {
             Ok(session) => {
+                for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
+                    session.send(request);
+                }
                 self.connections[index] = Some(Connection {
                     serial,
                     tunnel: Tunnel::new(session.emitter()),
                     session,
                     transcript: Transcript::new(&self.job.mark),
+                    recorded: 0,
                 });
             }
             Err(error) => {
@@ -332,7 +407,12 @@ impl Launcher<'_> {
             return Ok(exit.code);
         };
         self.output.close_line();
-        Err(Fault::new(Kind::Relayed(exit.code), error))
+        let kind = if self.supervisor.has_found_no_host() {
+            Kind::NoHost
+        } else {
+            Kind::Relayed(exit.code)
+        };
+        Err(Fault::new(kind, error))
     }
 }
 

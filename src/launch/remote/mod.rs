@@ -12,6 +12,7 @@
 //! - `tunnel` carries the worker's connections to a broker on this machine within that protocol. The
 //!   `keeper` holds them while the commands of a killed launcher end.
 //! - `output` merges what the workers print, and `totals` adds up their last lines.
+//! - Under `worker run`, each worker's `uplink` sends its outcomes, and `outcomes` passes them to the ledger.
 //!
 //! **A silent host keeps its work, and no task runs twice at once.** The agent suspends the commands when
 //! it has heard nothing for the time of a lease. A tunnelled worker's connections have no heartbeat, so its
@@ -28,6 +29,7 @@ mod job;
 mod keeper;
 mod launcher;
 mod notice;
+mod outcomes;
 mod output;
 mod protocol;
 mod session;
@@ -35,6 +37,7 @@ mod ssh;
 mod supervisor;
 mod totals;
 mod tunnel;
+mod uplink;
 
 pub(super) use agent::serve_launcher;
 pub use args::{HOST_LIST_TIP, RemoteArgs};
@@ -42,6 +45,4 @@ pub use job::{Config, Hosted};
 pub(super) use keeper::keep_connections;
 pub use launcher::run;
 pub use supervisor::Settings;
-
-/// The error if no worker has run on any host.
-pub const NO_HOST_STARTED: &str = "no host could be started";
+pub use uplink::Uplink;

@@ -7,7 +7,8 @@ use super::supervisor::{Change, Reason};
 use super::totals::Totals;
 use crate::base::Fault;
 use crate::output::marked::{Piece, Splitter, Tag};
-use crate::output::{Report, SpillBuffer, TaskLabel};
+use crate::output::sink::TaskOutcome;
+use crate::output::{Report, SpillBuffer};
 use memchr::memrchr;
 use serde_json::json;
 use std::fs::File;
@@ -80,7 +81,11 @@ pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
     /// The task whose stdout is arriving.
-    task: Option<(TaskLabel, SpillBuffer)>,
+    task: Option<(TaskOutcome, SpillBuffer)>,
+    /// The tasks whose stdout has arrived, until the launcher takes them.
+    pub ended: Vec<(TaskOutcome, SpillBuffer)>,
+    /// The worker has started a task that is not from the list of `worker run`.
+    pub has_added_task: bool,
     /// The worker has printed that it waits for tasks.
     has_waited: bool,
     /// The worker has given up a task.
@@ -96,6 +101,8 @@ impl Transcript {
             splitters: STREAMS.map(|_| Splitter::new(mark)),
             pending: Default::default(),
             task: None,
+            ended: Vec::new(),
+            has_added_task: false,
             has_waited: false,
             has_given_up: false,
             reason: None,
@@ -230,13 +237,15 @@ impl<'a> Output<'a> {
             Tag::Error => from.error = Some(text),
             Tag::Totals => self.totals.add(&text),
             Tag::GaveUp => from.has_given_up = true,
+            Tag::Added => from.has_added_task = true,
             Tag::Stopped => from.reason = text.parse().ok(),
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {
-                from.task = Some((text.parse().unwrap_or_default(), SpillBuffer::default()));
+                let outcome = serde_json::from_str(&text).ok();
+                from.task = outcome.zip(Some(SpillBuffer::default()));
             }
             Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
-                Some((label, output)) => self.report.task_output(&label, output),
+                Some(task) => from.ended.push(task),
                 None => self.print(stream, from.pending[stream as usize].release()),
             },
             Tag::Waiting => {

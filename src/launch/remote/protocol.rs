@@ -4,6 +4,7 @@
 //! sends [`Request`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
 //! arguments nor passwords pass through a shell.
 
+use crate::output::sink::Notice;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -45,6 +46,8 @@ pub(super) struct Assignment {
     pub nodes: Vec<(String, bool)>,
     /// The commands need `new_task`.
     pub sends_tasks: bool,
+    /// The worker belongs to a `worker run`, and reads its notices.
+    pub gets_notices: bool,
     /// The worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
     /// How long the launcher may be silent before the agent suspends the commands.
@@ -73,6 +76,8 @@ pub(super) enum Request {
     RemoveSlot,
     /// The reply to [`Frame::Suspended`], with the same value.
     Continue(Suspension),
+    /// Passes a notice of `worker run` to the worker.
+    Notice(Notice),
     Tunnel(Packet),
 }
 

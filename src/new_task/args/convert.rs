@@ -78,6 +78,7 @@ impl NewTaskArgs {
             confirm_timeout: self.confirm_timeout,
             max_backlog: self.max_backlog,
             backlog_timeout: self.backlog_timeout,
+            is_backlog_implied: false,
             records_history: self.common.records_history(),
         };
         Config {

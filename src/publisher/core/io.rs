@@ -1,7 +1,7 @@
 //! The core's interface: [`Input`], [`Action`] and [`Config`].
 
 use super::throttle::{Refusal, Size};
-use crate::amqp::{PublishEvent, QueueArguments};
+use crate::amqp::{Properties, PublishEvent, QueueArguments};
 use crate::base::Fault;
 use crate::queues::{DeclareRequest, Destination, QueueType, Thoroughness, WorkQueue};
 use crate::task::Task;
@@ -170,6 +170,11 @@ pub enum Notice {
 pub trait Content: 'static {
     /// The body and properties to publish.
     fn task(&self) -> &Task;
+
+    /// The properties at the moment of publishing. They are no larger than those of [`Self::task`].
+    fn properties(&self) -> Properties {
+        self.task().properties.clone()
+    }
 
     /// The `message_id`, which identifies a returned message.
     fn id(&self) -> Option<&str> {

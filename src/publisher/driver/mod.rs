@@ -176,7 +176,7 @@ impl<'a, C: Client> Driver<'a, C> {
                     let task = payload.task();
                     let published = burst
                         .get_or_insert_with(|| channel.burst(self.write_timeout))
-                        .publish(queue, task.properties.clone(), &task.body);
+                        .publish(queue, payload.properties(), &task.body);
                     if let Err(fault) = published {
                         return Ok(NextStep::Failed(fault));
                     }

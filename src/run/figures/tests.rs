@@ -1,118 +1,92 @@
 use super::*;
-use crate::history::Totals;
+use crate::run::ledger::Counts;
 
-const FINISHED: Workers = Workers::Finished(End::Succeeded);
-
-fn ten_sent() -> Record {
-    Record {
+/// The state and the counts of a job of ten inputs, of which `done` have succeeded.
+fn figures(
+    done: u64,
+    (tasks, dead): (u64, u64),
+    progress: Progress,
+    change: fn(&mut Record, &mut Totals),
+) -> String {
+    let mut record = Record {
         sent: Some(10),
         ..Record::default()
-    }
-}
-
-fn left(tasks: u64, dead: u64) -> Leftovers {
-    Leftovers {
+    };
+    let mut totals = Totals {
+        inputs: Counts {
+            done,
+            ..Counts::default()
+        },
+        ..Totals::default()
+    };
+    change(&mut record, &mut totals);
+    let leftovers = Leftovers {
         tasks,
         dead,
         consumers: 0,
-    }
-}
-
-fn history(done: u64, is_complete: bool) -> Outcomes {
-    let totals = Totals {
-        sent: 10,
-        done,
-        ..Totals::default()
     };
-    Outcomes {
-        totals,
-        left: 0,
-        is_complete,
-    }
+    let it = Figures::new(&record, totals, leftovers, progress);
+    format!(
+        "{:?} {} {} {} {}",
+        it.state, it.done, it.left, it.dead, it.discarded
+    )
 }
 
 #[test]
-fn a_job_is_done_only_on_evidence() {
-    let failed = Workers::Finished(End::Failed);
-    for (workers, history, succeeded, state) in [
-        (FINISHED, None, 10, State::Done),
-        (FINISHED, Some(history(7, false)), 10, State::Done),
-        (Workers::Absent, Some(history(10, true)), 10, State::Done),
-        (
-            Workers::Absent,
-            Some(history(9, false)),
-            9,
-            State::Unfinished,
-        ),
-        (Workers::Absent, None, 9, State::Unfinished),
-        (
-            Workers::Running,
-            Some(history(10, true)),
-            10,
-            State::Running,
-        ),
-        (failed, Some(history(10, true)), 10, State::Failed),
-    ] {
-        let figures = Figures::new(&ten_sent(), workers, left(0, 0), history, succeeded);
-        assert_eq!(figures.state, state, "{workers:?} {history:?}");
-    }
-}
-
-#[test]
-fn a_list_that_was_cut_short_is_never_done() {
-    let figures = Figures::new(
-        &Record::default(),
-        FINISHED,
-        left(0, 0),
-        Some(history(10, true)),
-        10,
+fn copies_in_the_broker_do_not_count() {
+    assert_eq!(
+        figures(6, (10, 0), Progress::Stopped, |_, _| {}),
+        "Unfinished 6 4 0 0"
     );
-    assert_eq!((figures.state, figures.done), (State::Incomplete, 10));
-    assert_eq!(figures.end(), None);
+    assert_eq!(
+        figures(9, (0, 2), Progress::Exhausted, |_, _| {}),
+        "Failed 9 0 1 0"
+    );
+    assert_eq!(
+        figures(10, (10, 0), Progress::Stopped, |_, _| {}),
+        "Unfinished 10 0 0 0"
+    );
 }
 
 #[test]
-fn leftovers_keep_a_job_open() {
-    for (leftovers, state, done) in [
-        (left(3, 2), State::Unfinished, 5),
-        (left(0, 2), State::Failed, 8),
-    ] {
-        let figures = Figures::new(&ten_sent(), FINISHED, leftovers, None, done);
-        assert_eq!((figures.state, figures.done), (state, done));
-        assert_eq!(figures.end(), None);
-    }
+fn only_a_recorded_success_counts_as_done() {
+    assert_eq!(
+        figures(10, (0, 0), Progress::Exhausted, |_, _| {}),
+        "Done 10 0 0 0"
+    );
+    assert_eq!(
+        figures(7, (0, 1), Progress::Exhausted, |_, _| {}),
+        "Failed 7 0 1 2"
+    );
+    assert_eq!(
+        figures(7, (0, 0), Progress::Running, |_, _| {}),
+        "Running 7 3 0 0"
+    );
 }
 
 #[test]
-fn a_task_without_an_outcome_never_counts_as_done() {
-    let purged_earlier = Record {
-        discarded: 3,
-        ..ten_sent()
-    };
-    let mut cancelled = history(5, false);
-    cancelled.totals.cancelled = 3;
-    for (record, workers, history) in [
-        (ten_sent(), FINISHED, None),
-        (ten_sent(), FINISHED, Some(history(7, true))),
-        (ten_sent(), FINISHED, Some(history(5, false))),
-        (ten_sent(), Workers::Absent, Some(history(7, true))),
-        (ten_sent(), Workers::Absent, Some(cancelled)),
-        (purged_earlier, Workers::Absent, Some(history(5, false))),
-    ] {
-        let figures = Figures::new(&record, workers, left(0, 0), history, 7);
-        assert_eq!(
-            (figures.state, figures.done, figures.discarded),
-            (State::Failed, 7, 3)
-        );
-    }
+fn held_output_or_a_cut_list_keeps_a_job_from_being_done() {
+    assert_eq!(
+        figures(10, (0, 0), Progress::Exhausted, |_, it| it.held = 1),
+        "Unfinished 10 0 0 0"
+    );
+    assert_eq!(
+        figures(10, (2, 0), Progress::Stopped, |it, _| it.sent = None),
+        "Incomplete 10 2 0 0"
+    );
 }
 
 #[test]
-fn a_recorded_failure_stands() {
-    let record = Record {
-        end: Some(End::Failed),
-        ..ten_sent()
-    };
-    let figures = Figures::new(&record, FINISHED, left(0, 0), Some(history(10, true)), 10);
-    assert_eq!(figures.end(), Some(End::Failed));
+fn added_tasks_count_too() {
+    let shared =
+        |_: &mut Record, totals: &mut Totals| (totals.is_shared, totals.added.done) = (true, 3);
+    assert_eq!(
+        figures(10, (0, 2), Progress::Exhausted, shared),
+        "Failed 13 0 2 0"
+    );
+    let succeeded = |record: &mut Record, _: &mut Totals| record.end = Some(End::Succeeded);
+    assert_eq!(
+        figures(0, (1, 0), Progress::Stopped, succeeded),
+        "Unfinished 10 1 0 0"
+    );
 }

@@ -74,7 +74,7 @@ pub struct CommandArgs {
     /// The URL includes the password, which is read when the worker starts: restart the worker after
     /// changing it.
     #[arg(long, requires = "command")]
-    pass_url: bool,
+    pub(super) pass_url: bool,
 
     /// Also write each attempt's stdout and stderr to a file in DIR
     ///

@@ -71,6 +71,11 @@ impl WorkerArgs {
         program.map_or(Ok(()), |program| find_program(program).map(drop))
     }
 
+    /// Whether commands may send tasks.
+    pub fn passes_url(&self) -> bool {
+        self.command.pass_url
+    }
+
     pub fn has_command(&self) -> bool {
         self.command.is_given()
     }

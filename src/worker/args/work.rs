@@ -78,10 +78,6 @@ pub struct WorkArgs {
     #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
     max_tasks: Option<NonZeroU64>,
 
-    /// Print only the output of tasks, and leave the totals to the caller
-    #[arg(long = "internal-embedded", hide = true, requires = "until_done")]
-    embedded: bool,
-
     /// After the first signal, wait at most DUR for running tasks [default: no limit]
     #[arg(value_parser = duration, long, value_name = "DUR")]
     grace: Option<Duration>,
@@ -215,7 +211,7 @@ impl WorkArgs {
             dot: self.dot.unwrap_or(Duration::from_secs(1)),
             may_lack_command: command.is_none() && self.dot.is_none(),
             fail: self.failures.fail,
-            is_embedded: self.embedded,
+            is_embedded: false,
             hosted: hosted.cloned(),
             metrics: self.metrics.clone(),
             records_history: common.records_history(),

@@ -29,7 +29,9 @@ impl Worker {
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
         let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
         let held = Held::new(job, token, self.now);
-        if self.settings.ack != Ack::After || !needs_check {
+        if self.finished_inputs.has(&held.job.task) {
+            self.skip_finished(held);
+        } else if self.settings.ack != Ack::After || !needs_check {
             self.put(Stage::Ready, held);
         } else if !self.merge_duplicate(&held) {
             self.classify_redelivery(held);

@@ -7,10 +7,12 @@ use crate::amqp::AckToken;
 use crate::base::Fault;
 use crate::control::Distance;
 use crate::control::{TerminatedTask, WorkerStatus};
+use crate::output::sink::Halt;
 use crate::publisher::core::Message;
 use crate::queues::Cancellation;
 use crate::task::Task;
 use std::num::NonZeroU16;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -87,6 +89,12 @@ pub enum Input {
         watcher: u64,
         dead: Option<u64>,
     },
+    /// The inputs at these positions of the batch with this ID must not run again. Only `worker run` says so.
+    FinishedInputs(String, Vec<Range<u64>>),
+    /// `worker run` has an outcome for every input.
+    Complete,
+    /// `worker run` allows no further start.
+    Halt(Halt),
     /// The reply to [`Action::Prepare`] for this slot.
     Prepared(usize),
     /// Ctrl+C, SIGTERM or SIGHUP.
@@ -260,7 +268,7 @@ pub enum TaskEvent {
     Cancelled,
     /// The task, or a copy of it, was requeued.
     Returned,
-    /// A redelivered task had already finished in this worker, and was only acknowledged.
+    /// A task had already finished, in this worker or in its `worker run`, and was only acknowledged.
     Skipped,
 }
 

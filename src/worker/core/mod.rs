@@ -20,7 +20,7 @@
 //! 4. `outcome` applies the failure `policy`.
 //! 5. `settle` publishes the retry, dead letter or result ([`messages`]), then acknowledges.
 //!
-//! `stop` and `auto_ack` shut the worker down, and `snapshot` describes its state.
+//! `stop`, `halt` and `auto_ack` shut the worker down, and `snapshot` describes its state.
 //!
 //! Other questions have a part that owns its state. A part receives facts, returns decisions, and never
 //! sees the worker; `parts` connects them.
@@ -34,6 +34,7 @@
 //! | `readiness` | When is a worker without a consumer reported as ready? |
 //! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`? |
 //! | `cancellations` | Is this task cancelled? |
+//! | `finished_inputs` | Has `worker run` finished this input before? |
 
 mod admission;
 mod arrivals;
@@ -43,8 +44,10 @@ mod cancellations;
 mod consumer;
 mod exit;
 mod exit_status;
+mod finished_inputs;
 #[cfg(test)]
 mod fuzz;
+mod halt;
 mod health;
 mod interface;
 mod job;
@@ -101,6 +104,7 @@ pub struct Worker {
     health: health::HostHealth,
     budget: budget::TaskBudget,
     cancelled: cancellations::CancelledTasks,
+    finished_inputs: finished_inputs::FinishedInputs,
     recently_finished: recently_finished::RecentlyFinished,
     exit: exit::ExitWatch,
     stop: stop::Stop,
@@ -124,6 +128,7 @@ impl Worker {
             health: health::HostHealth::new(&settings),
             budget: budget::TaskBudget::new(settings.exit.max_tasks),
             cancelled: cancellations::CancelledTasks::default(),
+            finished_inputs: finished_inputs::FinishedInputs::default(),
             recently_finished: recently_finished::RecentlyFinished::new(
                 settings.loss_detection_time,
             ),
@@ -213,6 +218,11 @@ impl Worker {
             Input::JobFinished { watcher, dead } => {
                 self.exit.on_verdict(watcher, dead, self.situation());
             }
+            Input::FinishedInputs(batch, positions) => {
+                self.finished_inputs.extend(batch, positions)
+            }
+            Input::Complete => self.exit.on_complete(),
+            Input::Halt(halt) => self.on_halt(halt),
             Input::Prepared(slot) => self.prepared.on_prepared(slot),
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),

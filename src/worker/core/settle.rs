@@ -30,7 +30,10 @@ impl Worker {
             ..Settlement::default()
         };
         match disposition {
-            Disposition::Done | Disposition::Drop | Disposition::Cancel => self.queue_result(held),
+            Disposition::Done | Disposition::Drop | Disposition::Cancel => {
+                self.finished_inputs.add(&held.job.task);
+                self.queue_result(held);
+            }
             // The broker redelivers the task anyway, so a copy would duplicate it.
             _ if held.token.is_none() => self.leave_to_broker(&held),
             _ => self.publish(held),
@@ -244,6 +247,10 @@ impl Worker {
 
     /// Queues the acknowledgement of a finished task, or remembers the task for its redelivery.
     pub(super) fn queue_ack(&mut self, held: Held) {
+        // `worker run` needs no acknowledgement to know that this input is finished.
+        if held.token.is_none() && self.finished_inputs.has(&held.job.task) {
+            return;
+        }
         if held.has_copy || held.token.is_none() {
             self.recently_finished
                 .expect_redelivery(self.now, &held.job.task);

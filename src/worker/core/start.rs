@@ -31,6 +31,12 @@ impl Worker {
             let Some(next) = self.tasks.first(stages) else {
                 return;
             };
+            if self.finished_inputs.has(&next.job.task) {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.skip_finished(held);
+                }
+                continue;
+            }
             let is_cancelled = self.cancelled.has(&next.job.task);
             match self.may_start() {
                 // Deferring a task needs no permit.
@@ -152,7 +158,9 @@ impl Worker {
             .take(count)
             .take_while(|held| !held.runs_alone && !self.needs_placement(held))
             .map(|held| &held.job)
-            .take_while(|job| !self.cancelled.has(&job.task))
+            .take_while(|job| {
+                !self.cancelled.has(&job.task) && !self.finished_inputs.has(&job.task)
+            })
     }
 
     /// Records that `slot` has started the first of [`Self::next_tasks`] by itself.

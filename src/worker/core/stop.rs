@@ -267,16 +267,13 @@ impl Worker {
     /// Takes the next step against running commands. A task is requeued only after its command has
     /// exited, so that it does not run twice at once.
     fn escalate(&mut self) {
-        let kill_after = self.settings.exit.kill_after;
         self.stop.forbid_starts();
         match self.stop.escalation {
             Escalation::None => {
-                self.stop.escalation = Escalation::Term;
-                self.stop.escalates_at = Some(self.now + kill_after.unwrap_or_default());
                 if self.running() > 0 {
-                    self.announce_interruption(kill_after);
-                    self.act(Action::Signal(StopSignal::Term));
+                    self.announce_interruption(self.settings.exit.kill_after);
                 }
+                self.terminate_commands();
             }
             Escalation::Term => {
                 self.stop.escalation = Escalation::Kill;
@@ -291,6 +288,15 @@ impl Worker {
                     self.interrupt_all(IN_SLOT);
                 }
             }
+        }
+    }
+
+    pub(super) fn terminate_commands(&mut self) {
+        let kill_after = self.settings.exit.kill_after.unwrap_or_default();
+        self.stop.escalation = Escalation::Term;
+        self.stop.escalates_at = Some(self.now + kill_after);
+        if self.running() > 0 {
+            self.act(Action::Signal(StopSignal::Term));
         }
     }
 

@@ -31,6 +31,10 @@ impl EventLoop<'_> {
         mut subscription: Option<&mut Subscription>,
     ) -> Result<Option<Transition>, Fault> {
         loop {
+            self.obey_ledger();
+            if let Some(subscription) = subscription.as_deref_mut() {
+                self.acknowledge_recorded(subscription)?;
+            }
             let action = self.core.poll();
             // Consecutive messages go to the publisher as one batch.
             if !matches!(action, Some(Action::Publish(_))) {
@@ -62,7 +66,12 @@ impl EventLoop<'_> {
         match (action, subscription) {
             (Action::Connect, _) => return Ok(Some(Transition::Connect)),
             (Action::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
-            (Action::Exit(exit), _) => return Ok(Some(Transition::Exit(exit))),
+            (Action::Exit(exit), subscription) => {
+                if let Some(subscription) = subscription {
+                    self.acknowledge_last(subscription);
+                }
+                return Ok(Some(Transition::Exit(exit)));
+            }
             (Action::Report(event), _) => self.report(event),
             (Action::Prepare(slot), _) => self.executor.prepare(slot),
             (Action::Start(slot, job), _) => self.start(slot, job),
@@ -82,11 +91,13 @@ impl EventLoop<'_> {
                 }
             }
             (Action::Acknowledge(tokens), Some(subscription)) => {
-                self.acknowledge(&tokens, subscription)?;
+                self.acknowledge(tokens, subscription)?;
             }
             (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
             (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
             (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
+            // A resumed run skips what it has recorded.
+            (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
             (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
             (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
         }
@@ -130,17 +141,21 @@ impl EventLoop<'_> {
 
     fn acknowledge(
         &mut self,
-        tokens: &[AckToken],
+        tokens: Vec<AckToken>,
         subscription: &mut Subscription,
     ) -> Result<(), Fault> {
         let has_lost_output = self.flush_and_detect_loss();
-        // `worker run` promises the output of every task, so a resumed job must run these again.
+        // `worker run` promises a JSON event for every task, so a resumed job must run these again.
         let must_repeat = self.config.is_embedded && self.reporter.write_error().is_some();
         if must_repeat || (has_lost_output && !self.core.was_signalled()) {
             self.input(Input::NotAcknowledged(tokens.len()));
             return Ok(());
         }
-        let sent = subscription.acknowledge(tokens);
+        if let Some(outcomes) = &mut self.outcomes {
+            outcomes.hold(tokens);
+            return Ok(());
+        }
+        let sent = subscription.acknowledge(&tokens);
         if sent.is_err() {
             self.input(Input::NotAcknowledged(tokens.len()));
         }

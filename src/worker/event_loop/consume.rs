@@ -273,7 +273,8 @@ impl EventLoop<'_> {
         let Err(fault) = closed else {
             return;
         };
-        if reason != StopReason::Interrupted && self.config.core.ack == Ack::After {
+        let may_repeat = self.config.core.ack == Ack::After && !self.config.is_embedded;
+        if reason != StopReason::Interrupted && may_repeat {
             self.reporter.warn(&format!(
                 "{fault}; the last acknowledgements may not have arrived, so those tasks may run again"
             ));

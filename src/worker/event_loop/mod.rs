@@ -7,12 +7,14 @@
 //! - `actions` executes what the core decides.
 //! - `steering` applies control requests, cancellations and pauses.
 //! - `hosted` has the rules for a worker that `-S` has suspended.
+//! - `ledger` records outcomes for `worker run`, and obeys its notices.
 //! - `observe` feeds the reporter, monitoring and `worker status`.
 //! - `preflight` and `shutdown` run before the first task and after the last.
 
 mod actions;
 mod consume;
 mod hosted;
+mod ledger;
 mod observe;
 mod preflight;
 mod shutdown;
@@ -26,6 +28,7 @@ use super::fleet::{self, Threads};
 use super::host;
 use super::inbox::{Incoming, Outbox};
 use super::monitoring::Monitoring;
+use super::outcomes::Outcomes;
 use super::peers::Peers;
 use super::publishing::Publishing;
 use super::rate_limit::RateLimiter;
@@ -35,6 +38,7 @@ use super::reporter::{self, Reporter};
 use super::watcher::Watcher;
 use crate::base::{ExitCode, Fault};
 use crate::output::Report;
+use crate::output::sink::OutcomeSink;
 use crate::queues::QueueType;
 use crossbeam_channel::Receiver;
 use observe::Statistics;
@@ -56,6 +60,8 @@ pub struct EventLoop<'a> {
     rate_limiter: Option<RateLimiter>,
     watcher: Watcher,
     reporter: Reporter<'a>,
+    /// Present in a worker of `worker run`.
+    outcomes: Option<Outcomes<'a>>,
     monitoring: Monitoring,
     recorder: Option<Recorder>,
     statistics: Statistics,
@@ -70,6 +76,7 @@ impl<'a> EventLoop<'a> {
         config: &'a Config,
         executor: Executor,
         report: &'a mut Report,
+        sink: Option<&'a dyn OutcomeSink>,
         outbox: Outbox,
         inbox: &'a Receiver<Incoming>,
     ) -> Result<Self, Fault> {
@@ -85,6 +92,10 @@ impl<'a> EventLoop<'a> {
         let mut core = Worker::new(config.core.clone(), Moment::now());
         if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
             core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
+        }
+        let outcomes = sink.map(|sink| Outcomes::new(sink, outbox.clone()));
+        if let Some(outcomes) = &outcomes {
+            core.handle(Moment::now(), outcomes.first_input());
         }
         let rate_limiter = config
             .core
@@ -120,7 +131,7 @@ impl<'a> EventLoop<'a> {
             executor,
             reconnector: Reconnector::new(connector.clone()),
             queue_type: queue.queue_type,
-            publishing: Publishing::new(queue.clone(), connector, outbox.clone()),
+            publishing: Publishing::new(config, outbox.clone()),
             peers: Peers::new(
                 &config.core.worker_id,
                 &queue.name,
@@ -130,6 +141,7 @@ impl<'a> EventLoop<'a> {
             rate_limiter: rate_limiter.transpose()?,
             watcher: Watcher::new(outbox.clone()),
             reporter: Reporter::new(reporter_settings, report),
+            outcomes,
             monitoring,
             recorder: recorder.transpose()?,
             statistics: Statistics::new(),

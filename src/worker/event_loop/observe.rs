@@ -115,6 +115,10 @@ impl EventLoop<'_> {
         if let Some(notice) = Notice::of(&event) {
             self.fleet.handle(Instant::now(), notice);
         }
+        if let Event::Task(job, event) = &event {
+            self.reporter.task(job, event);
+            return self.record_outcome(job, event);
+        }
         self.reporter.event(event);
     }
 
@@ -125,7 +129,7 @@ impl EventLoop<'_> {
     }
 
     /// Prints a command's output, after the events that preceded its exit.
-    pub(super) fn forward_output(&mut self, slot: usize, output: RunOutput) -> Outcome {
+    pub(super) fn forward_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
         self.report_pending_events();
         if let Some(recorder) = &mut self.recorder {
             recorder.command_ended(slot, &output.outcome);
@@ -134,6 +138,11 @@ impl EventLoop<'_> {
             self.statistics
                 .stderr
                 .insert(slot, output.outcome.stderr.clone());
+        }
+        if let Some(outcomes) = &mut self.outcomes {
+            if self.reporter.prints_only_output() {
+                outcomes.keep_stdout(slot, output.output.take_stdout());
+            }
         }
         self.reporter.command_output(slot, output)
     }

@@ -55,11 +55,19 @@ impl EventLoop<'_> {
             self.reporter.summary(counters, exit.requeued_done);
         }
 
+        if self.config.is_embedded {
+            // The run's ledger judges the tasks. Only the doubt about a persistent command is not in it.
+            return fault.map_or(
+                Ok(match exit.reason {
+                    StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
+                    StopReason::Done => ExitCode::DONE,
+                    _ => ExitCode::NOT_ACCEPTED,
+                }),
+                Err,
+            );
+        }
         if self.config.core.exit.until_done.is_some() && fault.is_none() {
             fault = self.judge_job(exit.reason);
-            if let Some(verdict) = fault.as_ref().filter(|_| self.config.is_embedded) {
-                return Ok(verdict.exit_code());
-            }
         }
         if fault.is_none() && exit.reason == StopReason::Interrupted {
             return Ok(ExitCode::INTERRUPTED);

@@ -12,12 +12,11 @@ use crate::base::{Fault, counted, rounded};
 use crate::control::WorkerState;
 use crate::output::marked::Tag;
 use crate::output::progress::TaskBars;
-use crate::output::{Fields, Report, SpillBuffer};
+use crate::output::{Fields, Report};
 use crate::queues::QueueName;
 use humantime::format_duration;
 use rustix::pipe::PIPE_BUF;
 use serde_json::json;
-use std::collections::HashMap;
 use std::time::Duration;
 
 /// The settings that affect the output.
@@ -60,8 +59,6 @@ pub struct Reporter<'a> {
     /// The last warning while disconnected. Each new connection may fail in the same way.
     last_outage_warning: Option<String>,
     has_noted_ignored_task: bool,
-    /// In an embedded worker: the stdout of each slot's last command, until its outcome is known.
-    stdout: HashMap<usize, SpillBuffer>,
 }
 
 impl<'a> Reporter<'a> {
@@ -75,7 +72,6 @@ impl<'a> Reporter<'a> {
             report,
             last_outage_warning: None,
             has_noted_ignored_task: false,
-            stdout: HashMap::new(),
         }
     }
 
@@ -132,11 +128,12 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    fn task(&mut self, job: &Job, event: &TaskEvent) {
-        if self.settings.is_embedded {
-            self.task_output(job, event);
-        }
-        if !self.prints_only_output() {
+    pub fn task(&mut self, job: &Job, event: &TaskEvent) {
+        if self.prints_only_output() {
+            if let Some(text) = task_events::failure(&self.settings, job, event) {
+                self.warn(&text);
+            }
+        } else {
             let highlight = self.report.highlight_style();
             let line = || task_events::line(&self.settings, job, event, highlight);
             self.report
@@ -158,20 +155,9 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    fn prints_only_output(&self) -> bool {
+    /// Whether stdout is reserved for the output of commands, which `worker run` prints.
+    pub fn prints_only_output(&self) -> bool {
         self.settings.is_embedded && !self.report.is_json()
-    }
-
-    /// Prints the stdout of a task's last attempt. That of any other attempt is discarded.
-    fn task_output(&mut self, job: &Job, event: &TaskEvent) {
-        let stdout = job.slot.and_then(|slot| self.stdout.remove(&slot));
-        if let Some(label) = task_events::final_label(job, event) {
-            self.report.task_output(&label, stdout.unwrap_or_default());
-        }
-        let failure = task_events::failure(&self.settings, job, event);
-        if let Some(text) = failure.filter(|_| self.prints_only_output()) {
-            self.warn(&text);
-        }
     }
 
     /// Reports that the first consumer has started.
@@ -200,7 +186,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Prints the buffered output of the command that ran in `slot`.
-    pub fn command_output(&mut self, slot: usize, mut run: RunOutput) -> Outcome {
+    pub fn command_output(&mut self, slot: usize, run: RunOutput) -> Outcome {
         self.clear_slot(slot);
         if run.outcome.status != ExitStatus::Exit(0) {
             // A command that inherits stdout may have failed because the pipe is closed.
@@ -212,9 +198,6 @@ impl<'a> Reporter<'a> {
                 "the command did not read the task from its stdin; to pass the task as an \
                  argument, write {}",
             );
-        }
-        if self.prints_only_output() {
-            self.stdout.insert(slot, run.output.take_stdout());
         }
         let stream = OutputStream::of(self.report);
         let is_line_open = run.output.is_line_open;
@@ -286,7 +269,7 @@ impl<'a> Reporter<'a> {
 
     /// Explains the exit code of `--fail` where `--quiet` has suppressed the summary.
     pub fn explain_failure(&self, counters: &Counters) {
-        if self.report.is_quiet() && !self.settings.is_embedded {
+        if self.report.is_quiet() {
             let totals = summary::totals(counters, &self.settings);
             self.report.error(&anyhow::anyhow!(
                 "some tasks failed permanently (--fail); {totals}"

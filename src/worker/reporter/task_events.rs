@@ -2,7 +2,7 @@
 
 use super::Settings;
 use crate::base::{escape, milliseconds};
-use crate::output::{Fields, TaskLabel, insert_body};
+use crate::output::{Fields, insert_body};
 use crate::task::headers;
 use crate::worker::core::{Ack, Disposition, ExitStatus, Job, TaskEvent};
 use anstyle::Style;
@@ -65,27 +65,6 @@ pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<Stri
         _ => return None,
     };
     Some(format!("{} failed ({reason})", job.task.line()))
-}
-
-/// The task's label, if no further attempt follows the event.
-pub fn final_label(job: &Job, event: &TaskEvent) -> Option<TaskLabel> {
-    let is_dead = match event {
-        TaskEvent::Done { .. } | TaskEvent::Cancelled => false,
-        TaskEvent::Failed { disposition, .. } => match disposition {
-            Disposition::DeadLetter => true,
-            Disposition::Drop => false,
-            _ => return None,
-        },
-        TaskEvent::DeadLettered { .. } if job.slot.is_none() => true,
-        _ => return None,
-    };
-    let is_done = matches!(event, TaskEvent::Done { .. });
-    Some(TaskLabel {
-        batch: job.task.batch().unwrap_or_default().to_owned(),
-        number: job.task.number().unwrap_or(0),
-        is_dead,
-        success: job.task.id().parse().ok().filter(|_| is_done),
-    })
 }
 
 /// Describes what happens to a failed task.

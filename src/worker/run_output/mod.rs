@@ -63,7 +63,7 @@ impl CommandOutput {
     /// Prints the buffered output. Also fails if earlier output could not be relayed.
     pub fn write(self, to: OutputStream) -> io::Result<()> {
         self.failure.map_or(Ok(()), Err)?;
-        to.write_buffer(self.stdout)?;
-        OutputStream::Stderr.write_buffer(self.stderr)
+        to.write_buffer(&self.stdout)?;
+        OutputStream::Stderr.write_buffer(&self.stderr)
     }
 }

@@ -32,7 +32,7 @@ impl OutputStream {
         self.write_with(|to| to.write_all(bytes).and_then(|()| to.flush()))
     }
 
-    pub fn write_buffer(self, buffer: SpillBuffer) -> io::Result<()> {
+    pub fn write_buffer(self, buffer: &SpillBuffer) -> io::Result<()> {
         self.write_with(|mut to| buffer.write(&mut to))
     }
 

@@ -4,7 +4,7 @@
 
 use super::config::EnvironmentConfig;
 use crate::cli::CONCEALED;
-use crate::output::marked::MARK_VARIABLE;
+use crate::output::marked::{MARK_VARIABLE, NOTICES_VARIABLE};
 use crate::task::{TRACE_CONTEXT, headers, is_valid_trace_value};
 use crate::worker::core::Job;
 use std::collections::BTreeMap;
@@ -14,12 +14,13 @@ use std::path::Path;
 
 /// Variables that may reveal the broker's password, or would let a command speak as the worker, to systemd
 /// or to `worker -S`.
-const WITHHELD: [&str; 8] = [
+const WITHHELD: [&str; 9] = [
     "AMQP_URL",
     "AMQP_MANAGEMENT_URL",
     "WORKER_OPTIONS",
     CONCEALED,
     MARK_VARIABLE,
+    NOTICES_VARIABLE,
     "NOTIFY_SOCKET",
     "WATCHDOG_USEC",
     "WATCHDOG_PID",

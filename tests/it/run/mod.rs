@@ -6,6 +6,9 @@ mod command_line;
 /// The list of jobs, and their deletion.
 mod jobs;
 
+/// What a job repeats and loses after a disaster, and when it ends.
+mod ledger;
+
 /// What a job prints, and its exit code.
 mod output;
 

@@ -163,17 +163,14 @@ fn hangup_stays_ignored_under_nohup() {
 }
 
 #[test]
-fn a_full_spool_stops_the_job_on_a_terminal_too() {
+fn a_full_ledger_stops_the_job_on_a_terminal_too() {
     let user = User::new();
     let mut inner = user.command("run -k -j 2 sh -c");
     inner.args(["[ $0 = 2 ] && seq 30000 || sleep 50", ":::", "1", "2"]);
     let limit = r#"trap "" XFSZ; ulimit -f 64; exec "$@""#;
     let command = user.wrapped(&["sh", "-c", limit, "sh"], &inner);
     let (code, screen) = Terminal::run(&command, 200, 24).ended();
-    assert!(
-        code == 74 && screen.contains("cannot hold output"),
-        "{screen}"
-    );
+    assert!(code == 74 && screen.contains("cannot write to"), "{screen}");
     assert_eq!(user.jobs()[0]["left"], 2);
 }
 

@@ -2,6 +2,7 @@
 //! forwards signals. It suspends the commands while the launcher is silent, and stops them when it is gone.
 
 mod lease;
+mod notices;
 mod predecessor;
 mod start;
 mod upstream;
@@ -10,8 +11,9 @@ use super::protocol::{Assignment, Frame, PING_INTERVAL, Packet, READY, Request};
 use super::tunnel::Tunnel;
 use crate::base::spawn;
 use crate::cli::disable_process_inspection;
+use crate::output::sink::Notice;
 use anyhow::{Context as _, Result};
-use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use lease::{Decision, Lease};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use std::fs::File;
@@ -60,7 +62,11 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
     let assignment = serde_json::from_str::<Assignment>(&line).ok();
     let assignment = assignment.context("the launcher has another version")?;
     predecessor::end(&assignment, &mut launcher);
-    let (mut worker, listeners) = match start::start(&assignment) {
+    let start::Started {
+        mut worker,
+        listeners,
+        notices,
+    } = match start::start(&assignment) {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
     };
@@ -89,7 +95,7 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
         let agent = Arc::clone(&agent);
         spawn("listener", move || agent.accept(node, &listener))?;
     }
-    let (requests, shared) = (agent.read_requests()?, Arc::clone(&agent));
+    let (requests, shared) = (agent.read_requests(notices)?, Arc::clone(&agent));
     spawn("requests", move || shared.serve_requests(&requests))?;
 
     let status = agent.relay_output(&mut worker)?;
@@ -118,8 +124,11 @@ impl Agent {
         }
     }
 
-    /// Passes packets to the tunnel, and returns the requests. A packet arrives there as a ping.
-    fn read_requests(self: &Arc<Self>) -> Result<Receiver<Request>> {
+    /// Passes on packets and notices, and returns the requests. Those two arrive there as pings.
+    fn read_requests(
+        self: &Arc<Self>,
+        notices: Option<Sender<Notice>>,
+    ) -> Result<Receiver<Request>> {
         let (agent, (sender, requests)) = (Arc::clone(self), unbounded());
         spawn("stdin", move || {
             let mut stdin = io::stdin().lock();
@@ -127,6 +136,10 @@ impl Agent {
                 let _ = sender.send(match request {
                     Request::Tunnel(packet) => {
                         lock(&agent.tunnel).receive(packet);
+                        Request::Ping
+                    }
+                    Request::Notice(notice) => {
+                        let _ = notices.as_ref().map(|worker| worker.send(notice));
                         Request::Ping
                     }
                     other => other,

@@ -1,10 +1,13 @@
 //! Starts the worker of an assignment.
 
+use super::notices;
 use crate::base::{Endpoint, Scheme};
 use crate::launch::helper::Role;
 use crate::launch::remote::job::is_setting;
 use crate::launch::remote::protocol::Assignment;
+use crate::output::sink::Notice;
 use anyhow::{Context as _, Result};
+use crossbeam_channel::Sender;
 use std::ffi::OsString;
 use std::io::{Seek as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener};
@@ -13,8 +16,14 @@ use std::process::{Child, Stdio};
 use std::{env, fs};
 use url::Url;
 
-/// Returns the worker, and a listener for each node that it reaches through the launcher.
-pub(super) fn start(assignment: &Assignment) -> Result<(Child, Vec<(usize, TcpListener)>)> {
+pub(super) struct Started {
+    pub worker: Child,
+    /// A listener for each node that the worker reaches through the launcher.
+    pub listeners: Vec<(usize, TcpListener)>,
+    pub notices: Option<Sender<Notice>>,
+}
+
+pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     let (mut urls, mut listeners) = (Vec::new(), Vec::new());
     for (node, (url, is_tunnelled)) in assignment.nodes.iter().enumerate() {
         urls.push(url.clone());
@@ -46,10 +55,15 @@ pub(super) fn start(assignment: &Assignment) -> Result<(Child, Vec<(usize, TcpLi
         command.stdin(file);
     }
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    Ok((
-        command.spawn().context("cannot start the worker")?,
+    let pipe = assignment
+        .gets_notices
+        .then(|| notices::attach(&mut command));
+    let (_reader, notices) = pipe.transpose()?.unzip();
+    Ok(Started {
+        worker: command.spawn().context("cannot start the worker")?,
         listeners,
-    ))
+        notices,
+    })
 }
 
 /// `new_task` is beside the executable, in an installation and in the copy of `bootstrap.sh`.

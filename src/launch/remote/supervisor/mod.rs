@@ -205,6 +205,16 @@ impl Supervisor {
         }
     }
 
+    /// Ends the job as a signal does. The workers learn of that from `worker run`.
+    pub fn on_halt(&mut self) {
+        self.signals += 1;
+        for index in 0..self.hosts.len() {
+            if self.hosts[index].phase != Phase::Running {
+                self.disconnect(index);
+            }
+        }
+    }
+
     pub fn on_tick(&mut self) {
         self.now += TICK;
         let ending = match self.finished_at {

@@ -2,7 +2,6 @@
 
 use super::{Exit, GivenUp, Supervisor};
 use crate::base::ExitCode;
-use crate::launch::remote::NO_HOST_STARTED;
 
 const UNAVAILABLE: ExitCode = ExitCode(69);
 
@@ -22,6 +21,12 @@ impl Supervisor {
         }
     }
 
+    /// Whether the job is over without any worker having run, although nobody has stopped it.
+    pub fn has_found_no_host(&self) -> bool {
+        let has_trouble = self.hosts.iter().any(|host| host.trouble.is_some());
+        !has_trouble && self.result.is_none() && !self.was_signalled()
+    }
+
     fn verdict_on_hosts(&self) -> Exit {
         let troubles = self.hosts.iter().filter_map(|host| host.trouble);
         let latest = troubles.max_by_key(|trouble| trouble.requeued_at);
@@ -35,7 +40,7 @@ impl Supervisor {
             ),
             (Some(None), _) => error(UNAVAILABLE, "no host came back within --retry-for"),
             (None, Some(result)) => result.clone(),
-            (None, None) if !is_stopped => error(UNAVAILABLE, NO_HOST_STARTED),
+            (None, None) if !is_stopped => error(UNAVAILABLE, "no host could be started"),
             (None, None) if self.settings.until_done => {
                 error(ExitCode::NOT_ACCEPTED, "stopped before a host was started")
             }

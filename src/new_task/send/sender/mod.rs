@@ -38,6 +38,7 @@ pub struct Sender<'a, 'r> {
     parts: &'a mut Components<'r>,
     awaited: AwaitedResults,
     backlog: Option<Backlog>,
+    has_noted_backlog: bool,
     stall_watch: StallWatch,
     outage: Outage,
     /// The core's latest confirm or result, as of the last tick.
@@ -63,6 +64,7 @@ impl<'a, 'r> Sender<'a, 'r> {
             parts,
             awaited,
             backlog: config.max_backlog.map(backlog),
+            has_noted_backlog: false,
             stall_watch: StallWatch::default(),
             outage: Outage::new(connector.retry_for, now),
             last_progress: now,

@@ -32,9 +32,15 @@ impl QueuePoller<PendingTask> for Sender<'_, '_> {
         if let Some(backlog) = self.backlog.as_mut().filter(|_| is_for_backlog) {
             if let Some(ready) = backlog.on_poll(reply, &self.config.queue, now)? {
                 let name = &self.config.queue.name;
-                self.parts.reporter.note(&format!(
-                    "{ready} tasks are waiting in queue `{name}`; pausing (--max-backlog)"
-                ));
+                if !self.config.is_backlog_implied {
+                    self.parts.reporter.note(&format!(
+                        "{ready} tasks are waiting in queue `{name}`; pausing (--max-backlog)"
+                    ));
+                } else if !std::mem::replace(&mut self.has_noted_backlog, true) {
+                    self.parts.reporter.note(&format!(
+                        "{ready} inputs are waiting; reading further ones only as these run"
+                    ));
+                }
             }
         } else if let Some(stall) = self.stall_watch.on_poll(reply, self.last_progress, now) {
             let stall = stall.check_for_pause(self.connector, &self.config.queue.name);

@@ -3,11 +3,12 @@
 //! [`ExitWatch`] receives what happens to the worker, with its current [`Situation`], and returns
 //! [`Decision`]s. Only an idle worker exits. The rules apply in this order:
 //!
-//! 1. `--idle-timeout` stops a consumer that has had no task for that time, unless it awaits
+//! 1. A worker of `worker run` stops when the run has an outcome for every input.
+//! 2. `--idle-timeout` stops a consumer that has had no task for that time, unless it awaits
 //!    `lost_deliveries`.
-//! 2. `--exit-when-empty` stops the worker when the queue is confirmed to be `empty`, and none of its
+//! 3. `--exit-when-empty` stops the worker when the queue is confirmed to be `empty`, and none of its
 //!    own `retries` is pending.
-//! 3. `--until-done` stops it on the verdict of the watcher that an `election` has chosen.
+//! 4. `--until-done` stops it on the verdict of the watcher that an `election` has chosen.
 
 mod election;
 mod empty;
@@ -60,6 +61,7 @@ pub(super) struct Situation {
 
 #[derive(Debug)]
 pub(super) struct ExitWatch {
+    is_complete: bool,
     idle_timeout: Option<Duration>,
     /// The start of the period that `--idle-timeout` measures.
     idle_since: Option<Instant>,
@@ -77,6 +79,7 @@ pub(super) struct ExitWatch {
 impl ExitWatch {
     pub fn new(settings: &ExitSettings, now: Instant) -> Self {
         Self {
+            is_complete: false,
             idle_timeout: settings.idle_timeout,
             idle_since: None,
             empty_check: settings.exit_when_empty.then(EmptyCheck::default),
@@ -254,10 +257,16 @@ impl ExitWatch {
         }
     }
 
-    /// Applies `--idle-timeout` and `--exit-when-empty` to an idle worker.
+    pub fn on_complete(&mut self) {
+        self.is_complete = true;
+    }
+
+    /// Applies all rules but the election to an idle worker.
     pub fn check_idle(&mut self, situation: Situation) {
         let timeout = self.idle_timeout_at(situation);
-        if timeout.is_some_and(|at| at <= situation.now) {
+        if self.is_complete && situation.phase != Phase::Disconnected {
+            self.decisions.push_back(Decision::Stop(StopReason::Done));
+        } else if timeout.is_some_and(|at| at <= situation.now) {
             self.decisions.push_back(Decision::Stop(StopReason::Idle));
         } else if let Some(check) = &mut self.empty_check {
             self.decisions.extend(check.step(&self.retries, situation));

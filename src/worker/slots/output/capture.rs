@@ -123,7 +123,7 @@ impl<'a> Capture<'a> {
 
     /// Prints the stderr that is buffered so far, without waiting for the task to end.
     pub fn flush_stderr(&mut self) {
-        let _ = OutputStream::Stderr.write_buffer(std::mem::take(&mut self.run.output.stderr));
+        let _ = OutputStream::Stderr.write_buffer(&std::mem::take(&mut self.run.output.stderr));
     }
 
     fn write_log(&mut self, bytes: &[u8]) {

@@ -1,7 +1,9 @@
-//! What a failed write to stdout means.
+//! What stdout is, and what a failed write to it means.
 
 use crate::base::{Fault, Kind};
+use std::fs::File;
 use std::io;
+use std::os::fd::AsFd as _;
 
 /// Converts an error from writing to stdout to a fault.
 pub fn stdout_fault(error: &io::Error) -> Fault {
@@ -10,4 +12,10 @@ pub fn stdout_fault(error: &io::Error) -> Fault {
         _ => Kind::InputOutput,
     };
     Fault::new(kind, format!("cannot write to stdout: {error}"))
+}
+
+/// Stdout, if it is redirected to a regular file.
+pub fn stdout_file() -> Option<File> {
+    let file = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
+    file.metadata().ok()?.is_file().then_some(file)
 }

@@ -1,0 +1,84 @@
+//! Passes the outcomes of all hosts to the sink of a `worker run`, and keeps the hosts up to date with it.
+
+use super::protocol::Request;
+use crate::output::SpillBuffer;
+use crate::output::sink::{Notice, OutcomeSink, Receipt, TaskOutcome, Waker};
+use crossbeam_channel::Receiver;
+use rangemap::RangeSet;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+/// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
+/// message to every host.
+const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// So many ranges fit in one request.
+const MAX_RANGES: usize = 1000;
+
+pub(super) struct Outcomes<'a> {
+    sink: &'a dyn OutcomeSink,
+    notices: Receiver<Notice>,
+    /// The notices so far, for hosts that start later.
+    standing: Vec<Notice>,
+    unannounced: RangeSet<u64>,
+    next_announcement: Instant,
+}
+
+impl<'a> Outcomes<'a> {
+    pub fn new(sink: &'a dyn OutcomeSink, wake: Waker) -> Self {
+        Self {
+            notices: sink.subscribe(wake),
+            sink,
+            standing: Vec::new(),
+            unannounced: RangeSet::new(),
+            next_announcement: Instant::now(),
+        }
+    }
+
+    /// The first requests of a session. The receipt ends the list of finished inputs.
+    pub fn greeting(&self) -> impl Iterator<Item = Request> {
+        let notices = finished(&self.sink.finished()).into_iter();
+        let notices = notices.chain([Notice::Recorded(0)]);
+        notices.chain(self.standing.clone()).map(Request::Notice)
+    }
+
+    pub fn record(&mut self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
+        let receipt = self.sink.record(outcome, stdout);
+        let is_finished = receipt == Receipt::Recorded && outcome.ending.is_final();
+        if let Some(position) = outcome.position.filter(|_| is_finished) {
+            self.unannounced
+                .insert(position..position.saturating_add(1));
+        }
+        receipt
+    }
+
+    pub fn on_added_task(&self) {
+        self.sink.on_added_task();
+    }
+
+    /// When [`Self::take_notices`] has finished inputs to announce.
+    pub fn wakes_at(&self) -> Option<Instant> {
+        (!self.unannounced.is_empty()).then_some(self.next_announcement)
+    }
+
+    /// What all hosts must be told now.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        let (mut notices, now) = (Vec::new(), Instant::now());
+        if self.wakes_at().is_some_and(|at| at <= now) {
+            self.next_announcement = now + ANNOUNCEMENT_INTERVAL;
+            notices = finished(&Vec::from_iter(std::mem::take(&mut self.unannounced)));
+        }
+        for notice in self.notices.try_iter() {
+            if !self.standing.contains(&notice) {
+                self.standing.push(notice.clone());
+                notices.push(notice);
+            }
+        }
+        notices
+    }
+}
+
+fn finished(positions: &[Range<u64>]) -> Vec<Notice> {
+    let chunks = positions.chunks(MAX_RANGES);
+    chunks.map(|it| Notice::Finished(it.to_vec())).collect()
+}

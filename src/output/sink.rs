@@ -1,0 +1,87 @@
+//! The interface between a job's owner, `worker run`, and the workers that it starts.
+//!
+//! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges
+//! the task once the sink has recorded it.
+
+use super::SpillBuffer;
+use crossbeam_channel::Receiver;
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+
+/// Wakes the thread that reads [`Notice`]s. It must not block.
+pub type Waker = Box<dyn Fn() + Send>;
+
+/// Takes the outcomes of a job's tasks.
+pub trait OutcomeSink {
+    /// The batch ID of the job's list.
+    fn batch(&self) -> &str;
+
+    /// The positions of the inputs that must not run again.
+    fn finished(&self) -> Vec<Range<u64>>;
+
+    /// Replaces any earlier subscriber. `wake` is called for a notice that comes from another thread.
+    fn subscribe(&self, wake: Waker) -> Receiver<Notice>;
+
+    /// Delivers or stores the stdout of a task's last attempt, and records its outcome.
+    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt;
+
+    /// Reports the start of a task that is not from the job's list.
+    fn on_added_task(&self);
+}
+
+/// The end of a task's last attempt.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct TaskOutcome {
+    /// The position in the job's list, from 1, unless somebody has added the task.
+    pub position: Option<u64>,
+    pub ending: Ending,
+}
+
+/// How a task has ended.
+#[derive(
+    Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize, strum::AsRefStr, strum::EnumString,
+)]
+#[strum(serialize_all = "lowercase")]
+pub enum Ending {
+    Done,
+    /// The task was cancelled or dropped.
+    Discarded,
+    Dead,
+}
+
+impl Ending {
+    /// Whether the task must not run again. A dead letter may be replayed.
+    pub fn is_final(self) -> bool {
+        self != Self::Dead
+    }
+}
+
+/// Whether a task may be acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Receipt {
+    Recorded,
+    /// [`Notice::Recorded`] or [`Notice::Closed`] follows.
+    Pending,
+}
+
+/// What a sink tells its worker.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub enum Notice {
+    /// The inputs at these positions have finished on other workers.
+    Finished(Vec<Range<u64>>),
+    /// The total number of pending outcomes that are recorded by now.
+    Recorded(u64),
+    /// Every input has an outcome, so the worker exits as soon as it is idle.
+    Complete,
+    /// No further task may start.
+    Halt(Halt),
+    /// Nothing more can be recorded.
+    Closed,
+}
+
+/// What happens to the running tasks of a halted job.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Halt {
+    Drain,
+    Terminate,
+}

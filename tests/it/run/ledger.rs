@@ -1,0 +1,277 @@
+use super::{User, outputs};
+use crate::env::{self, Admin, Terminal};
+use amiquip::AmqpProperties;
+use rustix::process::Signal;
+use std::fs::{self, File};
+use std::process::{Command, Stdio};
+use std::thread;
+
+/// Runs `test` for a worker on this machine, behind the tunnel of `-S`, and with a connection of its own.
+fn everywhere(test: impl Fn(&User, &str) + Sync) {
+    thread::scope(|scope| {
+        for (options, host) in [("", "127.0.0.1"), ("-S :", "127.0.0.1"), ("-S :", "127.1")] {
+            let test = &test;
+            scope.spawn(move || {
+                let mut user = User::new();
+                user.url = user.url.replace("127.0.0.1", host);
+                test(&user, options);
+            });
+        }
+    });
+}
+
+fn in_shell(user: &User, script: &str, inner: &Command) -> env::Ended {
+    env::spawn(user.wrapped(&["sh", "-c", script, "sh"], inner)).ended()
+}
+
+/// Creates a job whose tasks have not started, and returns them as the broker has them.
+fn unstarted_job(
+    user: &User,
+    options: &str,
+    inputs: &str,
+) -> (String, Vec<(String, AmqpProperties)>) {
+    user.start(
+        &format!("-j 1 --max-tasks 1 {options}"),
+        &format!("first {inputs}"),
+    )
+    .ended()
+    .expect(75);
+    let (name, admin) = (user.latest_name(), Admin::new(env::shared(), "copier"));
+    admin.wait_for_ready_in(&name, inputs.split(' ').count().try_into().unwrap());
+    let tasks = std::iter::from_fn(|| admin.get_from(&name));
+    let tasks = tasks.map(|(body, properties)| (String::from_utf8(body).unwrap(), properties));
+    (name.clone(), tasks.collect())
+}
+
+#[test]
+fn a_finished_input_is_skipped_whatever_the_broker_delivers() {
+    everywhere(|user, options| {
+        let (name, tasks) = unstarted_job(user, options, "a b c");
+        let send = |range: std::ops::Range<usize>| {
+            let mut admin = Admin::new(env::shared(), "copier");
+            let own = std::mem::replace(&mut admin.queue, name.clone());
+            for (body, properties) in &tasks[range] {
+                admin.publish_with(body, properties.clone());
+            }
+            admin.queue = own;
+        };
+        send(0..2);
+        let first = user.worker("run --resume --max-tasks 2").expect(75);
+        send(0..3);
+        send(0..3);
+        assert_eq!([&user.jobs()[0]["done"], &user.jobs()[0]["left"]], [3, 1]);
+        let second = user
+            .worker("run --resume --max-tasks 9")
+            .expect(0)
+            .says("4 done");
+        assert_eq!(first.stdout + &second.stdout, outputs("a b c"));
+        assert_eq!(user.ran(), "a b c first");
+        assert!(!second.stderr.contains("already"), "{second}");
+    });
+}
+
+#[test]
+fn the_output_for_a_closed_terminal_comes_with_the_resume() {
+    everywhere(|user, options| {
+        let command = user.script(&format!("-j 2 {options}"), "::: slow1 slow2");
+        let (terminal, mut run) = env::in_terminal(&command, 80, 24);
+        user.wait_until_ran("slow1 slow2");
+        drop(terminal);
+        user.write("go", "");
+        let status = env::wait_for("the exit", || run.try_wait().unwrap());
+        assert_eq!(status.exit_code(), 75);
+        assert_eq!(user.jobs()[0]["state"], "unfinished");
+        let resumed = user.worker("run --resume").expect(0).says("2 done");
+        assert_eq!(
+            (resumed.stdout, &*user.ran()),
+            (outputs("slow1 slow2"), "slow1 slow2")
+        );
+    });
+}
+
+#[test]
+fn the_output_for_a_closed_pipe_comes_with_the_resume() {
+    everywhere(|user, options| {
+        let mut command = user.script(&format!("-j 1 {options}"), "::: slow a b");
+        command.stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut run = command.spawn().unwrap();
+        drop(run.stdout.take());
+        user.write("go", "");
+        let status = env::wait_for("the exit", || run.try_wait().unwrap());
+        assert_eq!(status.code(), Some(74));
+        let resumed = user.worker("run --resume").expect(0).says("3 done");
+        assert!(resumed.stdout.starts_with(&outputs("slow")), "{resumed}");
+        assert_eq!(resumed.stdout.len(), outputs("slow a b").len(), "{resumed}");
+        assert_eq!(user.ran().matches("slow").count(), 1);
+    });
+}
+
+#[test]
+fn a_full_output_file_is_completed_by_the_line_to_copy() {
+    let user = User::new();
+    user.write("my out", "x".repeat(4096 - 20));
+    let inner = user.script("-k -j 1", "::: a b c");
+    let full = in_shell(
+        &user,
+        r#"trap "" XFSZ; ulimit -f 8; exec "$@" >> "my out""#,
+        &inner,
+    );
+    let resume = format!("worker run --resume {} >> 'my out'\n", user.latest_name());
+    full.expect(74)
+        .says("starting no further task")
+        .says(&resume);
+    assert_eq!(user.ran(), "a b");
+    let mut command = user.command("run --resume");
+    command.stdout(
+        File::options()
+            .append(true)
+            .open(user.path("my out"))
+            .unwrap(),
+    );
+    assert!(command.stderr(Stdio::null()).status().unwrap().success());
+    let written = fs::read_to_string(user.path("my out")).unwrap();
+    assert_eq!(
+        (&written[4076..], &*user.ran()),
+        (&*outputs("a b c"), "a b c")
+    );
+}
+
+#[test]
+fn a_full_disk_stops_the_starts_and_costs_no_repeat() {
+    const FILL: &str = r#"mkdir disk; mount -t tmpfs -o size=1m tmpfs disk; export XDG_STATE_HOME=$PWD/disk
+"$@" > out & until grep -qrs '"sent": [0-9]' disk; do sleep 0.02; done
+cat /dev/zero > disk/filler 2> /dev/null; touch go; wait $!; echo "$? $(wc -l < out)"
+rm disk/filler; "$1" run --resume full-$PPID >> out && "$1" delete --yes -q full-$PPID > /dev/null"#;
+    if !env::may_unshare(&["--map-root-user", "--mount"]) {
+        return;
+    }
+    let user = User::new();
+    user.write("list", env::numbered(6000));
+    let mut inner = user.command(&format!(
+        "run -q full-{} -j 2 --file list --lines sh -c",
+        std::process::id()
+    ));
+    inner.arg(r#"until [ -e go ]; do sleep 0.02; done; while read -r it; do echo "$it"; done"#);
+    let wrapper = [
+        "unshare",
+        "--map-root-user",
+        "--mount",
+        "sh",
+        "-c",
+        FILL,
+        "sh",
+    ];
+    let ended = env::spawn(user.wrapped(&wrapper, &inner)).ended().expect(0);
+    let ended = ended
+        .says("disk/work-queue/jobs/")
+        .says("starting no further task")
+        .says("6000 done");
+    assert!(
+        ended.stdout.starts_with("74 ") && ended.stdout != "74 6000\n",
+        "{ended}"
+    );
+    assert_eq!(
+        fs::read_to_string(user.path("out"))
+            .unwrap()
+            .lines()
+            .count(),
+        6000
+    );
+}
+
+#[test]
+fn a_host_with_its_own_connection_acknowledges_only_what_is_recorded() {
+    let mut user = User::new();
+    user.url = user.url.replace("127.0.0.1", "127.1");
+    let mut run = user.start("-S : -j 1 -p 2", "slow a");
+    user.wait_until_ran("slow");
+    env::wait_for("the list", || user.jobs()[0]["sent"].as_u64());
+    run.signal(Signal::STOP);
+    user.write("go", "");
+    user.wait_until_ran("a slow");
+    run.kill();
+    Admin::new(env::shared(), "counter").wait_for_ready_in(&user.latest_name(), 2);
+    assert_eq!(
+        user.worker("run --resume").expect(0).stdout,
+        outputs("slow a")
+    );
+}
+
+#[test]
+fn a_task_that_was_added_keeps_the_run_going() {
+    everywhere(|user, options| {
+        let run = user.start(&format!("-j 1 {options}"), "slow");
+        user.wait_until_ran("slow");
+        env::new_task(
+            env::shared(),
+            &user.latest_name(),
+            &["--delay", "1s", "added"],
+        )
+        .expect(0);
+        user.write("go", "");
+        assert_eq!(
+            run.ended().expect(0).says("2 done").stdout,
+            outputs("slow added")
+        );
+    });
+}
+
+#[test]
+fn a_job_of_its_own_inputs_ends_without_a_watcher() {
+    let proxy = env::Proxy::start(&env::shared().url);
+    let mut user = User::new();
+    user.url = proxy.url.clone();
+    let run = user.start("", "slow");
+    user.wait_until_ran("slow");
+    env::wait_for("the list", || user.jobs()[0]["sent"].as_u64());
+    let before = proxy.connections();
+    user.write("go", "");
+    run.ended().expect(0);
+    // One is for the look. On a busy machine, the sender's last record may come this late.
+    assert!(proxy.connections() - before <= 2);
+}
+
+#[test]
+fn a_retry_waits_for_its_whole_backoff() {
+    let user = User::new();
+    let mut command = user.command("run --retries 1 --backoff 2s sh -c");
+    command.args(["date +%s%3N >> times; false", ":::", "a"]);
+    env::spawn(command).ended().expect(1);
+    let times = fs::read_to_string(user.path("times")).unwrap();
+    let times: Vec<u64> = times.lines().map(|it| it.parse().unwrap()).collect();
+    assert!(times[1] - times[0] >= 2000, "{times:?}");
+}
+
+#[test]
+fn an_old_job_is_announced_before_it_is_resumed() {
+    let user = User::new();
+    user.start("--retries 0", "bad").ended().expect(1);
+    let old = user.latest_name();
+    user.worker("run true ::: a").expect(0);
+    let mut terminal = Terminal::run(&user.command("run --resume"), 200, 24);
+    let screen = terminal.shows("starting in 5s");
+    assert!(
+        screen.contains(&format!("going back to job {old}, started ")),
+        "{screen}"
+    );
+    terminal.interrupt();
+    terminal.ended();
+    assert_eq!(user.ran(), "bad");
+    let piped = user.worker("run --resume").expect(1).says(" ago: sh -c");
+    assert!(!piped.stderr.contains("starting in"), "{piped}");
+}
+
+#[test]
+fn a_bare_resume_leaves_the_jobs_of_tasks_alone() {
+    let user = User::new();
+    let mut command = user.command("run --retries 0 --pass-url");
+    command.arg(env::bin_dir().join("worker"));
+    command.args(["run", "--retries", "0", "--file", "{}", "test", "-e"]);
+    command.args([":::", "list"]);
+    user.write("list", "fixed\n");
+    env::spawn(command).ended().expect(1);
+    user.write("fixed", "");
+    user.worker("run --resume")
+        .expect(0)
+        .says("resuming job worker-");
+}

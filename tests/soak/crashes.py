@@ -1,0 +1,168 @@
+"""Jobs of `worker run` that each meet one disaster and are resumed. They have a broker of their own.
+
+Rule 10: the outputs of all sessions together are those of the list, with --keep-order in its order. An input that was
+printed before the disaster never starts again. A kill may repeat the one output that was being written.
+"""
+
+import itertools
+import os
+import pty
+import select
+import signal
+import subprocess
+import time
+import tty
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from broker import BIN, Site
+from runs import STUCK, Run
+
+# The second half of the list waits for the file `go`, so that the disaster comes in the middle on any machine.
+SCRIPT = """
+echo "$0 $1" >> started
+case $1 in *late) until [ -e go ]; do sleep 0.05; done ;; *nap) sleep 0.05 ;; esac
+echo "$1"
+"""
+
+DISASTERS = ["run killed", "terminal closed", "both killed", "disk full", "broker killed"]
+
+# Without hosts, with hosts behind the tunnel, and with hosts that reach the broker by a name that is no loopback name.
+PLACES = ["here", "tunnelled", "direct"]
+
+MOUNT = 'mount -t tmpfs -o size=2m tmpfs "$0" && echo mounted && cat'
+
+
+@contextmanager
+def small_disk(folder: Path) -> Iterator[Path | None]:
+    """A file system of 2 MB, or `None` if this user may not create one."""
+    folder.mkdir()
+    line = ["unshare", "--map-root-user", "--mount", "sh", "-c", MOUNT, folder]
+    with subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as owner:
+        yield Path(f"/proc/{owner.pid}/root{folder}") if owner.stdout.readline() else None
+
+
+class CrashingRun(Run):
+    def __init__(self, soak, site, number):
+        super().__init__(soak, f"-crash{number}")
+        self.site, self.disaster = site, DISASTERS[number % len(DISASTERS)]
+        self.place = PLACES[(number + soak.seed) % len(PLACES)]
+        kinds = [*self.random.choices(["ok", "nap"], [10, 1], k=120), *["late"] * 30]
+        self.inputs = [f"{self.name}-{place}-{kind}" for place, kind in enumerate(kinds)]
+        url = site.url.replace("127.0.0.1", "127.1") if self.place == "direct" else site.url
+        self.environment |= {"AMQP_URL": url, "PATH": f"{soak.folder}/ssh/bin:{os.environ['PATH']}"}
+        self.options = ["--kill-after", "200ms"]
+        self.out = self.folder / "out"
+
+    def wrong(self, text):
+        super().wrong(f"{self.disaster}, {self.place}{', -k' * self.keeps_order}: {text}")
+
+    def run(self):
+        with small_disk(self.folder / "disk") as disk:
+            if self.disaster == "disk full" and not disk:
+                self.disaster = "run killed"
+            elif self.disaster == "disk full":
+                self.environment["XDG_STATE_HOME"] = str(disk)
+            printed, starts = self.first_session(disk)
+            code, errors = self.call(["--resume"])
+            if code:
+                self.wrong(f"the resumed job has ended with {code}: {errors[-600:]}")
+            self.check_output()
+            self.check_repeats(printed, starts)
+            self.check_starts()
+            self.figures.update({self.disaster.replace(" ", "_"): 1})
+            if not self.is_wrong:
+                self.delete()
+        return self.figures
+
+    def first_session(self, disk):
+        """Returns what was printed before the disaster, and the number of starts until then."""
+        hosts = ["-S", "a,b"] * (self.place != "here")
+        words = [*hosts, *["-k"] * self.keeps_order, "-j", self.random.choice("24"), "sh", "-c", SCRIPT, self.name]
+        terminal, writer = pty.openpty() if self.disaster == "terminal closed" else (None, None)
+        with self.out.open("a") as out, (self.folder / "errors").open("a") as errors:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": writer or out, "stderr": errors}
+            if writer:
+                tty.setraw(writer)
+            line = [BIN / "worker", "run", *self.options, *words, ":::", *self.inputs]
+            process = subprocess.Popen(line, cwd=self.folder, env=self.environment, **streams)
+        if writer:
+            os.close(writer)
+        self.await_starts(self.random.randint(20, 120))
+        self.strike(process, terminal, disk)
+        printed, starts = self.lines("out"), len(self.lines("started"))
+        (self.folder / "go").touch()
+        if self.disaster in ("both killed", "broker killed"):
+            self.site.broker("start")
+        try:
+            process.wait(STUCK)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            self.wrong("it does not end")
+        if self.disaster == "disk full":
+            (disk / "filler").unlink()
+        return printed, starts
+
+    def await_starts(self, count):
+        """Also waits until the list is sent, because a job cannot succeed without that."""
+        state = Path(self.environment["XDG_STATE_HOME"])
+
+        def is_sent():
+            with suppress(FileNotFoundError):
+                records = [path.read_text() for path in state.glob("work-queue/jobs/*/*/record.json")]
+                return any(f'"{self.name}"' in text and '"sent": null' not in text for text in records)
+
+        deadline = time.monotonic() + STUCK
+        while (len(self.lines("started")) < count or not is_sent()) and time.monotonic() < deadline:
+            time.sleep(0.005)
+
+    def strike(self, process, terminal, disk):
+        if self.disaster in ("run killed", "both killed"):
+            process.kill()
+            process.wait()
+        if self.disaster in ("both killed", "broker killed"):
+            self.site.kill()
+        if self.disaster == "disk full":
+            with suppress(OSError):
+                (disk / "filler").write_bytes(bytes(3_000_000))
+        if self.disaster == "terminal closed":
+            # A terminal has shown all that was written to it.
+            process.send_signal(signal.SIGSTOP)
+            with self.out.open("ab") as out:
+                while select.select([terminal], [], [], 0.3)[0]:
+                    out.write(os.read(terminal, 65536))
+            os.close(terminal)
+            process.send_signal(signal.SIGHUP)
+            process.send_signal(signal.SIGCONT)
+
+    def check_output(self):
+        output = self.lines("out")
+        if missing := set(self.inputs) - set(output):
+            self.wrong(f"these were never printed: {sorted(missing)[:3]}")
+        allowed = 1 if self.disaster in ("run killed", "both killed") else 0
+        if len(output) - len(set(output)) > allowed:
+            self.wrong(f"{len(output) - len(set(output))} outputs were printed again")
+        if self.keeps_order and not missing and list(dict.fromkeys(output)) != self.inputs:
+            self.wrong("the output is out of order")
+
+    def check_repeats(self, printed, starts):
+        started = [line.split()[1] for line in self.lines("started")]
+        if again := set(started[starts:]) & set(printed[:-1]):
+            self.wrong(f"{len(again)} inputs have started after their output, such as {min(again)}")
+        repeated = [task for task, count in Counter(started).items() if count > 1]
+        if repeated and self.disaster == "terminal closed":
+            self.wrong(f"a closed terminal has started these twice: {repeated[:3]}")
+
+
+def run_until_ended(soak):
+    """Runs each disaster at least once."""
+    site = Site(1, soak.folder, "crashes")
+    try:
+        for number in itertools.count():
+            if soak.ended.is_set() and number >= len(DISASTERS):
+                break
+            soak.figures.append(CrashingRun(soak, site, number).run())
+    finally:
+        site.broker("stop")
