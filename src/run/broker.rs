@@ -1,6 +1,7 @@
 //! The broker of a call: how to reach it, and where its jobs are recorded.
 
-use super::plan::{FILE_OPTIONS, among, call_options};
+use super::plan::find;
+use super::scope::{Scope, within};
 use super::store::{Store, file_name};
 use crate::admin;
 use crate::amqp::Connection;
@@ -34,10 +35,10 @@ impl Broker {
         } else {
             common.url()
         };
-        let mut options = call_options(given);
+        let mut options = within(given, &[Scope::Credentials, Scope::Call]);
         options.retain(|option| option.name != "url");
         options.push(GivenOption::with_value("url", &url));
-        let retry_for = among(&options, &["retry-for"]).pop();
+        let retry_for = find(given, "retry-for");
         let mut shared = options.clone();
         shared.retain(|option| option.name != "retry-for");
         let prefix = if common.has_url() {
@@ -145,8 +146,9 @@ fn is_private(url: &str, report: &Report) -> bool {
 
 /// The options with which the user has reached the broker, each after a space.
 fn access_options(given: &[GivenOption]) -> String {
-    let options = among(given, &[&["url"][..], &FILE_OPTIONS].concat());
-    let words = options.iter().flat_map(|option| {
+    let is_for_access = |name: &str| name == "url" || Scope::of(name) == Scope::Credentials;
+    let options = given.iter().filter(|option| is_for_access(&option.name));
+    let words = options.flat_map(|option| {
         let value = without_password(&option.value().to_string_lossy());
         [" --", &option.name, " ", &quoted(value.as_bytes())].map(str::to_owned)
     });

@@ -24,6 +24,7 @@ mod plan;
 mod prune;
 mod record;
 mod resume;
+mod scope;
 mod sending;
 mod session;
 mod signals;

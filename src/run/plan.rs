@@ -1,7 +1,8 @@
 //! Turns the command line of `worker run` into those of the sender and the worker.
 
-use super::args::{LIST_OPTIONS, RunArgs};
+use super::args::RunArgs;
 use super::habits;
+use super::scope::{Scope, within};
 use crate::cli::{GivenOption, parse_options};
 use crate::launch::remote::HOST_LIST_TIP;
 use crate::new_task::NewTaskArgs;
@@ -9,32 +10,8 @@ use crate::queues::QueueName;
 use crate::worker::WorkerArgs;
 use std::ffi::OsString;
 
-/// The options that choose the syntax of placeholders, and exclude each other.
-const SYNTAX_OPTIONS: [&str; 5] = ["fields", "colsep", "replace", "lines", "json-lines"];
-
-/// The options that together name the hosts.
-const HOST_OPTIONS: [&str; 2] = ["sshlogin", "sshloginfile"];
-
-/// The options for reaching the broker that name a file.
-pub(super) const FILE_OPTIONS: [&str; 4] = ["password-file", "cacert", "cert", "key"];
-
-/// The other options that belong to one call, and are not recorded.
-const CALL_OPTIONS: [&str; 8] = [
-    "url",
-    "connect-timeout",
-    "heartbeat",
-    "retry-for",
-    "log-format",
-    "quiet",
-    "verbose",
-    "color",
-];
-
-/// The options for creating a job.
-const CREATION_OPTIONS: [&str; 3] = ["keep-order", "queue", "queue-type"];
-
 /// The worker's options that always apply.
-const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
+pub(super) const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 /// A broker that blocks the sender for a while, as during a memory alarm, must not cut the list short.
 const CONFIRM_TIMEOUT: &str = "1year";
@@ -88,9 +65,10 @@ impl Plan {
         }
         let mut work = Work {
             command: command.to_vec(),
-            options: job_options(&args.given),
+            options: within(&args.given, &Scope::RECORDED),
         };
-        if has("csv") && !SYNTAX_OPTIONS.into_iter().any(has) {
+        let format = within(&args.given, &[Scope::Format]);
+        if has("csv") && format.iter().all(|option| option.name == "stdin") {
             work.options.push(GivenOption::flag("fields"));
         }
         if has("null") && has("lines") {
@@ -130,14 +108,7 @@ impl Plan {
                     .to_owned(),
             );
         }
-        let fixed = [
-            &LIST_OPTIONS[..],
-            &SYNTAX_OPTIONS,
-            &CREATION_OPTIONS,
-            &["stdin"],
-        ]
-        .concat();
-        match args.given.iter().find(|it| fixed.contains(&&*it.name)) {
+        match within(&args.given, &Scope::FIXED).first() {
             Some(option) if option.name == "queue" => {
                 Err("to name the job, write: worker run --resume NAME".to_owned())
             }
@@ -153,15 +124,15 @@ impl Plan {
 impl Work {
     /// Replaces the options that are among `given` too.
     pub fn override_with(&mut self, given: &[GivenOption]) {
-        let given = job_options(given);
+        let given = within(given, &Scope::RECORDED);
         self.options.retain(|old| find(&given, &old.name).is_none());
-        let hosts = among(&given, &HOST_OPTIONS);
+        let hosts = within(&given, &[Scope::Hosts]);
         if matches!(&hosts[..], [only] if only.value() == ":") {
             self.options.retain(|old| old.name != "workdir");
         }
         if !hosts.is_empty() {
             self.options
-                .retain(|old| !HOST_OPTIONS.contains(&&*old.name));
+                .retain(|old| Scope::of(&old.name) != Scope::Hosts);
         }
         self.options.extend(given);
     }
@@ -183,34 +154,9 @@ pub(super) fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a Giv
     options.iter().find(|option| option.name == name)
 }
 
-/// The options that apply to this call only.
-pub(super) fn call_options(given: &[GivenOption]) -> Vec<GivenOption> {
-    among(given, &[&FILE_OPTIONS[..], &CALL_OPTIONS].concat())
-}
-
-/// The options that a job records for its workers.
-fn job_options(given: &[GivenOption]) -> Vec<GivenOption> {
-    let others = [
-        &LIST_OPTIONS[..],
-        &FILE_OPTIONS,
-        &CALL_OPTIONS,
-        &CREATION_OPTIONS,
-        &IMPLIED_OPTIONS,
-        &["resume"],
-    ]
-    .concat();
-    let own = given.iter().filter(|it| !others.contains(&&*it.name));
-    own.cloned().collect()
-}
-
-pub(super) fn among(options: &[GivenOption], names: &[&str]) -> Vec<GivenOption> {
-    let chosen = options.iter().filter(|it| names.contains(&&*it.name));
-    chosen.cloned().collect()
-}
-
 /// The sender's command line, without the broker and the queue.
 fn list(given: &[GivenOption], inputs: Option<&[OsString]>) -> Result<Option<NewTaskArgs>, String> {
-    let mut options = among(given, &LIST_OPTIONS);
+    let mut options = within(given, &[Scope::List]);
     let file = find(given, "file").or(find(given, "csv"));
     match (inputs, file) {
         (Some(_), Some(file)) => {

@@ -3,8 +3,9 @@
 use super::args::RunArgs;
 use super::broker::{Broker, admin_config, with_connection};
 use super::choice::{self, Choice};
-use super::plan::{FILE_OPTIONS, find};
+use super::plan::find;
 use super::record::display;
+use super::scope::Scope;
 use super::session::{Origin, Session};
 use super::signals::Signals;
 use super::store::Job;
@@ -96,7 +97,7 @@ fn restart_in_directory(job: &Job, args: &RunArgs, common: &Common) -> Fault {
         // With `--workdir`, the logs are below that directory.
         "log-dir" => find(&work.options, "workdir").is_none(),
         "sshloginfile" => true,
-        _ => FILE_OPTIONS.contains(&name),
+        _ => Scope::of(name) == Scope::Credentials,
     };
     let restart = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);

@@ -1,0 +1,106 @@
+//! What each option of `worker run` applies to, which follows from where the option is declared.
+
+use super::args::LIST_OPTIONS;
+use super::plan::IMPLIED_OPTIONS;
+use crate::cli::{Common, GivenOption};
+use crate::worker::WorkerArgs;
+use clap::{Arg, Args as _, Command, ValueHint};
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// How the sender reads the list.
+    List,
+    /// How the job is created.
+    Creation,
+    /// How the command gets its input.
+    Format,
+    /// Which hosts run the tasks.
+    Hosts,
+    /// How else the tasks are run.
+    Tasks,
+    /// A file with which this call reaches the broker.
+    Credentials,
+    /// How else this call reaches the broker, and what it prints.
+    Call,
+    /// The option needs neither to be passed on nor recorded.
+    Nothing,
+}
+
+static WORKER_SCOPES: LazyLock<HashMap<String, Scope>> = LazyLock::new(worker_scopes);
+
+impl Scope {
+    /// The scopes that a job records for its workers.
+    pub const RECORDED: [Self; 3] = [Self::Format, Self::Hosts, Self::Tasks];
+
+    /// The scopes that cannot change when a job is resumed.
+    pub const FIXED: [Self; 3] = [Self::List, Self::Creation, Self::Format];
+
+    /// The scope of the option with this long name.
+    pub fn of(name: &str) -> Self {
+        match name {
+            _ if LIST_OPTIONS.contains(&name) => Self::List,
+            _ if IMPLIED_OPTIONS.contains(&name) => Self::Nothing,
+            "resume" => Self::Nothing,
+            "retry-for" => Self::Call,
+            "stdin" => Self::Format,
+            // What the worker does not declare belongs to `worker run` itself.
+            _ => WORKER_SCOPES.get(name).copied().unwrap_or(Self::Creation),
+        }
+    }
+}
+
+/// The `options` that have one of these `scopes`.
+pub(super) fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOption> {
+    let chosen = options
+        .iter()
+        .filter(|option| scopes.contains(&Scope::of(&option.name)));
+    chosen.cloned().collect()
+}
+
+fn worker_scopes() -> HashMap<String, Scope> {
+    let common = Common::augment_args(Command::new("common"));
+    let mut worker = WorkerArgs::augment_args(Command::new("worker"));
+    // Building adds each option to its groups.
+    worker.build();
+    let is_in = |group: &str, arg: &Arg| {
+        let group = worker.get_groups().find(|it| it.get_id() == group);
+        group.is_some_and(|it| it.get_args().any(|id| id == arg.get_id()))
+    };
+    let scope = |arg: &Arg| match common.get_arguments().find(|it| *it == arg) {
+        Some(arg) if arg.get_help_heading() == Some("Queue") => Scope::Creation,
+        Some(arg) if arg.get_value_hint() == ValueHint::FilePath => Scope::Credentials,
+        Some(_) => Scope::Call,
+        None if is_in("task_format", arg) => Scope::Format,
+        None if is_in("hosts", arg) => Scope::Hosts,
+        None => Scope::Tasks,
+    };
+    let options = worker.get_arguments();
+    options
+        .filter_map(|arg| Some((arg.get_long()?.to_owned(), scope(arg))))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_option_has_the_scope_of_its_declaration() {
+        for (scope, names) in [
+            (Scope::List, "file null group"),
+            (Scope::Creation, "keep-order queue queue-type"),
+            (Scope::Format, "fields colsep replace lines json-lines"),
+            (Scope::Hosts, "sshlogin sshloginfile"),
+            (Scope::Tasks, "concurrency workdir log-dir retries"),
+            (Scope::Credentials, "password-file cacert cert key"),
+            (Scope::Call, "url heartbeat retry-for log-format quiet"),
+            (Scope::Nothing, "history fail resume"),
+        ] {
+            for name in names.split(' ') {
+                assert_eq!(Scope::of(name), scope, "{name}");
+            }
+        }
+    }
+}
