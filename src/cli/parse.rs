@@ -79,6 +79,14 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     };
     let own = word.and_then(|word| P::tip(word, subcommand, arguments));
+    // What another program's option resembles here is mostly unrelated. A typo is one edit away.
+    let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
+        (Some(word), Some(ContextValue::String(similar))) => {
+            similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
+        }
+        _ => false,
+    };
+    let hides_similar = own.is_some() || (subcommand == Some("run") && !is_typo);
     let tip = own.or_else(|| match word {
         Some(word) if !word.starts_with(DASHES) && subcommand.is_none() => {
             let name = command.get_name();
@@ -94,6 +102,9 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         ContextValue::StyledStrs(vec![StyledStr::from(text)])
     });
     error.insert(ContextKind::Suggested, tip);
+    if hides_similar {
+        error.remove(ContextKind::SuggestedArg);
+    }
     error
 }
 

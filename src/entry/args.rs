@@ -42,10 +42,11 @@ pub struct EntryArgs {
 pub(super) enum WorkerCommand {
     /// Run a command for each input of a list, as a new job
     ///
-    /// The input replaces `{}` or another placeholder, or else is the last argument. Each job has a
-    /// new queue and a history, so it can be interrupted and resumed. Stdout has only the output of
-    /// the commands. The exit code is 0 if every task succeeded, 1 if some failed, and 75 if the job
-    /// is unfinished. The options of `worker --help` for running tasks apply too.
+    /// The input replaces `{}` or another placeholder, or else is the last argument. A quoted line
+    /// runs in a shell. Each job has a new queue and a history, so it can be interrupted and resumed.
+    /// Stdout has only the output of the commands. The exit code is 0 if every task succeeded, 1 if
+    /// some failed, and 75 if the job is unfinished. The options of `worker --help` for running tasks
+    /// apply too.
     Run(RunArgs),
 
     /// List the jobs of `worker run`
@@ -102,7 +103,7 @@ impl CommandLine for EntryArgs {
         let is_host =
             follows_hosts && !word.starts_with('-') && arguments.iter().any(|it| it == "--");
         let tip = match subcommand {
-            Some("run") => run::tip(word),
+            Some("run") => run::tip(word, arguments),
             _ => is_host.then_some(HOST_LIST_TIP),
         };
         tip.map(str::to_owned)

@@ -3,7 +3,7 @@
 //! - `args` parses the command line and converts it to the plain structs of `config`. It also has
 //!   the defaults, such as that of `--confirm-timeout`.
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code. `embedded` sends the
-//!   list of `worker run`.
+//!   list of `worker run`, and `preview` only reads it.
 //! - `send` connects the components to the event loop of [`crate::publisher`].
 //! - The components: `input` yields tasks, `recorder` and `history` store their outcomes, `results`
 //!   prints what workers return, and `reporter` renders messages.
@@ -22,6 +22,7 @@ mod input;
 mod joblog;
 mod metrics_file;
 mod option_files;
+mod preview;
 mod recorder;
 mod reporter;
 mod results;
@@ -32,6 +33,8 @@ mod unsent;
 
 pub use args::NewTaskArgs;
 pub use embedded::List;
+pub use input::{CombinedList, Link, ValueSource};
+pub use preview::preview;
 
 use crate::base::ExitCode;
 use crate::output::Report;

@@ -1,13 +1,14 @@
 //! The command lines of `worker run` and `worker jobs`.
 
-use super::habits;
+use super::{habits, spellings};
 use crate::cli::GivenOption;
 use crate::new_task::NewTaskArgs;
 use crate::queues::QueueName;
 use crate::worker::WorkerArgs;
 use clap::builder::Resettable::Reset;
-use clap::{Arg, Args, Command, ValueHint};
+use clap::{Arg, ArgAction, Args, Command, ValueHint};
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 /// The sender's options for reading a list.
 pub(super) const LIST_OPTIONS: [&str; 9] = [
@@ -24,6 +25,7 @@ pub(super) const LIST_OPTIONS: [&str; 9] = [
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
+       worker run [OPTIONS] < COMMANDS
        worker run [OPTIONS] --resume [NAME]";
 
 /// The options that the help shows, with the text that replaces their own, if any.
@@ -71,7 +73,7 @@ const SHOWN_OPTIONS: [(&str, Option<&str>); 14] = [
 #[derive(Args, Debug)]
 #[command(override_usage = USAGE, args = borrowed_options())]
 pub struct RunArgs {
-    /// Command to run for each input, then optionally `:::` and the inputs
+    /// Command or shell line to run for each input, then any lists, each after `:::`
     #[arg(value_name = "COMMAND", trailing_var_arg = true, value_hint = ValueHint::CommandWithArguments)]
     pub(super) words: Vec<OsString>,
 
@@ -90,6 +92,22 @@ pub struct RunArgs {
     )]
     pub(super) resume: Option<Option<QueueName>>,
 
+    /// Read a list from FILE, as after `::::`
+    #[arg(short, long, alias = "argfile", value_name = "FILE", hide = true)]
+    pub(super) arg_file: Vec<PathBuf>,
+
+    /// Pair the values of all lists, instead of combining them
+    #[arg(long, alias = "xapply", hide = true)]
+    pub(super) link: bool,
+
+    /// Print the commands instead of running them
+    #[arg(long, alias = "dryrun", hide = true)]
+    pub(super) dry_run: bool,
+
+    /// Options of GNU parallel that change nothing here
+    #[arg(short = 'r', long, aliases = ["bar", "eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count, hide = true)]
+    no_run_if_empty: u8,
+
     #[arg(skip)]
     pub(super) given: Vec<GivenOption>,
 }
@@ -106,7 +124,7 @@ pub struct JobsArgs {
 
 impl RunArgs {
     pub fn keep_options(&mut self, options: Vec<GivenOption>) {
-        self.given = options;
+        self.given = spellings::normalized(options);
     }
 }
 
@@ -123,7 +141,10 @@ fn borrowed_options() -> Vec<Arg> {
     let is_for_list = |arg: &&Arg| LIST_OPTIONS.contains(&arg.get_long().unwrap_or_default());
     let for_list = of_sender.get_arguments().filter(is_for_list);
     let for_tasks = of_worker.get_arguments().filter(|arg| {
-        let long = arg.get_long().filter(|_| !is_for_list(arg));
+        // The worker's --dry-run takes a body.
+        let long = arg
+            .get_long()
+            .filter(|long| !is_for_list(arg) && *long != "dry-run");
         long.is_some_and(|long| habits::tip(&format!("--{long}")).is_none())
     });
     for_list.chain(for_tasks).cloned().map(adapted).collect()
@@ -133,7 +154,7 @@ fn adapted(arg: Arg) -> Arg {
     let is_this = |(long, _): &(&str, _)| arg.get_long() == Some(long);
     let position = SHOWN_OPTIONS.iter().position(is_this);
     let arg = arg.requires(Reset).conflicts_with(Reset).group(Reset);
-    let arg = arg.help_heading(None).long_help(None);
+    let arg = spellings::extended(arg).help_heading(None).long_help(None);
     let Some(position) = position else {
         return arg.hide(true);
     };

@@ -4,7 +4,9 @@
 //! until the job is done, report, and clean up. The sender and the worker run in this process, from
 //! command lines that `plan` writes for them.
 //!
-//! - `args` has the command lines, and `habits` refuses those that only GNU parallel understands.
+//! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`.
+//! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `habits` has the advice
+//!   for what is refused, and `doubts` the warnings for what may surprise.
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. The ledger
 //!   decides what is done; `sink` carries that out on `stdout`, and `others` adds the history's outcomes.
 //! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
@@ -14,9 +16,13 @@
 mod args;
 mod broker;
 mod choice;
+mod command;
 mod conclusion;
+mod doubts;
+mod dry_run;
 mod figures;
 mod habits;
+mod inputs;
 mod jobs;
 pub mod ledger;
 mod others;
@@ -29,17 +35,18 @@ mod sending;
 mod session;
 mod signals;
 mod sink;
+mod spellings;
 mod start;
 mod stdout;
 mod store;
 mod summary;
 
 pub use args::{JobsArgs, RunArgs};
-pub use habits::tip;
 pub use jobs::list_jobs;
 pub use prune::forget;
+pub use spellings::tip;
 
-use crate::base::{ExitCode, keep_hangup_ignored};
+use crate::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
 use crate::cli::Common;
 use crate::output::Report;
 
@@ -47,6 +54,9 @@ use crate::output::Report;
 pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     // Until a job exists, a signal simply ends this process.
     keep_hangup_ignored();
+    if spellings::lacks_url(&args.given) {
+        return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
+    }
     match &args.resume {
         None => start::start(args, common, report),
         Some(name) => resume::resume(args, name.as_ref(), common, report),

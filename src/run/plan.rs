@@ -1,20 +1,24 @@
 //! Turns the command line of `worker run` into those of the sender and the worker.
 
 use super::args::RunArgs;
-use super::habits;
 use super::scope::{Scope, within};
+use super::{doubts, habits, inputs, spellings};
 use crate::cli::{GivenOption, parse_options};
 use crate::launch::remote::HOST_LIST_TIP;
 use crate::new_task::NewTaskArgs;
 use crate::queues::QueueName;
 use crate::worker::WorkerArgs;
 use std::ffi::OsString;
+use std::io::{self, IsTerminal as _};
+use std::path::{self, Path};
 
 /// The worker's options that always apply.
 pub(super) const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
-/// A broker that blocks the sender for a while, as during a memory alarm, must not cut the list short.
-const CONFIRM_TIMEOUT: &str = "1year";
+/// The options with which the command gets a body as a whole, or by names.
+const BODY_OPTIONS: [&str; 5] = ["stdin", "lines", "json-lines", "fields", "csv"];
+
+const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.log";
 
 /// What a job runs for each task.
 #[derive(Clone, Debug)]
@@ -31,6 +35,7 @@ pub(super) struct Plan {
     pub name: Option<QueueName>,
     /// The worker's command line, without the broker and the queue.
     pub worker: WorkerArgs,
+    pub warnings: Vec<String>,
 }
 
 impl RunArgs {
@@ -48,21 +53,9 @@ impl RunArgs {
 impl Plan {
     /// Fails with a usage error.
     pub fn new(args: &RunArgs) -> Result<Self, String> {
-        let (command, inputs) = habits::split(&args.words)?;
-        if command.is_empty() {
-            return Err("COMMAND is missing, as in: worker run gzip -k ::: *.log".to_owned());
-        }
+        let (command, lists) = inputs::split(args)?;
+        check_options(args, command, lists.len())?;
         let has = |name| find(&args.given, name).is_some();
-        if has("group") && !has("stdin") {
-            let tip = habits::tip("-N").unwrap_or_default();
-            return Err(format!(
-                "-n needs --stdin, because an argument holds one input; {tip}"
-            ));
-        }
-        if args.keep_order && find(&args.given, "log-format").is_some_and(|it| it.value() == "json")
-        {
-            return Err("--keep-order applies to text output, not to JSON events".to_owned());
-        }
         let mut work = Work {
             command: command.to_vec(),
             options: within(&args.given, &Scope::RECORDED),
@@ -74,28 +67,31 @@ impl Plan {
         if has("null") && has("lines") {
             work.options.push(GivenOption::flag("null"));
         }
+        work.settle_workdir()?;
+        work.interpret(lists.len())?;
         let worker = work.worker(&[])?;
-        if command
-            .first()
-            .is_some_and(|word| worker.remote.is_next_host(&word.to_string_lossy()))
-        {
+        let program = work.program();
+        if worker.remote.is_next_host(&program.to_string_lossy()) {
             return Err(HOST_LIST_TIP.to_owned());
         }
-        habits::check_command(&worker.command)?;
-        if let Some(placeholder) = worker.command.missing_placeholder() {
-            if has("colsep") {
-                return Err(
-                    "with --colsep, name the columns in the command, as in {1} {2}".to_owned(),
-                );
-            }
-            work.command.push(placeholder.into());
+        let names_program = spellings::names_program(&args.given);
+        // With the program gone, the inputs would run in its place.
+        if names_program && worker.command.has_placeholder(&program) {
+            return Err(spellings::QUOTE_TIP.to_owned());
         }
+        let warnings = [
+            names_program.then(|| spellings::QUOTE_TIP.to_owned()),
+            doubts::about_lists(&lists),
+            doubts::about_placeholders(&worker.command),
+            doubts::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
+        ];
         let name = find(&args.given, "queue").map(|it| it.value().to_string_lossy().parse());
         Ok(Self {
-            worker: work.worker(&[])?,
             work,
-            list: list(&args.given, inputs)?,
+            list: inputs::sender(&args.given, &lists)?,
             name: name.transpose()?,
+            worker,
+            warnings: warnings.into_iter().flatten().collect(),
         })
     }
 
@@ -121,7 +117,69 @@ impl Plan {
     }
 }
 
+/// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
+fn check_options(args: &RunArgs, command: &[OsString], lists: usize) -> Result<(), String> {
+    let given = |name| find(&args.given, name);
+    let tip = |option| habits::tip(option).unwrap_or_default();
+    let body_option = BODY_OPTIONS.into_iter().find(|name| given(name).is_some());
+    let is_typed = lists == 0 && given("file").is_none() && io::stdin().is_terminal();
+    if command.is_empty() && (is_typed || body_option.is_some()) {
+        return Err(NO_COMMAND.to_owned());
+    }
+    if let Some(option) = body_option.filter(|_| lists > 1) {
+        return Err(format!("--{option} cannot be used with several lists"));
+    }
+    match given("group") {
+        Some(size) if size.value() == "0" => {
+            return Err(format!("-n must be at least 1; {}", tip("-N0")));
+        }
+        Some(_) if given("stdin").is_none() => {
+            let tip = tip("-X");
+            return Err(format!(
+                "-n needs --stdin, because an argument holds one input; {tip}"
+            ));
+        }
+        _ => {}
+    }
+    if args.keep_order && given("log-format").is_some_and(|it| it.value() == "json") {
+        return Err("--keep-order applies to text output, not to JSON events".to_owned());
+    }
+    Ok(())
+}
+
 impl Work {
+    pub(super) fn has(&self, option: &str) -> bool {
+        find(&self.options, option).is_some()
+    }
+
+    pub(super) fn has_hosts(&self) -> bool {
+        !within(&self.options, &[Scope::Hosts]).is_empty()
+    }
+
+    /// Makes `--workdir` work without hosts: `-S :` then runs the tasks there.
+    fn settle_workdir(&mut self) -> Result<(), String> {
+        let Some(option) = find(&self.options, "workdir") else {
+            return Ok(());
+        };
+        let name = option.value().to_string_lossy();
+        if self.has_hosts() {
+            return Ok(());
+        } else if name.contains('{') && name.contains('}') {
+            return Err(
+                "--workdir takes no placeholders; write as in: 'cd {//} && make'".to_owned(),
+            );
+        }
+        let directory = path::absolute(option.value());
+        let directory = directory.map_err(|error| format!("cannot use --workdir: {error}"))?;
+        self.options.retain(|option| option.name != "workdir");
+        if directory.canonicalize().ok() != Path::new(".").canonicalize().ok() {
+            self.options.push(GivenOption::with_value("sshlogin", ":"));
+            self.options
+                .push(GivenOption::with_value("workdir", directory));
+        }
+        Ok(())
+    }
+
     /// Replaces the options that are among `given` too.
     pub fn override_with(&mut self, given: &[GivenOption]) {
         let given = within(given, &Scope::RECORDED);
@@ -139,7 +197,7 @@ impl Work {
 
     /// The worker's command line, with the `further` options of this call. Fails with a usage error.
     pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
-        let mut options = [&self.options, further].concat();
+        let mut options = [&self.options, further, &self.shell_options()].concat();
         options.extend(IMPLIED_OPTIONS.map(GivenOption::flag));
         if find(&options, "concurrency").is_none() {
             options.push(GivenOption::with_value("concurrency", "100%"));
@@ -152,39 +210,4 @@ impl Work {
 
 pub(super) fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOption> {
     options.iter().find(|option| option.name == name)
-}
-
-/// The sender's command line, without the broker and the queue.
-fn list(given: &[GivenOption], inputs: Option<&[OsString]>) -> Result<Option<NewTaskArgs>, String> {
-    let mut options = within(given, &[Scope::List]);
-    let file = find(given, "file").or(find(given, "csv"));
-    match (inputs, file) {
-        (Some(_), Some(file)) => {
-            return Err(format!(
-                "the inputs come from `:::` or from --{}, not both",
-                file.name
-            ));
-        }
-        (Some([]), None) => return Ok(None),
-        (Some(inputs), None) => {
-            // Words are taken as they are. Only a group needs them as lines.
-            let are_lines = find(given, "group").is_some() && find(given, "null").is_none();
-            options.retain(|option| !["null", "keep-empty"].contains(&&*option.name));
-            options.push(GivenOption::flag("keep-empty"));
-            options.extend((!are_lines).then(|| GivenOption::flag("null")));
-            for input in inputs {
-                let mut option = GivenOption::with_value("each", input);
-                // The sender drops one carriage return from the end of a line.
-                if are_lines && input.as_encoded_bytes().ends_with(b"\r") {
-                    option.word.push("\r");
-                }
-                options.push(option);
-            }
-        }
-        (None, Some(_)) => {}
-        (None, None) => options.push(GivenOption::with_value("file", "-")),
-    }
-    options.push(GivenOption::flag("history"));
-    options.push(GivenOption::with_value("confirm-timeout", CONFIRM_TIMEOUT));
-    parse_options(&options, &[]).map(Some)
 }

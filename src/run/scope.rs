@@ -42,9 +42,10 @@ impl Scope {
         match name {
             _ if LIST_OPTIONS.contains(&name) => Self::List,
             _ if IMPLIED_OPTIONS.contains(&name) => Self::Nothing,
-            "resume" => Self::Nothing,
+            "resume" | "no-run-if-empty" => Self::Nothing,
+            "dry-run" => Self::Creation,
             "retry-for" => Self::Call,
-            "stdin" => Self::Format,
+            "stdin" | "internal-shell" | "internal-lists" => Self::Format,
             // What the worker does not declare belongs to `worker run` itself.
             _ => WORKER_SCOPES.get(name).copied().unwrap_or(Self::Creation),
         }

@@ -2,6 +2,7 @@
 
 use super::args::RunArgs;
 use super::broker::{Broker, with_connection, work_queue};
+use super::dry_run::print_commands;
 use super::habits::WORDS_TIP;
 use super::plan::{Plan, find};
 use super::prune::prune;
@@ -30,12 +31,18 @@ const MAX_NAMES: usize = 20;
 
 pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let plan = Plan::new(args).map_err(|text| Fault::new(Kind::Config, text))?;
-    let program = plan.work.command.first().cloned().unwrap_or_default();
-    plan.worker.check_program()?;
+    plan.warnings.iter().for_each(|text| report.warn(text));
+    let (program, runs_inputs) = (plan.work.program(), plan.work.runs_inputs());
+    if !args.dry_run {
+        plan.worker.check_program()?;
+    }
     let Some(list) = &plan.list else {
         report.note("no input follows `:::`");
         return Ok(ExitCode::DONE);
     };
+    if args.dry_run {
+        return print_commands(&plan.worker.command, list, report);
+    }
     let mut list = List::open(list, report)?;
     if list.is_typed() {
         report.note(WORDS_TIP);
@@ -54,6 +61,9 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
     };
     record.set_work(plan.work);
     let broker = Broker::open(common, &args.given, report)?;
+    if runs_inputs && !broker.is_private {
+        report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
+    }
     let signals = Signals::install()?;
     let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
     let queue_type = find(&args.given, "queue-type");

@@ -9,6 +9,7 @@ pub mod stderr;
 mod template;
 mod trace;
 mod user_header;
+mod values;
 
 pub use body::{TaskBody, without_body};
 pub use display::line;
@@ -16,6 +17,7 @@ pub use message::Task;
 pub use template::{MAX_POSITION_OF_ID, TaskOptions, Template, position_of_id};
 pub use trace::{TRACE_CONTEXT, is_valid_trace_value, trace_headers};
 pub use user_header::{Header, SHORT_STRING_MAX, ShortString};
+pub use values::{join_values, split_values};
 
 #[cfg(test)]
 mod tests;

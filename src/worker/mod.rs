@@ -46,8 +46,9 @@ use crate::launch::remote::Uplink;
 use crate::output::sink::OutcomeSink;
 use crate::output::{Report, stdout_fault};
 pub use args::{CommandArgs, WorkerArgs};
-use slots::TaskCommand;
-pub use slots::run_if_watchdog;
+pub use host::concurrency;
+use slots::{CommandConfig, TaskCommand};
+pub use slots::{Input, exported_function, find_program, is_shell, run_if_watchdog};
 use std::env;
 use std::io::{self, Write as _};
 
@@ -97,7 +98,12 @@ fn run_with(
     if let Some(config) = args.remote_config() {
         return launch::remote::run(&config, sink, report);
     }
-    let command = args.command.find(&args.common)?;
+    // A sender may mean its tasks as options. The inputs of `worker run` are mostly file names.
+    let config = args.command.config(&args.common)?.map(|config| CommandConfig {
+        warns_about_dashes: sink.is_some(),
+        ..config
+    });
+    let command = config.map(TaskCommand::new).transpose()?;
     for hint in args.command.hints() {
         report.warn(&hint);
     }
@@ -109,7 +115,11 @@ fn run_with(
 
 /// Prints the command for a task with this body and position 1, quoted for a shell.
 fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Result<ExitCode> {
-    let words = command.words(body, Some(1));
+    let words = command.words(Input {
+        body,
+        number: Some(1),
+        slot: 0,
+    });
     let words = words.map_err(|why| Fault::new(Kind::Other, why))?;
     let words: Vec<String> = words.iter().map(|word| quoted(word.to_bytes())).collect();
     if command.reads_body() {

@@ -138,6 +138,10 @@ impl NewTaskArgs {
 
     fn list_source(&self) -> Option<ListSource> {
         let separator = if self.null { b'\0' } else { b'\n' };
+        if !self.combined.is_empty() {
+            let lists = self.combined.clone();
+            return Some(ListSource::Combined { lists, separator });
+        }
         if let Some(path) = self.file.clone() {
             return Some(ListSource::Lines { path, separator });
         }

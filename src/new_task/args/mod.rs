@@ -3,6 +3,7 @@
 mod convert;
 
 use super::halt::Halt;
+use super::input::CombinedList;
 use crate::amqp::connector::RetryFor;
 use crate::base::duration;
 use crate::cli::{CommandLine, Common, positive};
@@ -48,6 +49,10 @@ pub struct NewTaskArgs {
     /// Send each WORD as a task, as in `--each *.jpg`; if names begin with a dash, `--each ./*`
     #[arg(long, value_name = "WORD", value_hint = ValueHint::FilePath, num_args = 1.., conflicts_with_all = ["words", "body_file", "id", "file"], group = "list", help_heading = "Bulk")]
     each: Vec<OsString>,
+
+    /// The lists of `worker run`, which take the place of --file.
+    #[arg(skip)]
+    pub combined: Vec<CombinedList>,
 
     /// Send up to N lines as one task, which succeeds or fails as a whole
     ///

@@ -1,5 +1,6 @@
 //! Opens a list of tasks and reads it on a background thread.
 
+use super::combined::{self, CombinedList};
 use super::csv::{self, CsvOptions, CsvReader};
 use super::file::{self, read_error};
 use super::groups::{GroupGuard, Groups};
@@ -24,14 +25,27 @@ const READ_AHEAD: usize = 2;
 /// The chunks of a list. The channel closes at the end of the list or after an error.
 pub type Chunks = Receiver<Result<Chunk, Fault>>;
 
-type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
+pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
 
 /// Where a list comes from.
 #[derive(Clone, Debug)]
 pub enum ListSource {
-    Lines { path: PathBuf, separator: u8 },
-    Words { words: Vec<OsString>, separator: u8 },
-    Csv { path: PathBuf, options: CsvOptions },
+    Lines {
+        path: PathBuf,
+        separator: u8,
+    },
+    Words {
+        words: Vec<OsString>,
+        separator: u8,
+    },
+    Csv {
+        path: PathBuf,
+        options: CsvOptions,
+    },
+    Combined {
+        lists: Vec<CombinedList>,
+        separator: u8,
+    },
 }
 
 impl ListSource {
@@ -39,13 +53,14 @@ impl ListSource {
         match self {
             Self::Lines { path, .. } | Self::Csv { path, .. } => path,
             Self::Words { .. } => Path::new("--each"),
+            Self::Combined { .. } => Path::new(":::"),
         }
     }
 
     /// The name of the input for the history, if it is a pipe.
     pub fn pipe_name(&self) -> Option<String> {
         let metadata = match self {
-            Self::Words { .. } => return None,
+            Self::Words { .. } | Self::Combined { .. } => return None,
             _ if file::is_stdin(self.path()) => file::open(self.path()).ok()?.metadata(),
             _ => self.path().metadata(),
         };
@@ -56,7 +71,7 @@ impl ListSource {
     pub fn terminal_prompt(&self) -> Option<String> {
         let format = match self {
             Self::Lines { separator: 0, .. } => "each terminated by NUL",
-            Self::Lines { .. } | Self::Words { .. } => "one per line",
+            Self::Lines { .. } | Self::Words { .. } | Self::Combined { .. } => "one per line",
             Self::Csv { options, .. } if options.columns.is_some() => "as CSV",
             Self::Csv { .. } => "as CSV with a header",
         };
@@ -212,6 +227,9 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             let size = text.len() as u64;
             Ok((line_reader(Cursor::new(text), *separator, empty), size))
         }
+        ListSource::Combined { lists, separator } => {
+            combined::open(lists, *separator, empty).map_err(io::Error::other)
+        }
         ListSource::Csv { path, options } => {
             let file = open_list_file(path)?;
             let size = if file.metadata()?.is_file() {
@@ -224,7 +242,7 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
     }
 }
 
-fn open_list_file(path: &Path) -> io::Result<File> {
+pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
     let file = file::open(path)?;
     if file.metadata()?.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());

@@ -1,6 +1,9 @@
 //! The sources of tasks. A thread reads the `list` in chunks of records, using `lines` or `csv`.
 //! `groups` may join records, and `pending` turns each record into a task when it is due.
+//! For `worker run`, `combined` loads several lists, and `combinations` generates their records.
 
+mod combinations;
+mod combined;
 mod csv;
 mod file;
 mod groups;
@@ -9,6 +12,8 @@ mod list;
 mod pending;
 mod record;
 
+pub use combinations::Link;
+pub use combined::{CombinedList, ValueSource};
 pub use csv::{CsvOptions, Quotes};
 pub use file::read_body;
 pub use groups::GroupGuard;

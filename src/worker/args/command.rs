@@ -1,14 +1,16 @@
 //! The options that describe the command and how it receives its task.
 
-use crate::base::{Fault, duration};
+use crate::base::{Fault, Kind, duration, quoted};
 use crate::cli::Common;
 use crate::worker::slots::{
-    CommandConfig, EnvironmentConfig, Mode, Protocol, ScriptMistake, Syntax, TaskCommand,
-    TimeLimits, is_task_variable, literal_placeholder_hints, script_mistake,
+    Arguments, CommandConfig, EnvironmentConfig, Evaluation, Input, Line, Mode, Protocol,
+    ScriptMistake, Shell, Syntax, TimeLimits, find_program, is_task_variable,
+    literal_placeholder_hints, script_mistake,
 };
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -65,6 +67,19 @@ pub struct CommandArgs {
     #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
     replace: Option<String>,
 
+    /// Join the words of COMMAND, and run them in a shell
+    #[arg(long = "internal-shell", hide = true, requires = "command")]
+    shell: bool,
+
+    /// Each body has a value from each of N lists, and the placeholders are those of `worker run`
+    #[arg(
+        long = "internal-lists",
+        value_name = "N",
+        hide = true,
+        requires = "command"
+    )]
+    lists: Option<NonZeroUsize>,
+
     /// Set the environment variable VAR to the slot number, counted from 0
     #[arg(long, value_name = "VAR", value_parser = variable_name, requires = "command")]
     process_slot_var: Option<String>,
@@ -120,19 +135,68 @@ impl CommandArgs {
         (!is_given).then(|| self.replace.as_deref().unwrap_or("{}"))
     }
 
+    /// Whether `{}` is all columns of `--colsep` as one word.
+    pub fn has_whole_row(&self) -> bool {
+        matches!(self.syntax(), Syntax::Columns { .. })
+    }
+
     /// How long a persistent command may take to exit after its last task.
     pub fn closing_time(&self) -> Duration {
         self.protocol().map_or(Duration::ZERO, |_| self.kill_after)
     }
 
-    /// Resolves the command, if the user gave one.
-    pub fn find(&self, common: &Common) -> Result<Option<TaskCommand>, Fault> {
+    /// The compiled line, if a shell runs the command. Fails with a usage error.
+    pub fn line(&self) -> Result<Option<Line>, String> {
+        let evaluation = if self.body_as_code {
+            Evaluation::Allowed
+        } else {
+            Evaluation::Refused
+        };
+        let text = self.command.join(" ".as_ref());
+        let compile = || Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation);
+        self.shell.then(compile).transpose()
+    }
+
+    /// Fails if the command cannot run on this machine.
+    pub(super) fn check_program(&self) -> Result<(), Fault> {
+        match (self.line().map_err(usage_fault)?, self.command.first()) {
+            (Some(line), _) => Shell::for_line(&line).map(drop),
+            (None, Some(program)) => find_program(program).map(drop),
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// A function that writes a task's command as a user would type it, or says why there is none.
+    pub fn display(&self) -> Result<impl Fn(Input<'_>) -> Result<Vec<u8>, String> + use<>, Fault> {
+        let (program, arguments) = match (self.line().map_err(usage_fault)?, &self.command[..]) {
+            (Some(line), _) => (String::new(), Arguments::of_line(line, &self.syntax())),
+            (None, words) => {
+                let (program, arguments) = words.split_at(words.len().min(1));
+                let program = quoted(program.join("".as_ref()).as_encoded_bytes());
+                (program, Arguments::parse(arguments, &self.syntax()))
+            }
+        };
+        Ok(move |input: Input<'_>| {
+            let rest = arguments.display(input)?;
+            let space = if program.is_empty() || rest.is_empty() {
+                ""
+            } else {
+                " "
+            };
+            Ok([program.as_bytes(), space.as_bytes(), &rest].concat())
+        })
+    }
+
+    /// The settings of the command, if the user gave one.
+    pub(in crate::worker) fn config(&self, common: &Common) -> Result<Option<CommandConfig>, Fault> {
         let Some((program, arguments)) = self.command.split_first() else {
             return Ok(None);
         };
-        let config = CommandConfig {
+        Ok(Some(CommandConfig {
             program: program.clone(),
             arguments: arguments.to_vec(),
+            line: self.line().map_err(usage_fault)?,
+            warns_about_dashes: false,
             mode: match self.protocol() {
                 Some(protocol) => Mode::Persistent(protocol),
                 None => Mode::OneShot {
@@ -154,8 +218,7 @@ impl CommandArgs {
                 slot_variable: self.process_slot_var.clone(),
                 secret_files: secret_files(common),
             },
-        };
-        TaskCommand::new(config).map(Some)
+        }))
     }
 
     /// Warnings about arguments that look like placeholders but are passed literally.
@@ -165,6 +228,9 @@ impl CommandArgs {
 
     /// A usage error that clap cannot detect.
     pub fn mistake(&self) -> Option<String> {
+        if self.shell && self.protocol().is_none() {
+            return self.line().err();
+        }
         if self.protocol().is_some() {
             let option = if self.lines {
                 "--lines"
@@ -205,6 +271,12 @@ impl CommandArgs {
             Syntax::Literal
         } else if self.fields {
             Syntax::Fields
+        } else if let Some(count) = self.lists {
+            Syntax::Lists {
+                count: count.get(),
+                separator: self.colsep.clone(),
+                custom: self.replace.clone(),
+            }
         } else if let Some(placeholder) = self.replace.clone() {
             Syntax::Custom(placeholder)
         } else if let Some(separator) = self.colsep.clone() {
@@ -213,6 +285,10 @@ impl CommandArgs {
             Syntax::Standard
         }
     }
+}
+
+fn usage_fault(text: String) -> Fault {
+    Fault::new(Kind::Config, text)
 }
 
 /// The files that may hold the broker's password or private key. A CA certificate is public.
@@ -225,7 +301,11 @@ fn secret_files(common: &Common) -> Vec<PathBuf> {
 }
 
 fn column_separator(text: &str) -> Result<String, &'static str> {
-    let text = text.replace("\\t", "\t");
+    // GNU parallel takes a regular expression, in which these two characters need a backslash.
+    let text = text
+        .replace("\\t", "\t")
+        .replace("\\|", "|")
+        .replace("\\.", ".");
     if text.is_empty() || text.contains('\\') {
         return Err("it must be plain text, not a regular expression");
     }

@@ -9,7 +9,6 @@ use crate::base::Fault;
 use crate::cli::{Common, GivenOption};
 use crate::launch::remote::{self, Hosted, RemoteArgs};
 use crate::observe::JobQueues;
-use crate::worker::slots::find_program;
 use clap::Args;
 pub use command::CommandArgs;
 pub use work::WorkArgs;
@@ -67,8 +66,10 @@ impl WorkerArgs {
 
     /// Fails if the command is to run on this machine, and its program is missing.
     pub fn check_program(&self) -> Result<(), Fault> {
-        let program = self.command.words().first().filter(|_| !self.has_hosts());
-        program.map_or(Ok(()), |program| find_program(program).map(drop))
+        if self.has_hosts() {
+            return Ok(());
+        }
+        self.command.check_program()
     }
 
     /// Whether commands may send tasks.

@@ -4,7 +4,8 @@ use super::config::{CommandConfig, Mode, Protocol, TimeLimits};
 use super::environment::Environment;
 use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
-use super::template::{Arguments, Suspects, Unfilled, log_dir_hint};
+use super::shell::Shell;
+use super::template::{Arguments, Input, Suspects, Unfilled, log_dir_hint};
 use crate::base::{Fault, Kind, escape};
 use crate::worker::core::{CannotRun, ExitStatus, Job};
 use rustix::io::Errno;
@@ -20,9 +21,10 @@ use std::{env, io};
 /// A command whose program exists and is executable.
 pub struct TaskCommand {
     path: CString,
-    /// The program's name as the user wrote it.
-    name: CString,
+    /// The program's name as the user wrote it, or the shell's name and options.
+    prefix: Vec<CString>,
     arguments: Arguments,
+    warns_about_dashes: bool,
     suspects: Suspects,
     mode: Mode,
     limits: TimeLimits,
@@ -38,11 +40,29 @@ impl TaskCommand {
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
         let syntax = config.mode.syntax();
+        let suspects = Suspects::find(&config);
+        let (path, prefix, arguments) = if let Some(line) = config.line {
+            let shell = Shell::for_line(&line)?;
+            let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
+            (
+                shell.path,
+                prefix.collect(),
+                Arguments::of_line(line, syntax),
+            )
+        } else {
+            let arguments = Arguments::parse(&config.arguments, syntax);
+            (
+                find_program(&config.program)?,
+                vec![c_string(&config.program)],
+                arguments,
+            )
+        };
         Ok(Self {
-            path: c_string(find_program(&config.program)?.as_os_str()),
-            name: c_string(&config.program),
-            arguments: Arguments::parse(&config.arguments, syntax),
-            suspects: Suspects::find(&config),
+            path: c_string(path.as_os_str()),
+            prefix,
+            arguments,
+            warns_about_dashes: config.warns_about_dashes,
+            suspects,
             mode: config.mode,
             limits: config.limits,
             environment: Environment::new(env::vars_os(), config.environment),
@@ -72,9 +92,9 @@ impl TaskCommand {
     }
 
     /// The program's name and arguments for a task, or the reason why a placeholder cannot be filled.
-    pub fn words(&self, body: &[u8], number: Option<u64>) -> Result<Vec<CString>, String> {
-        let mut words = self.arguments.expand(body, number)?;
-        words.insert(0, self.name.clone());
+    pub fn words(&self, input: Input<'_>) -> Result<Vec<CString>, String> {
+        let mut words = self.prefix.clone();
+        words.extend(self.arguments.expand(input)?);
         Ok(words)
     }
 
@@ -110,6 +130,11 @@ impl TaskCommand {
         self.arguments.terminator_warning(body)
     }
 
+    /// Whether the user should hear that the job's input becomes an option.
+    pub(super) fn takes_input_as_option(&self, job: &Job) -> bool {
+        self.warns_about_dashes && self.arguments.have_value_as_option(input(0, Some(job)))
+    }
+
     /// An argument that would have received a part of `body`, had the user given another option.
     pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
         self.suspects.unfilled(body)
@@ -122,11 +147,7 @@ impl TaskCommand {
         job: Option<&Job>,
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
-        let words = match job {
-            Some(job) => self.words(job.task.item(), job.task.number()),
-            None => self.words(b"", None),
-        };
-        let words = words.map_err(io::Error::other)?;
+        let words = self.words(input(slot, job)).map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
         let specific = self.environment.specific(slot, job);
         let variables = self.environment.common().iter().chain(&specific);
@@ -159,8 +180,17 @@ impl TaskCommand {
             Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
             Some(_) => return Ok(ExitStatus::NotStarted(error.to_string())),
         };
-        let name = escape(self.name.to_bytes());
+        let name = escape(self.prefix.first().map_or(&[], |name| name.to_bytes()));
         let text = format!("cannot run `{name}`: {error}{hint}");
         Err(CannotRun::Missing(Fault::new(Kind::Config, text)))
+    }
+}
+
+/// What fills the placeholders. A persistent command has no job.
+fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
+    Input {
+        body: job.map_or(&[], |job| job.task.item()),
+        number: job.and_then(|job| job.task.number()),
+        slot,
     }
 }

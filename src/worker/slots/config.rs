@@ -1,6 +1,6 @@
 //! The settings that determine how commands run.
 
-use super::template::Syntax;
+use super::template::{Line, Syntax};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,7 +9,11 @@ use std::time::Duration;
 pub struct CommandConfig {
     pub program: OsString,
     pub arguments: Vec<OsString>,
+    /// What a shell runs instead of `program` and `arguments`, from which it was compiled.
+    pub line: Option<Line>,
     pub mode: Mode,
+    /// Whether to warn about an input that a program takes for an option.
+    pub warns_about_dashes: bool,
     /// Whether a shell's script may contain placeholders.
     pub allows_body_as_code: bool,
     pub limits: TimeLimits,

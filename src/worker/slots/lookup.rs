@@ -31,7 +31,7 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
         _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
         Some((_, reason)) => reason,
-        None if is_bash_function(name) => format!(
+        None if exported_function(&name.to_string_lossy()).is_some() => format!(
             "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"
         ),
         None if Path::new(name).is_file() => {
@@ -43,13 +43,12 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
     Err(Fault::new(Kind::Config, text))
 }
 
-/// Whether `export -f` has put a function of this name in the environment.
-fn is_bash_function(name: &OsStr) -> bool {
-    let name = name.to_string_lossy();
+/// The environment variable in which `export -f` has put a function of this name, and its value.
+pub fn exported_function(name: &str) -> Option<(String, OsString)> {
     // The suffix depends on the distribution's build of bash.
-    ["%%", "()"]
-        .iter()
-        .any(|suffix| env::var_os(format!("BASH_FUNC_{name}{suffix}")).is_some())
+    let variables = ["%%", "()"].map(|suffix| format!("BASH_FUNC_{name}{suffix}"));
+    let mut variables = variables.into_iter();
+    variables.find_map(|variable| env::var_os(&variable).map(|value| (variable, value)))
 }
 
 fn check_executable(path: &Path) -> Result<(), String> {

@@ -1,6 +1,6 @@
 //! Slots: one thread each, which runs the command for one task at a time.
 //!
-//! - `config`, `command`, `lookup`, `template` and `environment` determine what is started;
+//! - `config`, `command`, `lookup`, `shell`, `template` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
 //! - `process` spawns, signals and reaps processes, and `output` forwards what they write.
@@ -15,17 +15,22 @@ mod output;
 mod persistent;
 mod process;
 mod ready;
+mod shell;
 mod slot;
 mod template;
 
 pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use environment::is_task_variable;
-pub use lookup::find_program;
+pub use lookup::{exported_function, find_program};
 pub use output::LogDir;
 pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
-pub use template::{ScriptMistake, Syntax, literal_placeholder_hints, script_mistake};
+pub use shell::Shell;
+pub use template::{
+    Arguments, Evaluation, Input, Line, ScriptMistake, Syntax, is_shell, literal_placeholder_hints,
+    script_mistake,
+};
 
 use super::core::{Job, Moment, StopSignal};
 use super::inbox::Outbox;

@@ -29,6 +29,9 @@ const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
+const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
+    if it is a file name, write `-- {}` or `./{}`";
+
 const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces are passed as they \
     are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
     they are meant literally, `-I {}` silences this";
@@ -46,6 +49,9 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
             }
             if let Some(warning) = slot.command().terminator_warning(job.task.item()) {
                 slot.warn_always_once(warning);
+            }
+            if slot.command().takes_input_as_option(&job) {
+                slot.warn_once(INPUT_AS_OPTION);
             }
             let run = run(slot, &job, &mut buffer, read_delay);
             let is_large = run

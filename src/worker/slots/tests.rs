@@ -13,6 +13,8 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
     CommandConfig {
         program: command[0].into(),
         arguments: command[1..].iter().map(Into::into).collect(),
+        line: None,
+        warns_about_dashes: false,
         mode: Mode::OneShot {
             syntax,
             force_stdin: false,

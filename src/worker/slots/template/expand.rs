@@ -1,13 +1,12 @@
 //! Fills the placeholders of a command's arguments. A value is never split or expanded again.
 
-use super::fields::Fields;
+use super::line::{Line, quoted_value};
 use super::parse::{Segment, Syntax};
-use memchr::memmem;
-use std::cell::LazyCell;
+use super::values::{Input, Values, columns};
+use crate::base::quoted;
 use std::ffi::{CString, OsString};
 
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
-const NO_NUMBER: &str = "the task does not say its number, for {#}";
 
 const SEVERAL_LINES: &str = "a task has several lines, but a placeholder takes them as one value, so \
     the command may miss some; read the groups of `new_task -n` from stdin, as with xargs";
@@ -16,66 +15,97 @@ const FINAL_NEWLINE: &str = "a task ends with a newline, which a placeholder pas
 
 /// The parsed arguments of a command.
 pub struct Arguments {
-    templates: Vec<Vec<Segment>>,
-    column_separator: Option<String>,
+    form: Form,
+    syntax: Syntax,
+}
+
+enum Form {
+    /// The arguments of a program.
+    Words(Vec<Vec<Segment>>),
+    /// The arguments of a shell, after `-c`.
+    Line(Line),
 }
 
 impl Arguments {
     pub fn parse(arguments: &[OsString], syntax: &Syntax) -> Self {
         let parse = |argument: &OsString| syntax.parse(argument.as_encoded_bytes());
         Self {
-            templates: arguments.iter().map(parse).collect(),
-            column_separator: match syntax {
-                Syntax::Columns { separator } => Some(separator.clone()),
-                _ => None,
-            },
+            form: Form::Words(arguments.iter().map(parse).collect()),
+            syntax: syntax.clone(),
+        }
+    }
+
+    pub fn of_line(line: Line, syntax: &Syntax) -> Self {
+        Self {
+            form: Form::Line(line),
+            syntax: syntax.clone(),
         }
     }
 
     /// Whether any argument contains the body or a part of it.
     pub fn contain_body(&self) -> bool {
-        let mut segments = self.templates.iter().flatten();
-        segments.any(|segment| !matches!(segment, Segment::Text(_) | Segment::Number))
+        self.has_segment(Segment::is_input)
     }
 
     /// The arguments for a task, or the reason why a placeholder cannot be filled.
-    pub fn expand(&self, body: &[u8], number: Option<u64>) -> Result<Vec<CString>, String> {
-        let fields = LazyCell::new(|| Fields::parse(body));
-        let expand = |template: &Vec<Segment>| {
-            let mut argument = Vec::new();
-            for segment in template {
-                match segment {
-                    Segment::Text(text) => argument.extend(text),
-                    Segment::Body(modifier) => argument.extend(modifier(body)),
-                    Segment::Column(number, modifier) => {
-                        let column = self.columns(body).nth(number - 1);
-                        let column =
-                            column.ok_or_else(|| format!("the task has no column {number}"))?;
-                        argument.extend(modifier(column));
-                    }
-                    Segment::Field(name) => argument.extend(fields.as_ref()?.value(name)?),
-                    Segment::Number => {
-                        argument.extend(number.ok_or(NO_NUMBER)?.to_string().bytes());
-                    }
-                }
-            }
-            CString::new(argument).map_err(|_| HAS_NUL.to_owned())
+    pub fn expand(&self, input: Input<'_>) -> Result<Vec<CString>, String> {
+        let values = Values::new(input, &self.syntax)?;
+        let arguments = match &self.form {
+            Form::Words(words) => fill(words, &values, |_, value| value)?,
+            Form::Line(line) => line.arguments(&values)?,
         };
-        self.templates.iter().map(expand).collect()
+        let c_string = |argument| CString::new(argument).map_err(|_| HAS_NUL.to_owned());
+        arguments.into_iter().map(c_string).collect()
+    }
+
+    /// The arguments or the line for a task, as a user would type them.
+    pub fn display(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
+        let values = Values::new(input, &self.syntax)?;
+        let quote = |segment: &Segment, value: Vec<u8>| match segment {
+            Segment::Text(_) => quoted(&value).into_bytes(),
+            _ => quoted_value(&value).into_bytes(),
+        };
+        match &self.form {
+            Form::Words(words) => {
+                let mut words = fill(words, &values, quote)?;
+                for word in words.iter_mut().filter(|word| word.is_empty()) {
+                    word.extend(b"''");
+                }
+                Ok(words.join(&b' '))
+            }
+            Form::Line(line) => line.display(&values),
+        }
+    }
+
+    /// Whether a value begins with a dash, and starts an argument that does not follow `--`.
+    pub fn have_value_as_option(&self, input: Input<'_>) -> bool {
+        let leading: Vec<&Segment> = match &self.form {
+            Form::Words(words) => {
+                let is_end = |word: &[Segment]| matches!(word, [Segment::Text(it)] if it == b"--");
+                let words = words.iter().take_while(|word| !is_end(word));
+                words.filter_map(|word| word.first()).collect()
+            }
+            Form::Line(line) => line.possible_options().collect(),
+        };
+        Values::new(input, &self.syntax).is_ok_and(|values| {
+            let placeholders = leading.into_iter().filter(|segment| segment.is_input());
+            let mut all = placeholders.flat_map(|it| values.of(it).unwrap_or_default());
+            all.any(|value| matches!(value[..], [b'-', _, ..]))
+        })
     }
 
     /// Whether `--colsep` is given and `body` appears to have a quoted CSV field.
     pub fn split_quoted_csv(&self, body: &[u8]) -> bool {
-        let columns = self.columns(body).map(<[u8]>::trim_ascii);
+        let separator = self.syntax.column_separator();
+        let columns = columns(body, separator).map(<[u8]>::trim_ascii);
         let mut from_quote = columns.skip_while(|column| !column.starts_with(b"\""));
-        from_quote.any(|column| column.ends_with(b"\""))
+        separator.is_some() && from_quote.any(|column| column.ends_with(b"\""))
     }
 
     /// A warning if `body` consists of terminated lines, and fills a placeholder meant for one value.
     /// A field is exempt, because one JSON document may span lines.
     pub fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
-        let mut segments = self.templates.iter().flatten();
-        if !segments.any(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
+        if !self.has_segment(|segment| matches!(segment, Segment::Body(_) | Segment::Column(..))) {
             return None;
         }
         match body {
@@ -85,15 +115,32 @@ impl Arguments {
         }
     }
 
-    /// The columns of `body`. There are none without a separator.
-    fn columns<'a>(&'a self, body: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-        let mut rest = Some(body);
-        std::iter::from_fn(move || {
-            let separator = self.column_separator.as_ref()?;
-            let text = rest?;
-            let end = memmem::find(text, separator.as_bytes());
-            rest = end.map(|end| &text[end + separator.len()..]);
-            Some(&text[..end.unwrap_or(text.len())])
-        })
+    fn has_segment(&self, test: impl Fn(&Segment) -> bool) -> bool {
+        match &self.form {
+            Form::Words(words) => words.iter().flatten().any(test),
+            Form::Line(line) => line.segments().iter().any(test),
+        }
     }
+}
+
+/// Replaces each segment by what `render` makes of its values.
+fn fill(
+    words: &[Vec<Segment>],
+    values: &Values<'_>,
+    render: impl Fn(&Segment, Vec<u8>) -> Vec<u8>,
+) -> Result<Vec<Vec<u8>>, String> {
+    let mut arguments = Vec::new();
+    for word in words {
+        let mut argument = Vec::new();
+        for segment in word {
+            for (index, value) in values.of(segment)?.into_iter().enumerate() {
+                if index > 0 {
+                    arguments.push(std::mem::take(&mut argument));
+                }
+                argument.extend(render(segment, value));
+            }
+        }
+        arguments.push(argument);
+    }
+    Ok(arguments)
 }

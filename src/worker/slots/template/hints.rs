@@ -23,7 +23,8 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
             .map(|(_, text)| text)
     };
     let mut hints = Vec::new();
-    if !matches!(syntax, Syntax::Custom(_)) && candidates().any(|text| text == "%") {
+    let lacks_slot = !matches!(syntax, Syntax::Custom(_) | Syntax::Lists { .. });
+    if lacks_slot && candidates().any(|text| text == "%") {
         hints.push(SLOT_HINT.to_owned());
     }
     let column = candidates().find(|text| column_number(split_modifier(text).0).is_some());
@@ -32,6 +33,16 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
             "`{{{column}}}` is passed as it is; add --colsep STR to split the body into columns, or write \
              `{{}}` for the whole body"
         ));
+    }
+    if matches!(syntax, Syntax::Lists { custom: None, .. }) {
+        let is_unfilled = |text: &&str| {
+            let name = split_modifier(text).0;
+            column_number(name.strip_prefix('-').unwrap_or(name)).is_some()
+                && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
+        };
+        hints.extend(candidates().find(is_unfilled).map(|text| {
+            format!("`{{{text}}}` is passed as it is, because no list has that number; columns need --colsep STR")
+        }));
     }
     if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
         hints.push(QUOTING_HINT.to_owned());

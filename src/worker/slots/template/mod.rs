@@ -1,22 +1,27 @@
 //! Placeholders in a command's arguments.
 //!
-//! `parse` finds them once, and `expand` fills them for each task with the help of `fields` and `path`.
+//! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
+//! `path` help to select. `line` compiles a line for the shell.
 //! `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
 
 mod expand;
 mod fields;
 mod hints;
+mod line;
 mod parse;
 mod path;
 mod shell;
 mod unfilled;
+mod values;
 
-pub(super) use expand::Arguments;
+pub use expand::Arguments;
 pub use hints::literal_placeholder_hints;
 pub(super) use hints::log_dir_hint;
+pub use line::{Evaluation, Line};
 pub use parse::Syntax;
-pub use shell::{ScriptMistake, script_mistake};
+pub use shell::{ScriptMistake, is_shell, script_mistake};
 pub(super) use unfilled::{Suspects, Unfilled};
+pub use values::Input;
 
 #[cfg(test)]
 mod tests;

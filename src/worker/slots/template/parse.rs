@@ -15,6 +15,15 @@ pub enum Syntax {
     Fields,
     /// `-I`: this non-empty string is the only placeholder.
     Custom(String),
+    /// That of `worker run`: the standard placeholders, `{%}`, and `{1}`, `{2}` and so on for the values
+    /// from `count` lists. `{}` is all values, each as a word of its own.
+    Lists {
+        count: usize,
+        /// `--colsep`, which splits each value into several.
+        separator: Option<String>,
+        /// `-I`, which is then the only placeholder.
+        custom: Option<String>,
+    },
 }
 
 /// A part of an argument.
@@ -27,9 +36,40 @@ pub(super) enum Segment {
     Field(String),
     /// The task's position in its list.
     Number,
+    /// The number of the slot, from 1.
+    Slot,
+}
+
+impl Segment {
+    /// Whether the sender of the task chooses the text.
+    pub fn is_input(&self) -> bool {
+        matches!(self, Self::Body(_) | Self::Column(..) | Self::Field(_))
+    }
 }
 
 impl Syntax {
+    /// The placeholder for the whole body.
+    pub fn whole_body(&self) -> &str {
+        self.custom().unwrap_or("{}")
+    }
+
+    /// The value of `-I`.
+    pub(super) fn custom(&self) -> Option<&str> {
+        match self {
+            Self::Custom(text) => Some(text),
+            Self::Lists { custom, .. } => custom.as_deref(),
+            _ => None,
+        }
+    }
+
+    pub(super) fn column_separator(&self) -> Option<&str> {
+        match self {
+            Self::Columns { separator } => Some(separator),
+            Self::Lists { separator, .. } => separator.as_deref(),
+            _ => None,
+        }
+    }
+
     pub(super) fn parse(&self, argument: &[u8]) -> Vec<Segment> {
         let mut segments = Vec::new();
         let mut at = 0;
@@ -59,19 +99,18 @@ impl Syntax {
 
     /// The placeholder at the start of `rest`, and its length.
     fn placeholder(&self, before: &[u8], rest: &[u8]) -> Option<(Segment, usize)> {
-        match self {
-            Self::Literal => None,
-            Self::Custom(text) => rest
-                .starts_with(text.as_bytes())
-                .then_some((Segment::Body(WHOLE), text.len())),
-            Self::Standard | Self::Columns { .. } | Self::Fields => {
-                let content = braced(rest)?;
-                let segment = self.interpret(content)?;
-                // `${1}`, `${#}` and `${HOME}` are shell parameters.
-                let is_parameter = before.ends_with(b"$") && !matches!(segment, Segment::Body(_));
-                (!is_parameter).then_some((segment, content.len() + 2))
-            }
+        if *self == Self::Literal {
+            return None;
         }
+        if let Some(text) = self.custom() {
+            let is_here = rest.starts_with(text.as_bytes());
+            return is_here.then_some((Segment::Body(WHOLE), text.len()));
+        }
+        let content = braced(rest)?;
+        let segment = self.interpret(content)?;
+        // `${1}`, `${#}` and `${HOME}` are shell parameters.
+        let is_parameter = before.ends_with(b"$") && !matches!(segment, Segment::Body(_));
+        (!is_parameter).then_some((segment, content.len() + 2))
     }
 
     fn interpret(&self, content: &str) -> Option<Segment> {
@@ -80,6 +119,14 @@ impl Syntax {
             _ if content == "#" => Some(Segment::Number),
             _ if name.is_empty() => Some(Segment::Body(modifier)),
             Self::Columns { .. } => Some(Segment::Column(column_number(name)?, modifier)),
+            Self::Lists { .. } if content == "%" => Some(Segment::Slot),
+            Self::Lists {
+                count, separator, ..
+            } => {
+                let number = column_number(name)?;
+                (number <= *count || separator.is_some())
+                    .then_some(Segment::Column(number, modifier))
+            }
             Self::Fields => Some(Segment::Field(content.to_owned())),
             _ => None,
         }

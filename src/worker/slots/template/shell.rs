@@ -37,7 +37,25 @@ pub fn script_mistake(words: &[OsString], syntax: &Syntax) -> Option<ScriptMista
     if has_task_in_split_string(arguments, syntax) {
         return Some(ScriptMistake::RunsTask);
     }
-    (0..arguments.len()).find_map(|at| script_mistake(&arguments[at..], syntax))
+    shell_mistakes(arguments, syntax).next()
+}
+
+/// Whether `words` have a shell that runs the task as code, whichever program starts that shell.
+pub(super) fn runs_task_anywhere(words: &[OsString], syntax: &Syntax) -> bool {
+    let env = words.iter().position(|word| is_one_of(word, &[b"env"]));
+    env.is_some_and(|at| has_task_in_split_string(&words[at..], syntax))
+        || shell_mistakes(words, syntax).any(|mistake| mistake == ScriptMistake::RunsTask)
+}
+
+/// Whether `program` is a shell.
+pub fn is_shell(program: &[u8]) -> bool {
+    SHELLS.contains(&file_name(program))
+}
+
+/// The mistakes of all shells among `words`.
+fn shell_mistakes(words: &[OsString], syntax: &Syntax) -> impl Iterator<Item = ScriptMistake> {
+    let shells = (0..words.len()).filter(|at| is_one_of(&words[*at], &SHELLS));
+    shells.filter_map(|at| check_shell_arguments(&words[at + 1..], syntax))
 }
 
 fn is_one_of(word: &OsString, names: &[&[u8]]) -> bool {

@@ -2,9 +2,14 @@ use super::*;
 use std::ffi::OsString;
 
 fn filled(word: &str, body: &str, syntax: &Syntax) -> Result<String, String> {
-    let mut arguments =
-        Arguments::parse(&[word.into()], syntax).expand(body.as_bytes(), Some(7))?;
-    Ok(arguments.remove(0).into_string().unwrap())
+    let input = Input {
+        body: body.as_bytes(),
+        number: Some(7),
+        slot: 2,
+    };
+    let arguments = Arguments::parse(&[word.into()], syntax).expand(input)?;
+    let words: Vec<_> = arguments.iter().map(|it| it.to_str().unwrap()).collect();
+    Ok(words.join("|"))
 }
 
 fn columns(separator: &str) -> Syntax {
@@ -58,6 +63,30 @@ fn columns_are_numbered_from_one() {
     assert_eq!(with("{2} {1/.}.png [{3}]").unwrap(), "50% b.png []");
     assert_eq!(with("{}{0}${1}").unwrap(), "a/b.jpg::50%::{0}${1}");
     assert_eq!(with("{4}").unwrap_err(), "the task has no column 4");
+}
+
+#[test]
+fn each_list_gives_a_word() {
+    let lists = |count, separator: Option<&str>| Syntax::Lists {
+        count,
+        separator: separator.map(str::to_owned),
+        custom: None,
+    };
+    for (word, body, syntax, expected) in [
+        (
+            "{2.} {1} {3} {%}",
+            "a 'b c.d'",
+            lists(2, None),
+            "b c a {3} 3",
+        ),
+        ("x{}y", "a 'b c'", lists(2, None), "xa|b cy"),
+        ("{1} {}", "it's", lists(1, None), "it's it's"),
+        ("{3}{.}", "a.x,b c", lists(2, Some(",")), "ca|b|c"),
+    ] {
+        assert_eq!(filled(word, body, &syntax).unwrap(), expected);
+    }
+    let error = filled("{}", "a", &lists(2, None)).unwrap_err();
+    assert_eq!(error, "the task does not have 2 values");
 }
 
 fn mistake(line: &str) -> Option<ScriptMistake> {

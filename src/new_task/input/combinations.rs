@@ -1,0 +1,133 @@
+//! Generates the combinations of several lists, one at a time and without I/O.
+
+use crate::task::join_values;
+
+/// The most combinations of one job. A slip in the lists could otherwise fill the broker's disk.
+pub(super) const MAX_COMBINATIONS: u64 = 100_000_000;
+
+pub(super) type Values = Vec<Vec<u8>>;
+
+/// How a list relates to the one before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    /// `:::`: each of its values meets each earlier one.
+    Product,
+    /// `:::+`: the values are paired, until the shorter list ends.
+    Shortest,
+    /// `--link`: the values are paired, and the shorter list starts again.
+    Longest,
+}
+
+/// An iterator over bodies, in which the last list changes fastest.
+pub(super) struct Combinations {
+    factors: Vec<Factor>,
+    next: u64,
+    total: u64,
+}
+
+/// Lists whose values are paired.
+struct Factor {
+    lists: Vec<Values>,
+    length: usize,
+}
+
+impl Combinations {
+    /// `None` if there would be more than [`MAX_COMBINATIONS`].
+    pub fn new(lists: Vec<(Link, Values)>) -> Option<Self> {
+        let is_empty = lists.iter().any(|(_, values)| values.is_empty());
+        let mut factors: Vec<Factor> = Vec::new();
+        for (link, values) in lists {
+            match (link, factors.last_mut()) {
+                (Link::Product, _) | (_, None) => factors.push(Factor {
+                    length: values.len(),
+                    lists: vec![values],
+                }),
+                (Link::Shortest, Some(factor)) => {
+                    factor.length = factor.length.min(values.len());
+                    factor.lists.push(values);
+                }
+                (Link::Longest, Some(factor)) => {
+                    factor.length = factor.length.max(values.len());
+                    factor.lists.push(values);
+                }
+            }
+        }
+        let lengths = factors.iter().map(|factor| factor.length as u64);
+        let total = lengths.fold(u64::from(!is_empty), u64::saturating_mul);
+        (total <= MAX_COMBINATIONS).then_some(Self {
+            factors,
+            next: 0,
+            total,
+        })
+    }
+
+    pub fn total(&self) -> u64 {
+        self.total
+    }
+
+    /// Whether some values have no partner, and so are in no combination.
+    pub fn drops_values(&self) -> bool {
+        let drops = |factor: &Factor| factor.lists.iter().any(|it| it.len() > factor.length);
+        self.factors.iter().any(drops)
+    }
+}
+
+impl Iterator for Combinations {
+    type Item = Vec<u8>;
+
+    fn next(&mut self) -> Option<Vec<u8>> {
+        if self.next == self.total {
+            return None;
+        }
+        // The position is a number with a digit for each factor.
+        let mut position = usize::try_from(self.next).ok()?;
+        self.next += 1;
+        let mut values = Vec::new();
+        for factor in self.factors.iter().rev() {
+            let index = position % factor.length;
+            position /= factor.length;
+            let lists = factor.lists.iter().rev();
+            values.extend(lists.map(|list| &list[index % list.len()][..]));
+        }
+        Some(join_values(values.into_iter().rev()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Link::{Longest, Product, Shortest};
+    use super::*;
+
+    /// Each character of a text is a value.
+    fn combine(lists: &[(Link, &str)]) -> Option<Combinations> {
+        let values = |text: &str| text.bytes().map(|byte| vec![byte]).collect();
+        Combinations::new(lists.iter().map(|(link, it)| (*link, values(it))).collect())
+    }
+
+    #[test]
+    fn the_order_is_that_of_gnu_parallel() {
+        for (lists, expected) in [
+            (&[(Product, "ab"), (Product, "12")][..], "a 1,a 2,b 1,b 2"),
+            (
+                &[(Product, "ab"), (Product, "12"), (Shortest, "xyz")],
+                "a 1 x,a 2 y,b 1 x,b 2 y",
+            ),
+            (&[(Longest, "abc"), (Longest, "12")], "a 1,b 2,c 1"),
+            (&[(Product, "ab"), (Product, "")], ""),
+            (&[(Longest, "ab"), (Longest, "")], ""),
+        ] {
+            let bodies: Vec<_> = combine(lists).unwrap().collect();
+            assert_eq!(bodies.join(&b','), expected.as_bytes());
+        }
+    }
+
+    #[test]
+    fn a_hundred_million_are_the_limit() {
+        let digits = (Product, "0123456789");
+        let mut most = combine(&[digits; 8]).unwrap();
+        assert_eq!(most.total(), MAX_COMBINATIONS);
+        assert_eq!(most.nth(12).unwrap(), b"0 0 0 0 0 0 1 2");
+        assert!(combine(&[digits; 9]).is_none());
+        assert!(combine(&[digits; 64]).is_none());
+    }
+}

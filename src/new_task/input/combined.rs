@@ -1,0 +1,114 @@
+//! Loads several lists, and yields their combinations as records.
+
+use super::combinations::{Combinations, Link, MAX_COMBINATIONS, Values};
+use super::file::read_error;
+use super::lines::LineReader;
+use super::list::{Reader, open_list_file};
+use super::record::{Chunk, EmptyRecords, READ_SIZE, Record};
+use crate::base::{Fault, Kind};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::{io, iter};
+
+/// The most lines and bytes of a file. It is held in memory, and might be an endless pipe.
+const MAX_LINES: usize = 10_000_000;
+const MAX_BYTES: u64 = 256 << 20;
+
+const DROPS_VALUES: &str =
+    "the paired lists differ in length, so the last values of the longer one are left out";
+const EMPTY_LIST: &str = "one of the lists is empty, so there is no combination";
+
+#[derive(Clone, Debug)]
+pub struct CombinedList {
+    pub source: ValueSource,
+    pub link: Link,
+}
+
+#[derive(Clone, Debug)]
+pub enum ValueSource {
+    Words(Vec<OsString>),
+    File(PathBuf),
+}
+
+/// Returns the reader and the list's size, in which each combination counts as one byte.
+pub(super) fn open(
+    lists: &[CombinedList],
+    separator: u8,
+    empty: EmptyRecords,
+) -> Result<(Reader, u64), Fault> {
+    // The first chunk has only what the readers of the files have to say.
+    let mut remarks = Chunk::default();
+    let mut loaded = Vec::new();
+    for (index, list) in lists.iter().enumerate() {
+        // Skipping a line of a paired list would give all later ones the wrong partner.
+        let mut links = lists.iter().skip(index).take(2).map(|it| it.link);
+        let is_paired = links.any(|link| link != Link::Product);
+        let empty = if is_paired { EmptyRecords::Keep } else { empty };
+        let values = match &list.source {
+            ValueSource::Words(words) => {
+                let words = words.iter().cloned();
+                words.map(OsString::into_encoded_bytes).collect()
+            }
+            ValueSource::File(path) => {
+                load(path, separator, empty, &mut remarks).map_err(|it| read_error(path, it))?
+            }
+        };
+        loaded.push((list.link, values));
+    }
+    let combinations = Combinations::new(loaded).ok_or_else(|| {
+        let millions = MAX_COMBINATIONS / 1_000_000;
+        let text =
+            format!("the lists have more than {millions} million combinations; split the job");
+        Fault::new(Kind::Config, text)
+    })?;
+    let total = combinations.total();
+    if total == 0 {
+        remarks.warnings.push(EMPTY_LIST.to_owned());
+    } else if combinations.drops_values() {
+        remarks.warnings.push(DROPS_VALUES.to_owned());
+    }
+    let chunks = iter::once(remarks).chain(chunks(combinations));
+    Ok((Box::new(chunks.map(Ok)), total))
+}
+
+fn load(
+    path: &Path,
+    separator: u8,
+    empty: EmptyRecords,
+    remarks: &mut Chunk,
+) -> io::Result<Values> {
+    let mut reader = LineReader::new(open_list_file(path)?, separator, empty);
+    let (mut values, mut bytes) = (Values::new(), 0);
+    while let Some(chunk) = reader.next_chunk()? {
+        bytes += chunk.bytes;
+        values.extend(chunk.records.into_iter().map(|record| record.body));
+        if values.len() > MAX_LINES || bytes > MAX_BYTES {
+            return Err(io::Error::other(format!(
+                "a list that is combined with another may have at most {} million lines and {} MiB",
+                MAX_LINES / 1_000_000,
+                MAX_BYTES >> 20
+            )));
+        }
+        remarks.empty += chunk.empty;
+        remarks.warnings.extend(chunk.warnings);
+        remarks.corrections.extend(chunk.corrections);
+    }
+    Ok(values)
+}
+
+fn chunks(combinations: Combinations) -> impl Iterator<Item = Chunk> {
+    let mut numbered = (1..).zip(combinations);
+    iter::from_fn(move || {
+        let (mut chunk, mut size) = (Chunk::default(), 0);
+        while size < READ_SIZE {
+            let Some((number, body)) = numbered.next() else {
+                break;
+            };
+            size += body.len();
+            chunk.bytes += 1;
+            let end = b"\0";
+            chunk.records.push_back(Record { number, body, end });
+        }
+        (chunk.bytes > 0).then_some(chunk)
+    })
+}

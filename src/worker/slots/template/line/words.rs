@@ -1,0 +1,299 @@
+//! Follows the quotes, backslashes and substitutions within a word.
+
+use super::MARK;
+use super::hole::{Hole, Place, Quoting};
+use super::scanner::{End, Findings, Scan, Scanner};
+
+const AFTER_BACKSLASH: &str = "a placeholder follows a backslash; remove it, or write two";
+const AFTER_DOLLAR: &str =
+    "a placeholder follows `$`, as if it named a variable; for a dollar sign, write `\\$`";
+const IN_RANGE: &str =
+    "the shell expands a range such as {1..9} before it has the input; write $(seq 1 {})";
+const UNCLOSED_BRACE: &str = "a `${` is not closed";
+
+/// A word without its quotes.
+#[derive(Clone, Default)]
+pub(super) struct Word {
+    /// [`MARK`] stands for text that may contain a part of the task, and `$` for other substitutions.
+    pub text: Vec<u8>,
+    /// The holes whose values are in the word unchanged.
+    pub holes: Vec<usize>,
+    /// The hole with which the word begins.
+    pub leading: Option<usize>,
+}
+
+impl Word {
+    pub fn has_input(&self) -> bool {
+        self.text.contains(&MARK)
+    }
+
+    /// Records that the shell evaluates this word as arithmetic.
+    pub fn require_numbers(&self, found: &mut Findings) {
+        let names = self.text.split(|byte| !is_name(*byte));
+        let variables = names.filter_map(|name| found.variables.get(name));
+        for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
+            found.holes[*index].is_number = true;
+        }
+    }
+
+    fn add_holes(&mut self, holes: &[usize]) {
+        self.holes.extend(holes);
+        // Without this, each `a=$a$a` would double the list.
+        self.holes.sort_unstable();
+        self.holes.dedup();
+    }
+}
+
+/// Whether `byte` can be part of a variable's name.
+pub(super) fn is_name(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_'
+}
+
+impl Scanner<'_> {
+    /// Scans up to the next unquoted blank or operator.
+    pub fn word(&mut self) -> Scan<Word> {
+        let mut word = Word::default();
+        let mut is_in_braces = false;
+        loop {
+            match self.rest {
+                [b'<' | b'>', b'(', rest @ ..] => {
+                    self.rest = rest;
+                    self.nested(|inner| inner.commands(End::Parenthesis))?;
+                    word.text.push(b'$');
+                }
+                [byte, ..] if b" \t\n;&|<>()".contains(byte) => return Ok(word),
+                [] => return Ok(word),
+                [b'.', b'.', MARK, b'}' | b'.', ..] | [MARK, b'.', b'.', ..] if is_in_braces => {
+                    return Err(IN_RANGE);
+                }
+                [byte, ..] => {
+                    is_in_braces = *byte == b'{' || is_in_braces && !b",}".contains(byte);
+                    self.unquoted_part(&mut word, Quoting::None)?;
+                }
+            }
+        }
+    }
+
+    /// Scans one byte, or the construct that it opens, where quotes have their meaning.
+    fn unquoted_part(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        if self.eat("'") {
+            self.single_quoted(word, Quoting::Single)
+        } else if self.eat("$'") {
+            self.single_quoted(word, Quoting::AnsiC)
+        } else if self.eat("\"") || self.eat("$\"") {
+            self.expanded_text(word, Quoting::Double)
+        } else {
+            self.part(word, quoting)
+        }
+    }
+
+    /// Scans one byte, or the substitution that it opens.
+    fn part(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        match self.next() {
+            Some(MARK) => self.placeholder(word, quoting),
+            Some(b'\\') => self.escaped(word)?,
+            Some(b'$') => self.nested(|inner| inner.dollar(word, quoting))?,
+            Some(b'`') => self.nested(|inner| inner.backquoted(word, quoting))?,
+            byte => word.text.extend(byte),
+        }
+        Ok(())
+    }
+
+    pub fn placeholder(&mut self, word: &mut Word, quoting: Quoting) {
+        let index = self.found.holes.len();
+        self.found.holes.push(Hole {
+            quoting,
+            backquotes: self.found.backquotes,
+            place: Place::Other,
+            is_number: false,
+        });
+        if word.text.is_empty() {
+            word.leading = Some(index);
+        }
+        if self.found.are_inputs.get(index) == Some(&true) {
+            word.holes.push(index);
+            self.add_input(word);
+        } else {
+            word.text.push(b'$');
+        }
+    }
+
+    fn add_input(&mut self, word: &mut Word) {
+        word.text.push(MARK);
+        self.found.uses += 1;
+    }
+
+    /// Scans the byte after a backslash.
+    fn escaped(&mut self, word: &mut Word) -> Scan {
+        match self.next() {
+            Some(MARK) => return Err(AFTER_BACKSLASH),
+            Some(b'\n') => {}
+            byte => word.text.extend(byte),
+        }
+        Ok(())
+    }
+
+    fn single_quoted(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        loop {
+            match self.next().ok_or("a `'` is not closed")? {
+                b'\'' => return Ok(()),
+                b'\\' if quoting == Quoting::AnsiC => self.escaped(word)?,
+                MARK => self.placeholder(word, quoting),
+                byte => word.text.push(byte),
+            }
+        }
+    }
+
+    /// Scans the rest of a double-quoted string, or with [`Quoting::Text`] a whole here-document.
+    pub fn expanded_text(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        let is_string = quoting == Quoting::Double;
+        while !self.rest.is_empty() {
+            if is_string && self.eat("\"") {
+                return Ok(());
+            }
+            self.part(word, quoting)?;
+        }
+        if is_string {
+            return Err("a `\"` is not closed");
+        }
+        Ok(())
+    }
+
+    /// Scans what follows a `$`.
+    fn dollar(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        let uses = self.found.uses;
+        if self.eat("((") {
+            word.text.push(b'$');
+            return self.double_parentheses();
+        } else if self.eat("[") {
+            word.text.push(b'$');
+            return self.arithmetic(b']');
+        } else if self.eat("(") {
+            self.commands(End::Parenthesis)?;
+        } else if self.eat("{") {
+            self.parameter(word, quoting)?;
+        } else if self.rest.first() == Some(&MARK) {
+            return Err(AFTER_DOLLAR);
+        } else if !self.eat("$") {
+            let name = self.take_while(is_name);
+            self.variable(word, name);
+        }
+        self.end_substitution(word, uses);
+        Ok(())
+    }
+
+    /// Adds a substitution to `word`. It may yield the input if that was used more than `uses` times.
+    fn end_substitution(&mut self, word: &mut Word, uses: usize) {
+        if self.found.uses > uses {
+            self.add_input(word);
+        } else {
+            word.text.push(b'$');
+        }
+    }
+
+    fn variable(&mut self, word: &mut Word, name: &[u8]) {
+        if let Some(value) = self.found.variables.get(name) {
+            word.add_holes(&value.holes);
+            self.found.uses += usize::from(value.has_input());
+        }
+    }
+
+    /// Scans what follows `${`.
+    fn parameter(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        let is_length = self.eat("#");
+        self.eat("!");
+        let name = self.take_while(is_name);
+        if self.rest.first() == Some(&MARK) {
+            return Err(AFTER_DOLLAR);
+        }
+        if name.is_empty() {
+            self.take_while(|byte| b"@*".contains(&byte));
+        }
+        if self.eat("[") {
+            self.arithmetic(b']')?;
+        }
+        // A length or an edited value is not the value itself.
+        let mut operand = Word::default();
+        if self.eat("}") {
+            self.variable(if is_length { &mut operand } else { word }, name);
+            return Ok(());
+        }
+        self.variable(&mut operand, name);
+        match self.rest {
+            [b':', b'-' | b'=' | b'+' | b'?', ..] => self.operand(word, quoting),
+            [b':', ..] => self.arithmetic(b'}'),
+            _ => self.operand(&mut operand, quoting),
+        }
+    }
+
+    /// Scans up to the end of a `${…}`, which has the `outer` quoting.
+    fn operand(&mut self, word: &mut Word, outer: Quoting) -> Scan {
+        while !self.eat("}") {
+            let start = self.rest;
+            let first = start.first().ok_or(UNCLOSED_BRACE)?;
+            self.unquoted_part(word, Quoting::Operand)?;
+            // Whether such quotes count depends on the operator and on the shell.
+            let typed = &start[..start.len() - self.rest.len()];
+            let is_doubtful = typed.iter().any(|byte| [MARK, b'}', b'"'].contains(byte));
+            if *first == b'\'' && outer != Quoting::None && is_doubtful {
+                return Err(
+                    "shells disagree about single quotes within \"${…}\"; use double quotes",
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Scans what follows `((`.
+    pub fn double_parentheses(&mut self) -> Scan {
+        self.arithmetic(b')')?;
+        if !self.eat(")") {
+            return Err("`((` does not end with `))`; for a subshell, write `( (`");
+        }
+        Ok(())
+    }
+
+    /// Scans an expression up to and including `end`.
+    fn arithmetic(&mut self, end: u8) -> Scan {
+        let mut expression = Word::default();
+        let mut depth = 0_usize;
+        loop {
+            match *self
+                .rest
+                .first()
+                .ok_or("an arithmetic expression is not closed")?
+            {
+                byte if byte == end && depth == 0 => break,
+                b'(' | b'[' => depth += 1,
+                b')' | b']' => depth = depth.saturating_sub(1),
+                _ => {}
+            }
+            self.unquoted_part(&mut expression, Quoting::Text)?;
+        }
+        self.next();
+        expression.require_numbers(self.found);
+        Ok(())
+    }
+
+    /// Scans what follows a backquote. The shell removes one level of backslashes, and then reads commands.
+    fn backquoted(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
+        let mut text = Vec::new();
+        loop {
+            match (self.next().ok_or("a backquote is not closed")?, self.rest) {
+                (b'`', _) => break,
+                (b'\\', [b'$' | b'`' | b'\\', ..]) => text.extend(self.next()),
+                (b'\\', [b'"', ..]) if quoting == Quoting::Double => text.extend(self.next()),
+                (b'\\', [b'"', ..]) if quoting != Quoting::None => {
+                    return Err("shells disagree about `\\\"` within these backquotes; use $( )");
+                }
+                (byte, _) => text.push(byte),
+            }
+        }
+        let uses = self.found.uses;
+        self.found.backquotes += 1;
+        Scanner::new(&text, self.found).commands(End::OfText)?;
+        self.found.backquotes -= 1;
+        self.end_substitution(word, uses);
+        Ok(())
+    }
+}
