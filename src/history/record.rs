@@ -44,6 +44,9 @@ pub struct Header {
     /// The writer will record nothing more.
     #[serde(default, skip_serializing_if = "is_default")]
     pub last: bool,
+    /// The writer is a worker of `worker run`, whose ledger has the outcomes that count.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub run: bool,
     /// What a sender has sent so far.
     #[serde(default, skip_serializing_if = "is_default")]
     pub batch: Option<Batch>,

@@ -34,6 +34,8 @@ pub struct Origin {
     /// Unique per process.
     pub id: String,
     pub host: String,
+    /// See [`Header::run`].
+    pub is_run: bool,
 }
 
 struct Shared {
@@ -65,6 +67,7 @@ impl Writer {
                 version: VERSION,
                 writer: origin.id,
                 host: origin.host,
+                run: origin.is_run,
                 pid: std::process::id(),
                 ..Header::default()
             }),

@@ -40,6 +40,7 @@ impl BatchHistory {
         let origin = Origin {
             id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
+            is_run: false,
         };
         // `close` reports a refusal that lasts.
         let writer = Writer::start(origin, queue, connector, |_| {})?;

@@ -111,7 +111,12 @@ impl Conclusion<'_> {
 
     fn figures(&self, config: &admin::Config, report: &Report) -> Result<Figures, Fault> {
         let record = &self.job.record;
-        if let Some(leftovers) = self.verdict.and_then(|verdict| verdict.leftovers) {
+        // Another worker may have run a dead letter that is missing.
+        let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
+        if let Some(leftovers) = self
+            .verdict
+            .and_then(|it| it.leftovers.filter(has_all_letters))
+        {
             return Ok(Figures::new(
                 record,
                 self.sink.totals(),
@@ -155,15 +160,14 @@ impl Conclusion<'_> {
         Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
     }
 
-    /// The history also calls a task done whose output has not reached the ledger. So its outcomes are stored
-    /// only when the broker has no task left that could deliver that output.
+    /// Call this only when the broker has no task left that could still deliver a missing output.
     fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;
         self.sink.enter(&others);
         if let count @ 1.. = self.sink.totals().inputs.done - before {
             report.warn_always(&format!(
-                "the output of {} is missing; another worker has it, or a power cut has lost it",
+                "the output of {} is missing; another worker has printed it",
                 counted(count, "successful task")
             ));
         }

@@ -26,7 +26,7 @@ impl Others {
             return Ok(others);
         }
         let mut silent = report.for_thread(Verbosity::Quiet);
-        let read = admin::attempts(config, &mut silent, |attempt| {
+        let read = admin::attempts(config, &mut silent, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
                 Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
@@ -35,6 +35,10 @@ impl Others {
             let better =
                 |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
             if let Some(position) = position_of_id(&attempt.id, &record.batch) {
+                // If the ledger lacks an outcome of its own workers, it lacks the output too.
+                if header.run {
+                    return;
+                }
                 let old = others.inputs.get(position);
                 others.inputs.set(position, Some(better(old)));
             } else {

@@ -8,12 +8,14 @@ use super::signals::Signals;
 use super::sink::LedgerSink;
 use super::store::{Job, Lock};
 use crate::admin::{self, ProgressDisplay};
+use crate::amqp::Connection;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use crate::cli::GivenOption;
 use crate::new_task::List;
 use crate::observe::Leftovers;
 use crate::output::Report;
+use crate::queues::{Auxiliary, inspect_briefly};
 use crate::worker::{self, JobEnd, WorkerArgs};
 use std::time::{Duration, Instant};
 
@@ -166,9 +168,18 @@ impl<'a> Session<'a> {
             });
         }
         if sink.is_complete() {
-            let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
-            let leftovers = with_connection(connector, report, count)?;
-            if leftovers.is_none_or(Leftovers::has_no_tasks) {
+            let count = |connection: &mut Connection| {
+                // A paused or draining worker is no consumer, and may still run a task.
+                let roster =
+                    match inspect_briefly(connection, &Auxiliary::Roster.name(&self.job.name)) {
+                        Err(fault) if fault.kind == Kind::Refused => None,
+                        roster => roster?,
+                    };
+                let has_workers = roster.is_some_and(|it| it.consumers > 0);
+                Ok((has_workers, Leftovers::count(connection, &self.job.name)?))
+            };
+            let (has_workers, leftovers) = with_connection(connector, report, count)?;
+            if !has_workers && leftovers.is_none_or(Leftovers::has_no_tasks) {
                 return Ok(Look::Finished(leftovers));
             }
             report.detail("the queue has further tasks or workers; waiting for them");

@@ -99,10 +99,13 @@ fn run_with(
         return launch::remote::run(&config, sink, report);
     }
     // A sender may mean its tasks as options. The inputs of `worker run` are mostly file names.
-    let config = args.command.config(&args.common)?.map(|config| CommandConfig {
-        warns_about_dashes: sink.is_some(),
-        ..config
-    });
+    let config = args
+        .command
+        .config(&args.common)?
+        .map(|config| CommandConfig {
+            warns_about_dashes: sink.is_some(),
+            ..config
+        });
     let command = config.map(TaskCommand::new).transpose()?;
     for hint in args.command.hints() {
         report.warn(&hint);

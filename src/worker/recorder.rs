@@ -64,6 +64,7 @@ impl Recorder {
         let origin = Origin {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
+            is_run: config.is_embedded,
         };
         let warn = move |fault: &Fault| {
             outbox.warn(format!(

@@ -110,7 +110,7 @@ impl World {
     fn session(&mut self) -> Result<Ledger, Crash> {
         let mut ledger = Ledger::new(self.order);
         ledger.set_length(self.length);
-        let restore = |entry: &Entry, _, _| ledger.apply(entry);
+        let restore = |entry: &Entry, _| ledger.apply(entry);
         let end = format::replay(&mut Cursor::new(&self.journal), restore).unwrap();
         if self.sabotage != Some(Sabotage::KeepsTornEntry) {
             self.journal.truncate(usize::try_from(end).unwrap());

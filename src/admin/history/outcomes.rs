@@ -3,17 +3,17 @@
 use super::{Period, read};
 use crate::admin::config::Config;
 use crate::base::Fault;
-use crate::history::Attempt;
+use crate::history::{Attempt, Header};
 use crate::output::Report;
 
 /// Passes every attempt to `on_attempt`, including those that running workers have yet to write.
 pub fn attempts(
     config: &Config,
     report: &mut Report,
-    mut on_attempt: impl FnMut(&Attempt<'_>),
+    mut on_attempt: impl FnMut(&Header, &Attempt<'_>),
 ) -> Result<(), Fault> {
-    read(config, &Period::default(), report, |_, _, attempt| {
-        on_attempt(attempt)
+    read(config, &Period::default(), report, |_, header, attempt| {
+        on_attempt(header, attempt)
     })
     .map(drop)
 }

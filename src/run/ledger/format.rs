@@ -55,11 +55,11 @@ fn parse(line: &str) -> Option<(Entry, u64)> {
     }
 }
 
-/// Passes the entries to `restore`, each with its offset and the size of its output. Stops at an entry that a
+/// Passes the entries to `restore`, each with its offset. Stops at an entry that a
 /// crash or a full disk has torn, and returns the size of those before it.
 pub fn replay(
     from: &mut (impl BufRead + Seek),
-    mut restore: impl FnMut(&Entry, u64, u64),
+    mut restore: impl FnMut(&Entry, u64),
 ) -> io::Result<u64> {
     let length = from.seek(SeekFrom::End(0))?;
     from.rewind()?;
@@ -83,7 +83,7 @@ pub fn replay(
         }
         let (Entry::Settled(_, ending) | Entry::Held(_, ending)) = entry;
         if ending.is_final() {
-            restore(&entry, offset, size);
+            restore(&entry, offset);
         }
         offset = end;
     }

@@ -50,7 +50,7 @@ impl Journal {
     pub fn read(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<()> {
         match File::open(directory.join(FILE)) {
             Ok(file) => {
-                format::replay(&mut BufReader::new(file), |entry, _, _| ledger.apply(entry))?;
+                format::replay(&mut BufReader::new(file), |entry, _| ledger.apply(entry))?;
                 Ok(())
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -77,16 +77,15 @@ impl Journal {
         let mut options = File::options();
         options.read(true).write(true).create(true).mode(0o600);
         let file = Arc::new(options.open(path)?);
-        let (mut offsets, mut held_bytes) = (Table::default(), 0);
-        let end = format::replay(&mut BufReader::new(&*file), |entry, offset, size| {
+        let mut offsets = Table::default();
+        let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
             ledger.apply(entry);
             if let Entry::Held(position, _) = entry {
                 offsets.set(*position, offset + 1);
-                held_bytes += size;
             }
         })?;
         file.set_len(end)?;
-        Ok(Self {
+        let mut journal = Self {
             directory: directory.to_owned(),
             syncer: Syncer::start(Arc::clone(&file), directory)?,
             file,
@@ -94,8 +93,15 @@ impl Journal {
             allocated: end,
             limit: 2 * end + SLACK,
             offsets,
-            held_bytes,
-        })
+            held_bytes: 0,
+        };
+        for entry in ledger.entries() {
+            if let Entry::Held(position, _) = entry {
+                let (_, size) = journal.held(position)?;
+                journal.held_bytes += size;
+            }
+        }
+        Ok(journal)
     }
 
     /// Deletes the ledger of an earlier job in `directory`.

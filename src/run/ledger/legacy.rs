@@ -45,16 +45,13 @@ pub(super) fn read(
     }
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
-            // Without a logged success, the task was dropped or cancelled, or the log had no room.
-            let has_succeeded = successes.set(position, false);
-            let ending = if has_succeeded {
-                Ending::Done
-            } else {
-                Ending::Discarded
-            };
+            // Without a logged success the task was not acknowledged, and runs again, or it was dropped.
+            if !successes.set(position, false) {
+                continue;
+            }
             spool.seek(SeekFrom::Start(offset))?;
             restore(
-                &Entry::Held(position, ending),
+                &Entry::Held(position, Ending::Done),
                 size,
                 &mut (&mut spool).take(size),
             )?;

@@ -166,7 +166,8 @@ fn the_files_of_release_0_4_are_converted() {
     let directory = TempDir::new().unwrap();
     let successes = [0, 1, 3, 19_999].map(|index| format!("{}\n", ids[index]));
     fs::write(directory.path().join("succeeded"), successes.concat()).unwrap();
-    let spool = "held 2 1\nbprinted 1 2\nprinted 2 3\nheld 4 1\nddead 5 1\neheld 6 9\ntorn";
+    let spool =
+        "held 2 1\nbprinted 1 2\nprinted 2 3\nheld 4 1\nddead 5 1\neheld 7 1\ngheld 6 9\ntorn";
     fs::write(directory.path().join("spool"), spool).unwrap();
     let mut unchanged = Ledger::new(Order::OfList);
     Journal::read(directory.path(), &template.batch(), &mut unchanged).unwrap();

@@ -188,7 +188,10 @@ impl CommandArgs {
     }
 
     /// The settings of the command, if the user gave one.
-    pub(in crate::worker) fn config(&self, common: &Common) -> Result<Option<CommandConfig>, Fault> {
+    pub(in crate::worker) fn config(
+        &self,
+        common: &Common,
+    ) -> Result<Option<CommandConfig>, Fault> {
         let Some((program, arguments)) = self.command.split_first() else {
             return Ok(None);
         };

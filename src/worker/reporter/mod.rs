@@ -188,7 +188,7 @@ impl<'a> Reporter<'a> {
     /// Prints the buffered output of the command that ran in `slot`.
     pub fn command_output(&mut self, slot: usize, run: RunOutput) -> Outcome {
         self.clear_slot(slot);
-        if run.outcome.status != ExitStatus::Exit(0) {
+        if run.outcome.status != ExitStatus::Exit(0) && !self.prints_only_output() {
             // A command that inherits stdout may have failed because the pipe is closed.
             self.report.check_stdout();
         }

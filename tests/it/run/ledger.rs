@@ -1,8 +1,9 @@
 use super::{User, outputs};
 use crate::env::{self, Admin, Terminal};
 use amiquip::AmqpProperties;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::thread;
 
@@ -274,4 +275,66 @@ fn a_bare_resume_leaves_the_jobs_of_tasks_alone() {
     user.worker("run --resume")
         .expect(0)
         .says("resuming job worker-");
+}
+
+#[test]
+fn a_draining_worker_with_an_added_task_keeps_the_run_going() {
+    let user = User::new();
+    let mut run = user.start("-j 1 -p 1 --verbose", "slow");
+    user.wait_until_ran("slow");
+    let name = user.latest_name();
+    let mut other = user.command(&format!("-q {name} --retries 0 -- sh -c"));
+    other.arg("echo added >> ran; until [ -e fail ]; do sleep 0.02; done; false");
+    let mut other = env::spawn(other);
+    env::new_task(env::shared(), &name, &["added"]).expect(0);
+    user.wait_until_ran("added slow");
+    other.signal(Signal::TERM);
+    other.message("stopping");
+    user.write("go", "");
+    run.message("further tasks or workers");
+    user.write("fail", "");
+    run.ended().expect(1).says("1 done, 1 failed");
+}
+
+#[test]
+fn a_success_whose_output_was_lost_does_not_count() {
+    let user = User::new();
+    let mut command = user.command("run --pass-url --retries 0 sh -c");
+    command.args(["[ ! -e fail ] && head -c 1000000 /dev/zero", ":::", "a"]);
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut blocked = command.spawn().unwrap();
+    let name = env::wait_for("the job", || {
+        Some(user.jobs().pop()?["name"].as_str()?.to_owned())
+    });
+    env::wait_for("the history", || {
+        let listed = user.worker(&format!("history list -q {name}"));
+        listed.stdout.contains("done").then_some(())
+    });
+    blocked.kill().unwrap();
+    blocked.wait().unwrap();
+    user.write("fail", "");
+    user.worker("run --resume")
+        .expect(1)
+        .says("0 done, 1 failed");
+}
+
+#[test]
+fn a_failure_after_a_closed_pipe_costs_no_other_output() {
+    let user = User::new();
+    let mut command = user.command("run -j 2 --retries 0 sh -c");
+    let script = "echo $0 >> ran; until [ -e go$0 ]; do sleep 0.02; done; echo $0; [ $0 = a ]";
+    command.args([script, ":::", "a", "b"]);
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut run = command.spawn().unwrap();
+    user.wait_until_ran("a b");
+    drop(run.stdout.take());
+    kill_process(Pid::from_child(&run), Signal::INT).unwrap();
+    let mut messages = BufReader::new(run.stderr.take().unwrap()).lines();
+    for (text, gate) in [("stopping", "gob"), ("failed", "goa")] {
+        assert!(messages.any(|line| line.unwrap().contains(text)));
+        user.write(gate, "");
+    }
+    run.wait().unwrap();
+    assert_eq!(user.worker("run --resume").expect(1).stdout, "a\nb\n");
+    assert_eq!(user.ran(), "a b b");
 }
