@@ -19,9 +19,11 @@ pub enum Tag {
     Note,
     Warning,
     Error,
+    /// The error that follows is about the command's program.
+    NoProgram,
     /// The line that says that the worker waits for tasks.
     Waiting,
-    /// The worker's last line.
+    /// The numbers of the worker's last line, as JSON.
     Totals,
     /// A task has failed for good, in the sense of `--fail`.
     GaveUp,

@@ -7,11 +7,13 @@ pub mod progress;
 mod report;
 pub mod sink;
 mod stdout;
+mod totals;
 
 pub use buffer::SpillBuffer;
 pub use color::Color;
 pub use report::{Fields, LogFormat, Report, Verbosity};
 pub use stdout::{stdout_fault, stdout_file};
+pub use totals::Totals;
 
 use crate::base::is_terminal_control;
 use base64::Engine as _;

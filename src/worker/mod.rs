@@ -43,6 +43,7 @@ mod watcher;
 use crate::base::{ExitCode, Fault, Kind, quoted};
 use crate::launch;
 use crate::launch::remote::Uplink;
+use crate::output::marked::Tag;
 use crate::output::sink::OutcomeSink;
 use crate::output::{Report, stdout_fault};
 pub use args::{CommandArgs, WorkerArgs};
@@ -106,7 +107,8 @@ fn run_with(
             warns_about_dashes: sink.is_some(),
             ..config
         });
-    let command = config.map(TaskCommand::new).transpose()?;
+    let command = config.map(TaskCommand::new).transpose();
+    let command = command.inspect_err(|_| report.tell_launcher(Tag::NoProgram, ""))?;
     for hint in args.command.hints() {
         report.warn(&hint);
     }

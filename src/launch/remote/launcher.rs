@@ -25,9 +25,6 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Instant;
 
-/// How a worker's error starts if its host lacks the program.
-const MISSING_PROGRAM: &str = "cannot run `";
-
 enum Input {
     Signal(Request),
     /// A notice from a host's session with this serial number.
@@ -287,11 +284,10 @@ impl Launcher<'_> {
                     .receive(host, transcript, Stream::Stderr, &chunk);
                 Event::Output
             }
-            Frame::Exited(code) => exit_event(
-                ExitCode(code),
-                self.output.finish(transcript),
-                transcript.reason,
-            ),
+            Frame::Exited(code) => {
+                let error = self.output.finish(transcript);
+                exit_event(ExitCode(code), error, transcript)
+            }
             Frame::Abandoned => {
                 self.output.finish(transcript);
                 let text = "it stopped its worker, as it heard nothing from this machine";
@@ -416,15 +412,13 @@ impl Launcher<'_> {
     }
 }
 
-/// What a worker's exit means. `reason` is `None` if it has failed to start.
-fn exit_event(code: ExitCode, error: Option<String>, reason: Option<Reason>) -> Event {
-    match (error, reason) {
-        (Some(mut error), None) if error.starts_with(MISSING_PROGRAM) => {
-            if error.ends_with("not found in PATH") {
-                error.push_str("; to use this machine's, add --env PATH");
-            }
-            Event::NotStarted(Failure::permanent(error))
-        }
-        (error, reason) => Event::Exited(Exit { code, error }, reason.unwrap_or(Reason::Failed)),
+/// What a worker's exit means.
+fn exit_event(code: ExitCode, error: Option<String>, transcript: &Transcript) -> Event {
+    match error {
+        Some(error) if transcript.lacks_program => Event::NotStarted(Failure::permanent(error)),
+        error => Event::Exited(
+            Exit { code, error },
+            transcript.reason.unwrap_or(Reason::Failed),
+        ),
     }
 }

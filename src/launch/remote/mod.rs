@@ -11,7 +11,7 @@
 //!   and runs it as the `agent`. From then on, the two ends speak the `protocol`.
 //! - `tunnel` carries the worker's connections to a broker on this machine within that protocol. The
 //!   `keeper` holds them while the commands of a killed launcher end.
-//! - `output` merges what the workers print, and `totals` adds up their last lines.
+//! - `output` merges what the workers print, and adds up their totals.
 //! - Under `worker run`, each worker's `uplink` sends its outcomes, and `outcomes` passes them to the ledger.
 //!
 //! **A silent host keeps its work, and no task runs twice at once.** The agent suspends the commands when
@@ -35,7 +35,6 @@ mod protocol;
 mod session;
 mod ssh;
 mod supervisor;
-mod totals;
 mod tunnel;
 mod uplink;
 

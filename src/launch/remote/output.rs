@@ -4,11 +4,10 @@
 //! output of commands passes unchanged.
 
 use super::supervisor::{Change, Reason};
-use super::totals::Totals;
 use crate::base::Fault;
 use crate::output::marked::{Piece, Splitter, Tag};
 use crate::output::sink::TaskOutcome;
-use crate::output::{Report, SpillBuffer};
+use crate::output::{Report, SpillBuffer, Totals};
 use memchr::memrchr;
 use serde_json::json;
 use std::fs::File;
@@ -93,6 +92,7 @@ pub(super) struct Transcript {
     /// `None` until the worker stops, and if it has failed to start.
     pub reason: Option<Reason>,
     pub error: Option<String>,
+    pub lacks_program: bool,
 }
 
 impl Transcript {
@@ -107,6 +107,7 @@ impl Transcript {
             has_given_up: false,
             reason: None,
             error: None,
+            lacks_program: false,
         }
     }
 }
@@ -146,7 +147,9 @@ pub(super) struct Output<'a> {
     has_copied: bool,
     /// The signals so far. The launcher explains them, instead of each worker.
     stops: u32,
-    totals: Totals,
+    /// The sum of the workers that have exited.
+    totals: Option<Totals>,
+    has_lost_worker: bool,
 }
 
 impl<'a> Output<'a> {
@@ -158,7 +161,8 @@ impl<'a> Output<'a> {
             has_waited: false,
             has_copied: false,
             stops: 0,
-            totals: Totals::default(),
+            totals: None,
+            has_lost_worker: false,
         }
     }
 
@@ -235,7 +239,11 @@ impl<'a> Output<'a> {
             Tag::Note => self.report().note(&format!("{host}: {text}")),
             Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
             Tag::Error => from.error = Some(text),
-            Tag::Totals => self.totals.add(&text),
+            Tag::Totals => {
+                let totals = serde_json::from_str(&text).unwrap_or_default();
+                self.totals.get_or_insert_default().add(totals);
+            }
+            Tag::NoProgram => from.lacks_program = true,
             Tag::GaveUp => from.has_given_up = true,
             Tag::Added => from.has_added_task = true,
             Tag::Stopped => from.reason = text.parse().ok(),
@@ -274,11 +282,15 @@ impl<'a> Output<'a> {
         for stream in STREAMS {
             self.print(stream, from.pending[stream as usize].release());
         }
-        self.totals.is_partial |= from.has_waited;
+        self.has_lost_worker |= from.has_waited;
     }
 
     pub fn print_totals(&mut self) {
-        if let Some(line) = self.totals.line() {
+        if let Some(totals) = self.totals.take() {
+            let caveat = self
+                .has_lost_worker
+                .then_some("; lost workers are not counted");
+            let line = format!("{totals}{}", caveat.unwrap_or_default());
             self.report().line_on_stderr(&line);
         }
     }

@@ -261,7 +261,11 @@ impl<'a> Reporter<'a> {
             ));
         }
         if !self.report.is_json() && !self.settings.is_embedded {
-            let line = summary::totals(counters, &self.settings);
+            let totals = summary::totals(counters, &self.settings);
+            let line = match self.settings.host {
+                Some(_) => serde_json::to_string(&totals).unwrap_or_default(),
+                None => totals.to_string(),
+            };
             self.report
                 .line_on_stderr(&self.report.tagged(Tag::Totals, &line));
         }

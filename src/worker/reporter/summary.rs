@@ -1,9 +1,9 @@
 //! Formats the worker's counters.
 
 use super::{Progress, Settings};
-use crate::base::{counted, rounded};
+use crate::base::rounded;
 use crate::control::WorkerState;
-use crate::output::Fields;
+use crate::output::{Fields, Totals};
 use crate::worker::core::StopReason;
 use crate::worker::counters::Counters;
 use serde_json::json;
@@ -38,31 +38,19 @@ pub fn status_line(progress: &Progress) -> String {
     parts.join(" · ")
 }
 
-/// The worker's last line: the done tasks, and every other outcome that occurred.
-pub fn totals(counters: &Counters, settings: &Settings) -> String {
-    let mut parts = vec![format!("stopped: {} done", counters.done)];
-    if counters.failed > 0 {
-        parts.push(counted(counters.failed, "failed attempt"));
+pub fn totals(counters: &Counters, settings: &Settings) -> Totals {
+    Totals {
+        done: counters.done,
+        failed: counters.failed,
+        dead_lettered: counters.dead_lettered,
+        dropped: counters.dropped,
+        cancelled: counters.cancelled,
+        returned: counters.returned,
+        skipped: counters.skipped,
+        hint: settings
+            .queue
+            .dead_letter_hint(&settings.dead_letters, "dead"),
     }
-    let hint = settings
-        .queue
-        .dead_letter_hint(&settings.dead_letters, "dead");
-    let others = [
-        (
-            counters.dead_lettered,
-            &*format!("dead-lettered (see `{hint}`)"),
-        ),
-        (counters.dropped, "dropped"),
-        (counters.cancelled, "cancelled"),
-        (counters.returned, "returned"),
-        (counters.skipped, "skipped"),
-    ];
-    for (count, label) in others {
-        if count > 0 {
-            parts.push(format!("{count} {label}"));
-        }
-    }
-    parts.join(", ")
 }
 
 /// The fields of the JSON event `stopped`.

@@ -1,6 +1,7 @@
 //! Finds a command's executable, or explains why it cannot run.
 
 use crate::base::{Fault, Kind, escape};
+use crate::output::marked::MARK_VARIABLE;
 use rustix::fs::Access;
 use std::env;
 use std::ffi::{OsStr, OsString};
@@ -36,6 +37,10 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         ),
         None if Path::new(name).is_file() => {
             format!("not found in PATH; for the one in this folder, write ./{shown}")
+        }
+        // The user of `-S` reads this on another machine.
+        None if env::var_os(MARK_VARIABLE).is_some() => {
+            "not found in PATH; to use this machine's, add --env PATH".to_owned()
         }
         None => "not found in PATH".to_owned(),
     };

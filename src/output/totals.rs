@@ -1,0 +1,83 @@
+//! A worker's last line, which `worker -S` adds up for its hosts.
+
+use crate::base::counted;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub struct Totals {
+    pub done: u64,
+    pub failed: u64,
+    pub dead_lettered: u64,
+    pub dropped: u64,
+    pub cancelled: u64,
+    pub returned: u64,
+    pub skipped: u64,
+    /// The command that shows the dead letters.
+    pub hint: String,
+}
+
+impl Totals {
+    pub fn add(&mut self, other: Self) {
+        for (sum, count) in [
+            (&mut self.done, other.done),
+            (&mut self.failed, other.failed),
+            (&mut self.dead_lettered, other.dead_lettered),
+            (&mut self.dropped, other.dropped),
+            (&mut self.cancelled, other.cancelled),
+            (&mut self.returned, other.returned),
+            (&mut self.skipped, other.skipped),
+        ] {
+            *sum = sum.saturating_add(count);
+        }
+        self.hint = other.hint;
+    }
+}
+
+/// The done tasks, and every other outcome that occurred.
+impl fmt::Display for Totals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "stopped: {} done", self.done)?;
+        if self.failed > 0 {
+            write!(f, ", {}", counted(self.failed, "failed attempt"))?;
+        }
+        let others = [
+            (
+                self.dead_lettered,
+                &*format!("dead-lettered (see `{}`)", self.hint),
+            ),
+            (self.dropped, "dropped"),
+            (self.cancelled, "cancelled"),
+            (self.returned, "returned"),
+            (self.skipped, "skipped"),
+        ];
+        let mut others = others.iter().filter(|(count, _)| *count > 0);
+        others.try_for_each(|(count, label)| write!(f, ", {count} {label}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn totals_are_added_up() {
+        let host = |done, dead| Totals {
+            done,
+            failed: dead,
+            dead_lettered: dead,
+            hint: "worker dead".to_owned(),
+            ..Totals::default()
+        };
+        let mut sum = host(3, 0);
+        assert_eq!(sum.to_string(), "stopped: 3 done");
+        sum.add(host(4, 1));
+        sum.add(Totals {
+            returned: 5,
+            ..host(0, 2)
+        });
+        let line =
+            "stopped: 7 done, 3 failed attempts, 3 dead-lettered (see `worker dead`), 5 returned";
+        assert_eq!(sum.to_string(), line);
+    }
+}
