@@ -6,7 +6,7 @@ use crate::task::TaskBody;
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::str::FromStr;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The names of the columns.
 pub const HEADER: &str =
@@ -22,24 +22,52 @@ pub struct Line<'a> {
     pub command: Cow<'a, [u8]>,
 }
 
+/// The columns of a line that is to be written.
+pub struct Row<'a> {
+    pub number: u64,
+    pub host: Option<&'a str>,
+    /// The start of the last attempt, since 1970.
+    pub started: Duration,
+    pub elapsed: Duration,
+    /// The sizes of the body and of stdout, in bytes.
+    pub sent: usize,
+    pub received: u64,
+    /// The exit code and the signal, at least one of which is 0.
+    pub exit_status: (u8, u8),
+    pub command: Option<&'a TaskBody>,
+}
+
 /// Formats a result as a line, with its newline.
 pub fn format_line(result: &TaskResult) -> String {
-    let (exit_code, signal) = exit_status(result);
     let started = result
         .started
         .and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-    let started = started.unwrap_or_default();
     let body = result.body.as_deref();
+    format_row(&Row {
+        number: result.number,
+        host: result.host.as_deref(),
+        started: started.unwrap_or_default(),
+        elapsed: result.elapsed.unwrap_or_default(),
+        sent: body.map_or(0, |body| body.size),
+        received: result.stdout.len() as u64,
+        exit_status: exit_status(result),
+        command: body,
+    })
+}
+
+/// Formats a line, with its newline.
+pub fn format_row(row: &Row<'_>) -> String {
+    let (exit_code, signal) = row.exit_status;
     format!(
         "{}\t{}\t{}.{:03}\t{:10.3}\t{}\t{}\t{exit_code}\t{signal}\t{}\n",
-        result.number,
-        host(result),
-        started.as_secs(),
-        started.subsec_millis(),
-        result.elapsed.unwrap_or_default().as_secs_f64(),
-        body.map_or(0, |body| body.size),
-        result.stdout.len(),
-        body.map(command).unwrap_or_default(),
+        row.number,
+        host(row.host),
+        row.started.as_secs(),
+        row.started.subsec_millis(),
+        row.elapsed.as_secs_f64(),
+        row.sent,
+        row.received,
+        row.command.map(command).unwrap_or_default(),
     )
 }
 
@@ -94,8 +122,7 @@ fn exit_status(result: &TaskResult) -> (u8, u8) {
 }
 
 /// The `Host` column, without whitespace because readers split on it.
-fn host(result: &TaskResult) -> String {
-    let name = result.host.as_deref();
+fn host(name: Option<&str>) -> String {
     // GNU parallel calls its own host `:`.
     let name = name.filter(|name| !["", ":"].contains(name));
     escape(name.unwrap_or("-").as_bytes()).replace(char::is_whitespace, "_")
