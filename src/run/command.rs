@@ -27,9 +27,8 @@ impl Work {
     /// Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
-        check_perl(&command)?;
         let appends_columns = self.has("colsep") && command.missing_placeholder().is_some();
-        if lists > 1 || appends_columns || unfilled_placeholder(&command).is_some() {
+        if lists > 1 || appends_columns || self.unfilled_placeholder(&command).is_some() {
             self.number_values(lists);
             command = self.command_args()?;
         }
@@ -38,7 +37,10 @@ impl Work {
             self.options.push(GivenOption::flag(SHELL));
             command = self.command_args()?;
         }
-        if let Some(hint) = unfilled_placeholder(&command) {
+        if self.has_perl(&command) {
+            return Err(PERL_TIP.to_owned());
+        }
+        if let Some(hint) = self.unfilled_placeholder(&command) {
             return Err(hint);
         }
         if let Some(placeholder) = command.missing_placeholder() {
@@ -99,6 +101,25 @@ impl Work {
         }
     }
 
+    /// Whether the command has `{= … =}`, or for one of several lists `{1= … =}`.
+    fn has_perl(&self, command: &CommandArgs) -> bool {
+        let text = self.command.join(" ".as_ref());
+        let text = text.to_string_lossy();
+        let is_position = |c: char| c.is_ascii_digit() && self.has(LISTS);
+        let mut after_braces = text.split('{').skip(1);
+        let opens = after_braces.any(|it| it.trim_start_matches(is_position).starts_with('='));
+        opens && text.contains("=}") && command.has_placeholder(&"{}".into())
+    }
+
+    /// Advice on a placeholder that would stay as it is. Beside one that is filled, `{1}` may be meant
+    /// literally, and the worker only warns.
+    fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
+        let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
+        let lacks_slot = !self.has(LISTS) && self.command.iter().any(has_slot);
+        let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
+        command.hints().into_iter().find(|_| is_doubtful)
+    }
+
     fn command_args(&self) -> Result<CommandArgs, String> {
         let mut options = within(&self.options, &[Scope::Format]);
         options.extend(find(&self.options, "body-as-code").cloned());
@@ -107,27 +128,6 @@ impl Work {
         let words = Some(&self.command[..]).filter(|it| !it.is_empty());
         parse_options(&options, words.unwrap_or(&empty))
     }
-}
-
-fn check_perl(command: &CommandArgs) -> Result<(), String> {
-    let text = command.words().join(" ".as_ref());
-    let text = text.to_string_lossy();
-    let mut after_braces = text.split('{').skip(1);
-    let opens = after_braces.any(|it| it.trim_start_matches(char::is_numeric).starts_with('='));
-    if opens && text.contains("=}") && command.has_placeholder(&"{}".into()) {
-        return Err(PERL_TIP.to_owned());
-    }
-    Ok(())
-}
-
-/// Advice on a placeholder that would stay as it is. Beside one that is filled, `{1}` may be meant
-/// literally, and the worker only warns.
-fn unfilled_placeholder(command: &CommandArgs) -> Option<String> {
-    let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
-    let lacks_slot =
-        !command.has_placeholder(&"{%}".into()) && command.words().iter().any(has_slot);
-    let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
-    command.hints().into_iter().find(|_| is_doubtful)
 }
 
 fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {

@@ -67,14 +67,18 @@ impl Plan {
         if has("null") && has("lines") {
             work.options.push(GivenOption::flag("null"));
         }
-        work.settle_workdir()?;
+        if !work.has_hosts() {
+            // Commands on this machine have all variables.
+            work.options.retain(|option| option.name != "env");
+            work.settle_workdir()?;
+        }
         work.interpret(lists.len())?;
         let worker = work.worker(&[])?;
         let program = work.program();
         if worker.remote.is_next_host(&program.to_string_lossy()) {
             return Err(HOST_LIST_TIP.to_owned());
         }
-        let names_program = spellings::names_program(&args.given);
+        let names_program = spellings::names_program(&args.given, &program);
         // With the program gone, the inputs would run in its place.
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
@@ -162,9 +166,7 @@ impl Work {
             return Ok(());
         };
         let name = option.value().to_string_lossy();
-        if self.has_hosts() {
-            return Ok(());
-        } else if name.contains('{') && name.contains('}') {
+        if name.contains('{') && name.contains('}') {
             return Err(
                 "--workdir takes no placeholders; write as in: 'cd {//} && make'".to_owned(),
             );

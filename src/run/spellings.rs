@@ -10,8 +10,7 @@ use std::ffi::{OsStr, OsString};
 /// The slots of `-j 0`. GNU parallel gets about as many from the usual limit on open files.
 const MANY_SLOTS: &str = "250";
 
-pub(super) const QUOTE_TIP: &str =
-    "-q names the job, and is not parallel's --quote; arguments stay as they are without it";
+pub(super) const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; it is not parallel's --quote, so leave it out or choose another name";
 
 pub(super) const UNGROUP_TIP: &str =
     "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";
@@ -53,9 +52,9 @@ pub(super) fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
     options
 }
 
-/// Whether the job is named after a program, as when `-q` has taken the command's first word.
-pub(super) fn names_program(options: &[GivenOption]) -> bool {
-    find(options, "queue").is_some_and(|name| is_program(name.value()))
+/// Whether the job is named after a program other than its own, as when `-q` has taken the command's first word.
+pub(super) fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
+    find(options, "queue").is_some_and(|name| name.value() != own && is_program(name.value()))
 }
 
 /// Whether the value of `--url` is not even meant as a URL.
