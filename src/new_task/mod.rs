@@ -19,7 +19,7 @@ mod halt;
 mod hints;
 mod history;
 mod input;
-mod joblog;
+pub(crate) mod joblog;
 mod metrics_file;
 mod option_files;
 mod preview;

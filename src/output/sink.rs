@@ -7,6 +7,7 @@ use super::SpillBuffer;
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use std::time::Duration;
 
 /// Wakes the thread that reads [`Notice`]s. It must not block.
 pub type Waker = Box<dyn Fn() + Send>;
@@ -15,6 +16,9 @@ pub type Waker = Box<dyn Fn() + Send>;
 pub trait OutcomeSink {
     /// The batch ID of the job's list.
     fn batch(&self) -> &str;
+
+    /// Whether each outcome must have its [`Attempt`].
+    fn wants_attempts(&self) -> bool;
 
     /// The positions of the inputs that must not run again.
     fn finished(&self) -> Vec<Range<u64>>;
@@ -35,6 +39,25 @@ pub struct TaskOutcome {
     /// The position in the job's list, from 1, unless somebody has added the task.
     pub position: Option<u64>,
     pub ending: Ending,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempt: Option<Box<Attempt>>,
+}
+
+/// What a job log says about a task's last attempt.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct Attempt {
+    pub host: String,
+    /// The slot, from 0.
+    pub slot: usize,
+    /// The time since 1970, by the worker's clock.
+    pub started: Duration,
+    pub elapsed: Duration,
+    /// Both are 0 only after a success.
+    pub exit_code: u8,
+    pub signal: u8,
+    /// The body or its start, and its whole size in bytes.
+    pub body: Vec<u8>,
+    pub body_size: usize,
 }
 
 /// How a task has ended.

@@ -1,11 +1,12 @@
 //! The command lines of `worker run` and `worker jobs`.
 
-use super::{habits, spellings};
+use super::{habits, joblog, spellings};
 use crate::cli::GivenOption;
 use crate::new_task::NewTaskArgs;
 use crate::queues::QueueName;
 use crate::worker::WorkerArgs;
 use clap::builder::Resettable::Reset;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, ArgAction, Args, Command, ValueHint};
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -91,6 +92,10 @@ pub struct RunArgs {
         reason = "this is how clap declares an optional value"
     )]
     pub(super) resume: Option<Option<QueueName>>,
+
+    /// Write a line for each finished input to FILE, in GNU parallel's format
+    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog::file_name), value_hint = ValueHint::FilePath)]
+    pub(super) joblog: Option<PathBuf>,
 
     /// Read a list from FILE, as after `::::`
     #[arg(short, long, alias = "argfile", value_name = "FILE", hide = true)]

@@ -19,7 +19,8 @@ pub(super) fn print_commands(
             number: Some(number),
             slot: 0,
         };
-        let text = display(input)
+        let text = display
+            .line(input)
             .map_err(|why| Fault::new(Kind::Other, format!("input {number}: {why}")))?;
         for line in text.split(|byte| *byte == b'\n') {
             // A list of commands may hold control characters, which only a shell may get as they are.

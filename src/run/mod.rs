@@ -8,7 +8,8 @@
 //! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `habits` has the advice
 //!   for what is refused, and `doubts` the warnings for what may surprise.
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. The ledger
-//!   decides what is done; `sink` carries that out on `stdout`, and `others` adds the history's outcomes.
+//!   decides what is done; `sink` carries that out on `stdout` and in the `joblog`, and `others` adds the
+//!   history's outcomes.
 //! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
 //!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
 //! - `prune` deletes old jobs, and `jobs` lists the others.
@@ -23,6 +24,7 @@ mod dry_run;
 mod figures;
 mod habits;
 mod inputs;
+mod joblog;
 mod jobs;
 pub mod ledger;
 mod others;

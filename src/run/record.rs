@@ -23,6 +23,9 @@ pub(super) struct Record {
     /// The worker's options.
     pub options: Vec<Word>,
     pub keep_order: bool,
+    /// The absolute path of `--joblog`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joblog: Option<Word>,
     pub batch: String,
     /// The number of tasks, once the whole list has been sent.
     pub sent: Option<u64>,
@@ -75,6 +78,10 @@ impl Record {
         self.directory.to_os_string().into()
     }
 
+    pub fn joblog(&self) -> Option<PathBuf> {
+        self.joblog.as_ref().map(|path| path.to_os_string().into())
+    }
+
     /// Whether the job runs in `directory`, under any of its names.
     pub fn runs_in(&self, directory: &Path) -> bool {
         let own = self.directory().canonicalize().ok();
@@ -87,6 +94,13 @@ impl Record {
             command: self.command.iter().map(Word::to_os_string).collect(),
             options: options.map(GivenOption::from_word).collect(),
         }
+    }
+
+    /// The options and the command, without the options that say how the command is read.
+    pub fn typed_words(&self) -> Vec<Word> {
+        let is_hidden = |it: &&Word| matches!(it, Word::Text(it) if it.starts_with("--internal-"));
+        let options = self.options.iter().filter(|word| !is_hidden(word));
+        options.chain(&self.command).cloned().collect()
     }
 
     pub fn set_work(&mut self, work: Work) {

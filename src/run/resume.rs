@@ -3,6 +3,7 @@
 use super::args::RunArgs;
 use super::broker::{Broker, admin_config, with_connection};
 use super::choice::{self, Choice};
+use super::joblog;
 use super::plan::find;
 use super::record::display;
 use super::scope::Scope;
@@ -71,10 +72,13 @@ pub fn resume(
         .map_err(|text| Fault::new(Kind::Config, text))?;
     let earlier_options = job.record.options.clone();
     job.record.set_work(work);
-    let line = [&job.record.options[..], &job.record.command].concat();
+    let line = job.record.typed_words();
     report.note(&format!("resuming job {name}: {}", display(&line)));
     // Dead letters keep their causes unless they can run.
     worker.check_program()?;
+    if let Some(path) = &args.joblog {
+        job.record.joblog = Some(joblog::checked(path)?);
+    }
     job.save()?;
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
@@ -96,7 +100,7 @@ fn restart_in_directory(job: &Job, args: &RunArgs, common: &Common) -> Fault {
     let is_local_path = |name: &str| match name {
         // With `--workdir`, the logs are below that directory.
         "log-dir" => find(&work.options, "workdir").is_none(),
-        "sshloginfile" => true,
+        "sshloginfile" | "joblog" => true,
         _ => Scope::of(name) == Scope::Credentials,
     };
     let restart = || -> io::Result<io::Error> {

@@ -2,6 +2,7 @@
 
 use super::broker::{Broker, admin_config, with_connection};
 use super::conclusion::{Conclusion, Verdict};
+use super::joblog::JobLog;
 use super::record::Word;
 use super::sending::Sending;
 use super::signals::Signals;
@@ -13,6 +14,7 @@ use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use crate::cli::GivenOption;
 use crate::new_task::List;
+use crate::new_task::joblog::LogMode;
 use crate::observe::Leftovers;
 use crate::output::Report;
 use crate::queues::{Auxiliary, inspect_briefly};
@@ -66,6 +68,15 @@ impl<'a> Session<'a> {
         let worker = self.job.record.work().worker(&options);
         let worker = worker.map_err(|text| Fault::new(Kind::Config, text))?;
         let sink = LedgerSink::open(&self.job, &self.signals.first, report)?;
+        let mode = list
+            .as_ref()
+            .map_or(LogMode::Append, |_| LogMode::Overwrite);
+        sink.set_joblog(JobLog::open(
+            &self.job.record,
+            &worker.command,
+            mode,
+            report,
+        )?);
         if worker.passes_url() {
             sink.expect_other_tasks();
         }

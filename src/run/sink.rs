@@ -1,5 +1,6 @@
 //! Carries out the ledger's decisions: prints or holds each output, records the outcome, and steers the worker.
 
+use super::joblog::JobLog;
 use super::ledger::{Entry, Journal, Ledger, Room, Step, Totals};
 use super::others::Others;
 use super::stdout;
@@ -27,6 +28,7 @@ struct State {
     job: Job,
     ledger: Ledger,
     journal: Journal,
+    joblog: Option<JobLog>,
     report: Report,
     signal: WhenInterrupted,
     subscriber: Option<(Sender<Notice>, Waker)>,
@@ -49,6 +51,7 @@ impl LedgerSink {
             job: job.clone(),
             ledger,
             journal,
+            joblog: None,
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
             subscriber: None,
@@ -63,6 +66,10 @@ impl LedgerSink {
             batch: job.record.batch.clone(),
             state: Arc::new(Mutex::new(state)),
         })
+    }
+
+    pub fn set_joblog(&self, joblog: Option<JobLog>) {
+        self.state().joblog = joblog;
     }
 
     /// Records that the whole list has been sent.
@@ -135,6 +142,10 @@ impl OutcomeSink for LedgerSink {
         &self.batch
     }
 
+    fn wants_attempts(&self) -> bool {
+        self.state().joblog.is_some()
+    }
+
     fn finished(&self) -> Vec<Range<u64>> {
         self.state().ledger.finished()
     }
@@ -186,9 +197,20 @@ impl State {
             Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
             Step::Print | Step::Hold => Entry::Held(position, outcome.ending),
         };
+        self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
         self.ledger.apply(&entry);
         self.print_due()
+    }
+
+    /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
+    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &SpillBuffer) {
+        let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
+            return;
+        };
+        if let Err(fault) = joblog.add(position, attempt, output.size().unwrap_or(0)) {
+            self.halt(Halt::Drain, fault);
+        }
     }
 
     /// Returns whether the output is written.

@@ -4,6 +4,7 @@ use super::args::RunArgs;
 use super::broker::{Broker, with_connection, work_queue};
 use super::dry_run::print_commands;
 use super::habits::WORDS_TIP;
+use super::joblog;
 use super::plan::{Plan, find};
 use super::prune::prune;
 use super::record::{Record, is_inside_task};
@@ -55,6 +56,7 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
         host: report.host().to_owned(),
         directory: working_directory()?.into_os_string().into(),
         keep_order: args.keep_order,
+        joblog: args.joblog.as_deref().map(joblog::checked).transpose()?,
         batch: list.batch(),
         is_nested: is_inside_task(),
         ..Record::default()

@@ -49,7 +49,9 @@ use crate::output::{Report, stdout_fault};
 pub use args::{CommandArgs, WorkerArgs};
 pub use host::concurrency;
 use slots::{CommandConfig, TaskCommand};
-pub use slots::{Input, exported_function, find_program, is_shell, run_if_watchdog};
+pub use slots::{
+    CommandDisplay, Input, exported_function, find_program, is_shell, run_if_watchdog,
+};
 use std::env;
 use std::io::{self, Write as _};
 

@@ -1,16 +1,20 @@
 //! Hands the final outcomes to the sink of a `worker run`, and holds acknowledgements until they are recorded.
 
-use super::core::{Disposition, Input, Job, TaskEvent};
+use super::core::{Disposition, ExitStatus, Input, Job, TaskEvent};
 use super::inbox::Outbox;
 use crate::amqp::AckToken;
 use crate::output::SpillBuffer;
-use crate::output::sink::{Ending, Halt, Notice, OutcomeSink, Receipt, TaskOutcome};
+use crate::output::sink::{Attempt, Ending, Halt, Notice, OutcomeSink, Receipt, TaskOutcome};
+use crate::task::TaskBody;
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, UNIX_EPOCH};
 
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
+    /// This machine's name, if the sink wants to know about attempts.
+    host: Option<String>,
     /// The stdout of each slot's last command, until its outcome is known.
     stdout: HashMap<usize, SpillBuffer>,
     has_seen_added_task: bool,
@@ -23,9 +27,10 @@ pub struct Outcomes<'a> {
 }
 
 impl<'a> Outcomes<'a> {
-    pub fn new(sink: &'a dyn OutcomeSink, outbox: Outbox) -> Self {
+    pub fn new(sink: &'a dyn OutcomeSink, host: &str, outbox: Outbox) -> Self {
         Self {
             notices: sink.subscribe(Box::new(move || outbox.input(Input::Time))),
+            host: sink.wants_attempts().then(|| host.to_owned()),
             sink,
             stdout: HashMap::new(),
             has_seen_added_task: false,
@@ -83,6 +88,10 @@ impl<'a> Outcomes<'a> {
         let outcome = TaskOutcome {
             position: position(),
             ending,
+            attempt: self
+                .host
+                .as_ref()
+                .map(|host| attempt(job, event, host).into()),
         };
         let receipt = self.sink.record(&outcome, &stdout.unwrap_or_default());
         self.pending += u64::from(receipt == Receipt::Pending);
@@ -117,5 +126,35 @@ fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
         // A task that has run here got its ending with the failure.
         TaskEvent::DeadLettered { .. } if job.slot.is_none() => Some(Ending::Dead),
         _ => None,
+    }
+}
+
+/// A task that has failed without an exit code or a signal gets the code 1.
+fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
+    let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
+    let (elapsed, (exit_code, signal)) = match event {
+        TaskEvent::Done { elapsed } => (*elapsed, (0, 0)),
+        TaskEvent::Failed {
+            elapsed, status, ..
+        } => match status {
+            ExitStatus::Exit(code) => (*elapsed, (byte(code), 0)),
+            ExitStatus::Signal(signal) => (*elapsed, (0, byte(signal))),
+            _ => (*elapsed, (1, 0)),
+        },
+        _ => (Duration::ZERO, (1, 0)),
+    };
+    let body = TaskBody::repeated(&job.task.body);
+    Attempt {
+        host: host.to_owned(),
+        slot: job.slot.unwrap_or(0),
+        started: UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .saturating_sub(elapsed),
+        elapsed,
+        exit_code,
+        signal,
+        body: body.bytes,
+        body_size: body.size,
     }
 }

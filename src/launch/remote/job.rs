@@ -58,6 +58,8 @@ pub struct Hosted {
     pub has_peers: bool,
     /// The batch ID of the list, if the launcher is a `worker run`.
     pub batch: Option<String>,
+    /// That run has a job log.
+    pub wants_attempts: bool,
 }
 
 impl FromStr for Hosted {
@@ -77,6 +79,7 @@ pub(super) struct Job {
     pub mark: String,
     /// See [`Hosted::batch`].
     pub batch: Option<String>,
+    pub wants_attempts: bool,
     connect_timeout: Duration,
     heartbeat: Duration,
     has_several_hosts: bool,
@@ -121,6 +124,7 @@ impl Job {
             proxy_logins: Gate::new(PROXY_LOGINS),
             mark: format!("<{}>", Uuid::now_v7()),
             batch: None,
+            wants_attempts: false,
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
@@ -253,6 +257,7 @@ impl Job {
             is_tunnelled: self.is_tunnelled(),
             has_peers: self.has_several_hosts,
             batch: self.batch.clone(),
+            wants_attempts: self.wants_attempts,
         };
         let hosted = GivenOption::with_value(
             "internal-hosted",

@@ -73,6 +73,7 @@ pub fn run(
     let hosts = config.args.hosts()?;
     let mut job = Job::new(config, &hosts, report)?;
     job.batch = sink.map(|sink| sink.batch().to_owned());
+    job.wants_attempts = sink.is_some_and(OutcomeSink::wants_attempts);
     let job = Arc::new(job);
     // A worker would only see that its tunnel closes.
     if let Some(fault) = job.check_tunnel_targets() {

@@ -16,6 +16,7 @@ use std::os::fd::RawFd;
 
 pub struct Uplink {
     batch: String,
+    wants_attempts: bool,
     /// An acknowledgement follows its outcome through the same stream, so it needs no receipt.
     is_tunnelled: bool,
     report: Report,
@@ -43,6 +44,7 @@ impl Uplink {
         }
         Ok(Some(Self {
             batch,
+            wants_attempts: hosted.wants_attempts,
             is_tunnelled: hosted.is_tunnelled,
             report: report.for_thread(Verbosity::Quiet),
             finished: RefCell::new(finished),
@@ -64,6 +66,10 @@ impl Uplink {
 impl OutcomeSink for Uplink {
     fn batch(&self) -> &str {
         &self.batch
+    }
+
+    fn wants_attempts(&self) -> bool {
+        self.wants_attempts
     }
 
     fn finished(&self) -> Vec<Range<u64>> {

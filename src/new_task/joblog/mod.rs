@@ -2,13 +2,15 @@
 
 mod format;
 
+pub use format::Row;
+
 use super::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
 use super::input::Chunk;
 use super::results::TaskResult;
 use crate::base::{BOM, Fault, Kind, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
-use format::{HEADER, command, format_line, parse_line};
+use format::{HEADER, command, format_line, format_row, parse_line};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
@@ -172,6 +174,11 @@ impl JobLog {
     /// Appends the line of a finished task.
     pub fn add(&mut self, result: &TaskResult) -> Result<(), Fault> {
         self.append(&format_line(result))
+    }
+
+    /// Appends a line of `worker run`.
+    pub fn add_row(&mut self, row: &Row<'_>) -> Result<(), Fault> {
+        self.append(&format_row(row))
     }
 
     /// Appends `text` in one write, so that readers never see half a line.

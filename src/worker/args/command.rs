@@ -1,9 +1,9 @@
 //! The options that describe the command and how it receives its task.
 
-use crate::base::{Fault, Kind, duration, quoted};
+use crate::base::{Fault, Kind, duration};
 use crate::cli::Common;
 use crate::worker::slots::{
-    Arguments, CommandConfig, EnvironmentConfig, Evaluation, Input, Line, Mode, Protocol,
+    Arguments, CommandConfig, CommandDisplay, EnvironmentConfig, Evaluation, Line, Mode, Protocol,
     ScriptMistake, Shell, Syntax, TimeLimits, find_program, is_task_variable,
     literal_placeholder_hints, script_mistake,
 };
@@ -166,24 +166,16 @@ impl CommandArgs {
         }
     }
 
-    /// A function that writes a task's command as a user would type it, or says why there is none.
-    pub fn display(&self) -> Result<impl Fn(Input<'_>) -> Result<Vec<u8>, String> + use<>, Fault> {
-        let (program, arguments) = match (self.line().map_err(usage_fault)?, &self.command[..]) {
-            (Some(line), _) => (String::new(), Arguments::of_line(line, &self.syntax())),
-            (None, words) => {
-                let (program, arguments) = words.split_at(words.len().min(1));
-                let program = quoted(program.join("".as_ref()).as_encoded_bytes());
-                (program, Arguments::parse(arguments, &self.syntax()))
-            }
-        };
-        Ok(move |input: Input<'_>| {
-            let rest = arguments.display(input)?;
-            let space = if program.is_empty() || rest.is_empty() {
-                ""
-            } else {
-                " "
-            };
-            Ok([program.as_bytes(), space.as_bytes(), &rest].concat())
+    /// What shows the command of each task to users.
+    pub fn display(&self) -> Result<CommandDisplay, Fault> {
+        let (line, syntax) = (self.line().map_err(usage_fault)?, self.syntax());
+        let arguments = self.command.get(1..).unwrap_or_default();
+        Ok(CommandDisplay {
+            program: self.command.first().filter(|_| line.is_none()).cloned(),
+            arguments: match line {
+                Some(line) => Arguments::of_line(line, &syntax),
+                None => Arguments::parse(arguments, &syntax),
+            },
         })
     }
 

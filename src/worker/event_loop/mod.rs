@@ -93,7 +93,7 @@ impl<'a> EventLoop<'a> {
         if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
             core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
         }
-        let outcomes = sink.map(|sink| Outcomes::new(sink, outbox.clone()));
+        let outcomes = sink.map(|sink| Outcomes::new(sink, &config.core.host, outbox.clone()));
         if let Some(outcomes) = &outcomes {
             core.handle(Moment::now(), outcomes.first_input());
         }

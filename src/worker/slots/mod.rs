@@ -28,8 +28,8 @@ pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use shell::Shell;
 pub use template::{
-    Arguments, Evaluation, Input, Line, ScriptMistake, Syntax, is_shell, literal_placeholder_hints,
-    script_mistake,
+    Arguments, CommandDisplay, Evaluation, Input, Line, ScriptMistake, Syntax, is_shell,
+    literal_placeholder_hints, script_mistake,
 };
 
 use super::core::{Job, Moment, StopSignal};

@@ -1,9 +1,10 @@
 //! Placeholders in a command's arguments.
 //!
 //! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
-//! `path` help to select. `line` compiles a line for the shell.
+//! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
 //! `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
 
+mod display;
 mod expand;
 mod fields;
 mod hints;
@@ -14,6 +15,7 @@ mod shell;
 mod unfilled;
 mod values;
 
+pub use display::CommandDisplay;
 pub use expand::Arguments;
 pub use hints::literal_placeholder_hints;
 pub(super) use hints::log_dir_hint;
