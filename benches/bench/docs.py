@@ -30,6 +30,7 @@ HEADLINE_ROUNDS = 5
 MANUAL_PEERS = {
     *HEADLINES,
     ("run-one", "parallel"),
+    ("run-pipe", "parallel"),
     ("run-sleep", "parallel"),
     ("run-true", "parallel"),
     ("one", "celery"),

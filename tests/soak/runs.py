@@ -62,9 +62,13 @@ class Run:
     def first_line(self):
         """The arguments that start the job, and its stdin."""
         options = ["--backoff", "100ms", "--queue-type", self.random.choice(["classic", "quorum"])]
-        words = [*options, *["--keep-order"] * self.keeps_order, "sh", "-c", SCRIPT, self.name]
+        options += ["--keep-order"] * self.keeps_order
+        # In the line, `set` gives the script its input, and the job's name replaces `$0`.
+        line = "set -- {1}" + SCRIPT.replace("$0", self.name)
+        command = self.random.choice([["sh", "-c", SCRIPT, self.name], [line]])
+        words = [*options, *command]
         if self.random.random() < 0.5:
-            return [*words, ":::", *self.inputs], ""
+            return [*words, ":::", *self.inputs, *self.random.choice([[], [":::", "it's a second list"]])], ""
         return words, "".join(f"{task}\n" for task in self.inputs)
 
     def call(self, words, stdin="", signals=()):

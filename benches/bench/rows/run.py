@@ -66,6 +66,7 @@ def rows(quick: bool) -> list[Row]:
     # `sleep` adds up its arguments, and `0e7` is zero.
     naps: Workload = (lambda lab: lab.size(100, 20), "sleep 0.1 0e{}")
     empty: Workload = (lambda lab: lab.size(5000, 500), "true")
+    piped: Workload = (lambda lab: lab.size(2000, 200), "'echo {} | cat > /dev/null'")
     one: Workload = (lambda lab: 1, "echo")
     return [
         Row(
@@ -95,5 +96,12 @@ def rows(quick: bool) -> list[Row]:
             "tasks/s",
             [ours(empty, is_cold=False), parallel(empty)],
             [Goal("tasks/s", ">=", 5, peer="parallel")],
+        ),
+        Row(
+            "run-pipe",
+            f"a whole job of {200 if quick else 2000:,} × a line with a pipe, {SLOTS} slots",
+            "tasks/s",
+            [ours(piped, is_cold=False), parallel(piped)],
+            [Goal("tasks/s", ">=", 3, peer="parallel")],
         ),
     ]

@@ -97,6 +97,28 @@ case $AMQP_URL in *connection_timeout=3600000*) ;; *) echo "new_task would not w
 }
 
 #[test]
+fn a_line_takes_its_functions_to_the_host_and_is_logged() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    let name = env::unique("line");
+    let mut command = hosts.command(&format!(
+        "run -S a -q {name} --joblog log outer ::: x ::: y"
+    ));
+    command.env("BASH_FUNC_outer%%", r#"() { inner "$2$1"; }"#);
+    command.env("BASH_FUNC_inner%%", r#"() { echo "$1 on $(hostname)"; }"#);
+    command.env("XDG_STATE_HOME", hosts.path("state"));
+    let ended = env::spawn(command).ended();
+    env::spawn(hosts.command(&format!("delete --yes -q {name}"))).ended();
+    assert_eq!(ended.expect(0).stdout, "yx on a\n");
+    let log = fs::read_to_string(hosts.path("work/log")).unwrap();
+    assert!(
+        log.contains("\n1\ta\t") && log.ends_with("\touter x y\n"),
+        "{log}"
+    );
+}
+
+#[test]
 fn a_host_goes_by_the_name_that_was_given() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;

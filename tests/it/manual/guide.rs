@@ -1,6 +1,6 @@
 //! The guide's pages for one machine, run as they are printed.
 
-use crate::env::{self, Shell, ShellOutput};
+use crate::env::{Shell, ShellOutput};
 
 const FIRST_JOB: &str = include_str!("../../../docs/guide/first-job.md");
 const FAILURES: &str = include_str!("../../../docs/guide/failures.md");
@@ -93,11 +93,9 @@ fn the_morning_after_finds_the_failed_input() {
 }
 
 #[test]
-fn gnu_parallel_writes_the_tasks() {
-    env::require_program("parallel");
+fn the_lines_of_gnu_parallel_run() {
     let mut shell = Shell::new();
-    shell
-        .run(r#"export HOME=$PWD; seq 20 > a.csv; seq 50 > "it's \$HOME; ok.csv"; echo x > a.log"#);
+    shell.run(r#"seq 20 > a.csv; seq 50 > "it's \$HOME; ok.csv""#);
     run(&mut shell, FROM_PARALLEL);
     assert_eq!(shell.read("a.top3"), "20\n19\n18\n");
     assert_eq!(shell.read("it's $HOME; ok.top3"), "50\n49\n48\n");

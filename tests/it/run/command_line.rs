@@ -53,33 +53,42 @@ fn words_stay_as_they_are() {
 fn habits_from_parallel_are_refused_with_an_alternative() {
     let user = User::new();
     for (words, advice) in [
-        ("echo|:::|a|:::|b", "--colsep ,"),
-        ("echo|:::|a|:::+|b", "--colsep ,"),
-        ("echo|::::|list", "--file FILE"),
         ("--trc|{}.gz|gzip|:::|a", "rsync"),
         ("-n|2|echo|:::|a", "--stdin xargs"),
         ("-X|echo|:::|a", "--stdin xargs"),
-        ("gzip -c {} > {}.gz|:::|a", "sh -c"),
-        ("gzip|-c|{}|>|{}.gz|:::|a", "sh -c"),
-        ("LANG=C|sort|:::|a", "env LANG=C"),
+        ("eval gzip {}|:::|a", "--body-as-code"),
+        ("gzip '{}|:::|a", "is not closed"),
+        ("date;|:::|a", "where the input belongs"),
+        ("date # now|:::|a", "where the input belongs"),
+        ("--stdin|cat|:::|a|:::|b", "several lists"),
+        ("echo|::::", "name of a file"),
+        ("-q|echo|:::|date", "--quote"),
+        ("-q|sh|-c|date|:::|a", "--quote"),
+        ("-u|sh|-c|date|:::|a", "--ungroup"),
+        ("--wd|{//}|date|:::|a", "no placeholders"),
+        ("--joblog|+log|date|:::|a", "must name a file"),
         ("sh|-c|gzip {}|:::|a", "as an argument"),
         ("sh|-c|gzip $1|:::|a", "its name"),
-        ("echo|{1}|:::|a", "--colsep"),
-        ("--colsep|,|echo|:::|a,b", "{1} {2}"),
-        ("echo|{%}|{}|:::|a", "WORKER_SLOT"),
-        ("echo|{=|s/a/b/|=}|:::|a", "sh -c"),
-        ("--dry-run|gzip|:::|a", "`echo`"),
+        ("echo|{2}|:::|a", "--colsep"),
+        ("--fields|echo|{%}|{}|:::|a", "WORKER_SLOT"),
         ("--resume|gzip|:::|a", "takes no command"),
         ("--resume|--fields", "cannot change"),
         ("--dead-letter-queue|shared|echo|:::|a", "queues of its own"),
         ("--file|list|echo|:::|a", "not both"),
         ("--lines|--stdin|cat|:::|a", "cannot be used with"),
-        (":::|a", "COMMAND is missing"),
+        ("--stdin|:::|a", "COMMAND is missing"),
     ] {
         let mut command = user.command("run");
         command.args(words.split('|'));
         env::spawn(command).ended().expect(2).says(advice);
     }
+    for line in ["-u echo ::: a", "-uj 4 echo ::: a", "-u -j4 echo ::: a"] {
+        user.worker(&format!("run {line}"))
+            .expect(78)
+            .says("--ungroup");
+    }
+    let terminal = Terminal::run(&user.command("run"), 80, 24);
+    terminal.shows("COMMAND is missing");
     user.worker("run no-such-program ::: a")
         .expect(78)
         .says("not found in PATH");
@@ -94,18 +103,88 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
 }
 
 #[test]
+fn the_example_of_each_tip_works() {
+    let cases = [
+        ("-X", "1 a.txt\n"),
+        ("--pipe", "1\n"),
+        ("-N0 echo", ":"),
+        ("--results", "1 a.txt\n"),
+        ("--delay", "1 a.txt\n"),
+        ("--header", "1 a.txt\n"),
+        ("--nice", "1 a.txt\n"),
+        ("echo {=s/a/b/=}", "a.bak\n"),
+    ];
+    std::thread::scope(|scope| {
+        for (line, expected) in cases {
+            scope.spawn(move || {
+                let user = User::new();
+                user.write("a.txt", "x\n");
+                user.write("list", "a.txt\n");
+                user.write("rows.csv", "file,size\na.txt,2\n");
+                let refused = user.worker(&format!("run {line}")).expect(2);
+                assert!(!refused.stderr.contains("similar"), "{refused}");
+                let (_, rest) = refused.stderr.split_once("as in: ").unwrap();
+                let example = rest.lines().next().unwrap();
+                let ended = user.bash(&format!("{example} && ls")).expect(0);
+                assert!(ended.stdout.contains(expected), "{ended}");
+            });
+        }
+    });
+    let user = User::new();
+    let unrelated = user.worker("run --plain echo").expect(2);
+    assert!(!unrelated.stderr.contains("similar"), "{unrelated}");
+    user.worker("run --timeot 1s echo").says("'--timeout'");
+}
+
+#[test]
+fn what_parallel_reads_differently_runs_directly_with_a_warning() {
+    let user = User::new();
+    for (line, command, warning) in [
+        ("bash -c f ::: a", "bash -c f a", "never sees its input"),
+        (
+            r"echo {} \; date ::: a",
+            "echo a ';' date",
+            "not an operator",
+        ),
+        ("cat '<' {} ::: a", "cat '<' a", "not an operator"),
+        ("cat {} '>o/{}' ::: a", "cat a '>o/'a", "not an operator"),
+        ("cat {} '2>&1' ::: a", "cat a '2>&1'", "not an operator"),
+        ("cp '-i {} x' ::: a", "cp '-i 'a' x'", "a single argument"),
+        ("cp {} '$HOME' ::: a", "cp a '$HOME'", "passed as it is"),
+        (r"wc ::: $'a\nb'", r"wc $'a\012b'", "several lines"),
+        ("-q cmp wc ::: a", "wc a", "--quote"),
+        ("-I @ cp @ {.} ::: a", "cp a '{.}'", "because of -I"),
+        ("-C , echo {} ::: a,b", "echo 'a,b'", "the whole line"),
+        ("grep -c '>' {} ::: a", "grep -c '>' a", ""),
+        ("cut {} -d '|' -f 2 ::: a", "cut a -d '|' -f 2", ""),
+        (r"find {} -exec wc {} \; ::: a", "find a -exec wc a ';'", ""),
+        ("sh -c 'wc $1' sh ::: a", "sh -c 'wc $1' sh a", ""),
+        ("grep 'x{1}' {} ::: a", "grep 'x{1}' a", ""),
+        ("'/no/such tool' ::: a", "'/no/such tool' a", ""),
+    ] {
+        let ended = user.bash(&format!("worker run --dry-run {line}"));
+        assert_eq!(ended.stdout, format!("{command}\n"), "{ended}");
+        assert_eq!(ended.stderr.is_empty(), warning.is_empty(), "{ended}");
+        ended.says(warning);
+    }
+}
+
+#[test]
+fn an_input_that_becomes_an_option_causes_one_warning() {
+    let user = User::new();
+    for (line, count) in [("true", 1), ("'true {} | cat'", 1), ("true --", 0)] {
+        let ended = user.bash(&format!("worker run {line} ::: -a -b")).expect(0);
+        assert_eq!(ended.stderr.matches("a dash").count(), count, "{ended}");
+    }
+}
+
+#[test]
 fn operators_may_be_arguments() {
     let user = User::new();
     user.write("a.fasta", ">x|y\n");
     assert_eq!(
         user.worker("run grep -c > {} ::: a.fasta").expect(0).stdout,
         "1\n"
-    );
-    assert_eq!(
-        user.worker("run cut {} -d | -f 2 ::: a.fasta")
-            .expect(0)
-            .stdout,
-        "y\n"
     );
 }
 

@@ -3,6 +3,15 @@
 /// How the command line is read, and what it refuses.
 mod command_line;
 
+/// `--joblog`.
+mod joblog;
+
+/// Several lists, and GNU parallel's spellings of options.
+mod lists;
+
+/// Lines for the shell, and lists of commands.
+mod shell;
+
 /// The list of jobs, and their deletion.
 mod jobs;
 
@@ -63,6 +72,13 @@ impl User {
 
     pub fn worker(&self, arguments: &str) -> Ended {
         env::spawn(self.command(arguments)).ended()
+    }
+
+    /// Runs a line of bash, in which `worker` is the one under test.
+    pub fn bash(&self, line: &str) -> Ended {
+        let worker = self.command("");
+        let script = format!(r#"worker() {{ "$0" "$@"; }}; {line}"#);
+        env::spawn(self.wrapped(&["bash", "-c", &script], &worker)).ended()
     }
 
     /// `worker run` with [`SCRIPT`], which `inputs` follow.
