@@ -7,6 +7,7 @@ mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod init;
+mod job_control;
 mod password;
 pub mod private_broker;
 pub mod refusal;
@@ -21,6 +22,7 @@ pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use file::{read_bounded, replace_file, state_home, try_lock, working_directory};
 pub use init::{is_pid_1, supervise};
+pub use job_control::{on_suspend, stop_process};
 pub use password::Password;
 pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, signal_flag};
 pub use table::Table;

@@ -31,6 +31,9 @@ impl List {
         let mut config = args.config();
         config.reporter.suggests_cancelling = false;
         config.send.notes_leftovers = false;
+        if matches!(config.reporter.positions, Positions::Unused) {
+            config.reporter.positions = Positions::Announced;
+        }
         let Mode::Bulk(files) = &config.mode else {
             return Err(Fault::new(Kind::Config, "no list is given"));
         };

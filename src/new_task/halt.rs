@@ -50,6 +50,14 @@ impl Halt {
         self.matching(counts) >= enough
     }
 
+    pub fn counts_successes(self) -> bool {
+        self.mode != HaltMode::Never && self.trigger != Trigger::Fail
+    }
+
+    pub fn counts_failures(self) -> bool {
+        self.mode != HaltMode::Never && self.trigger != Trigger::Success
+    }
+
     /// The exit code after a halt. Reaching a success threshold outweighs earlier failures.
     pub fn exit_code(self, counts: ResultCounts) -> ExitCode {
         if self.trigger == Trigger::Success || counts.failed == 0 {
@@ -82,9 +90,13 @@ impl FromStr for Halt {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text == "never" {
-            return Ok(Self::default());
-        }
+        // The numbers are GNU parallel's short forms.
+        let text = match text {
+            "never" | "0" => return Ok(Self::default()),
+            "1" => "soon,fail=1",
+            "2" => "now,fail=1",
+            text => text,
+        };
         let halt = || {
             let (mode, rest) = text.split_once(',')?;
             let (trigger, count) = rest.split_once('=')?;

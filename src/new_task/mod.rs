@@ -32,7 +32,9 @@ mod single;
 mod unsent;
 
 pub use args::NewTaskArgs;
+pub use counts::ResultCounts;
 pub use embedded::List;
+pub use halt::{Halt, HaltMode};
 pub use input::{CombinedList, Link, ValueSource};
 pub use preview::preview;
 

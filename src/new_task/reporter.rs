@@ -32,6 +32,8 @@ pub enum Positions {
     Unused,
     /// A later `--collect` decides.
     MayBeUsed,
+    /// Positions do not matter, but the user may expect a task for each line, as from GNU parallel.
+    Announced,
     Used,
 }
 
@@ -110,6 +112,10 @@ impl<'a> Reporter<'a> {
         let warn = match self.config.positions {
             _ if count == 0 => return,
             Positions::Unused => return,
+            Positions::Announced => {
+                let lines = counted(count, "empty line");
+                return self.note(&format!("skipped {lines}; --keep-empty runs those too"));
+            }
             Positions::MayBeUsed => Self::warn,
             Positions::Used => Self::warn_always,
         };

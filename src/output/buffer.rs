@@ -48,7 +48,7 @@ impl SpillBuffer {
     }
 
     /// Writes all bytes to `to`, and flushes it.
-    pub fn write(&self, to: &mut impl Write) -> io::Result<()> {
+    pub fn copy_to(&self, to: &mut impl Write) -> io::Result<()> {
         if let Some(mut file) = self.file.as_ref() {
             file.rewind()?;
             io::copy(&mut file, to)?;
@@ -68,6 +68,18 @@ impl SpillBuffer {
                 count => drop(self.memory.drain(..count)),
             }
         }
+        Ok(())
+    }
+}
+
+/// Never fails: see [`SpillBuffer::push`].
+impl Write for SpillBuffer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.push(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
 }

@@ -31,11 +31,9 @@ pub enum Tag {
     Stopped,
     /// The stream's output from here to [`Self::End`] belongs together.
     Begin,
-    /// Stdout from here to [`Self::End`] is the whole output of a task, whose outcome the text has as JSON.
+    /// Stdout from here to [`Self::End`] is output of a task, which the text describes as JSON.
     Task,
     End,
-    /// The worker has started a task that is not from the list of its `worker run`.
-    Added,
 }
 
 /// A part of a worker's stdout or stderr.

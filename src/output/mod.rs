@@ -7,12 +7,14 @@ pub mod progress;
 mod report;
 pub mod sink;
 mod stdout;
+mod tagged;
 mod totals;
 
 pub use buffer::SpillBuffer;
 pub use color::Color;
 pub use report::{Fields, LogFormat, Report, Verbosity};
 pub use stdout::{stdout_fault, stdout_file};
+pub use tagged::Tagger;
 pub use totals::Totals;
 
 use crate::base::is_terminal_control;

@@ -14,11 +14,7 @@ pub type Waker = Box<dyn Fn() + Send>;
 
 /// Takes the outcomes of a job's tasks.
 pub trait OutcomeSink {
-    /// The batch ID of the job's list.
-    fn batch(&self) -> &str;
-
-    /// Whether each outcome must have its [`Attempt`].
-    fn wants_attempts(&self) -> bool;
+    fn settings(&self) -> &JobSettings;
 
     /// The positions of the inputs that must not run again.
     fn finished(&self) -> Vec<Range<u64>>;
@@ -29,8 +25,64 @@ pub trait OutcomeSink {
     /// Delivers or stores the stdout of a task's last attempt, and records its outcome.
     fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt;
 
-    /// Reports the start of a task that is not from the job's list.
-    fn on_added_task(&self);
+    /// Takes news of a task that has no outcome yet. Only [`Progress::Lines`] has any `stdout`.
+    fn report(&self, progress: &Progress, stdout: &SpillBuffer);
+}
+
+/// What a job asks of its workers.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct JobSettings {
+    /// The batch ID of the job's list.
+    pub batch: String,
+    pub tag: Option<Tag>,
+    pub live: Live,
+    /// Such an outcome may halt the job, so no task starts until it is recorded.
+    pub halts_on_success: bool,
+    pub halts_on_failure: bool,
+    /// Each outcome must have its [`Attempt`].
+    pub wants_attempts: bool,
+}
+
+impl JobSettings {
+    pub fn may_halt(&self) -> bool {
+        self.halts_on_success || self.halts_on_failure
+    }
+}
+
+/// What precedes each line of a task's output.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Tag {
+    Input,
+    /// A text with placeholders.
+    Template(String),
+}
+
+/// When the lines of a task are printed while it runs.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub enum Live {
+    Never,
+    WithOneSlot,
+    Always,
+}
+
+/// What happens before an outcome. The number is the position in the job's list, as in [`TaskOutcome`].
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub enum Progress {
+    /// The worker has started its first task that is not from the job's list.
+    Added,
+    /// An attempt has printed whole lines.
+    Lines(Option<u64>),
+    /// An attempt has failed, and another one follows.
+    Retry(Option<u64>, Box<Failure>),
+}
+
+/// A failed attempt. The texts are escaped.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct Failure {
+    pub input: String,
+    /// The status, and the line of stderr that explains it.
+    pub error: String,
+    pub is_silent_exit_1: bool,
 }
 
 /// The end of a task's last attempt.
@@ -39,6 +91,8 @@ pub struct TaskOutcome {
     /// The position in the job's list, from 1, unless somebody has added the task.
     pub position: Option<u64>,
     pub ending: Ending,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Box<Failure>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt: Option<Box<Attempt>>,
 }
@@ -67,12 +121,18 @@ pub struct Attempt {
 #[strum(serialize_all = "lowercase")]
 pub enum Ending {
     Done,
+    /// The task has succeeded, but not at its first attempt.
+    Retried,
     /// The task was cancelled or dropped.
     Discarded,
     Dead,
 }
 
 impl Ending {
+    pub fn is_success(self) -> bool {
+        matches!(self, Self::Done | Self::Retried)
+    }
+
     /// Whether the task must not run again. A dead letter may be replayed.
     pub fn is_final(self) -> bool {
         self != Self::Dead

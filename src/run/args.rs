@@ -1,5 +1,6 @@
 //! The command lines of `worker run` and `worker jobs`.
 
+use super::options::RunOptions;
 use super::{habits, joblog, spellings};
 use crate::cli::GivenOption;
 use crate::new_task::NewTaskArgs;
@@ -30,7 +31,7 @@ const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] --resume [NAME]";
 
 /// The options that the help shows, with the text that replaces their own, if any.
-const SHOWN_OPTIONS: [(&str, Option<&str>); 14] = [
+const SHOWN_OPTIONS: [(&str, Option<&str>); 15] = [
     (
         "concurrency",
         Some("Run up to N tasks at once, on each host [default: one per CPU]"),
@@ -61,6 +62,7 @@ const SHOWN_OPTIONS: [(&str, Option<&str>); 14] = [
     ("timeout", None),
     ("retries", None),
     ("log-dir", None),
+    ("rate", None),
     (
         "url",
         Some("URL of the broker [default: the private broker, started if necessary]"),
@@ -92,6 +94,9 @@ pub struct RunArgs {
         reason = "this is how clap declares an optional value"
     )]
     pub(super) resume: Option<Option<QueueName>>,
+
+    #[command(flatten)]
+    options: RunOptions,
 
     /// Write a line for each finished input to FILE, in GNU parallel's format
     #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog::file_name), value_hint = ValueHint::FilePath)]

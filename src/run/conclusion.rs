@@ -47,7 +47,9 @@ impl Conclusion<'_> {
         interrupt: &WhenInterrupted,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        if self.verdict.is_some() {
+        // After a halt that counts as a success, nobody will resume the job for its held output.
+        let halted = self.sink.halted();
+        if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
             self.sink.finish();
         }
         let mut connector = self.broker.connector(admin::RETRY_FOR, interrupt, None)?;
@@ -81,7 +83,10 @@ impl Conclusion<'_> {
         if let Some(fault) = failure {
             self.errors.insert(0, fault.into());
         }
-        let code = self.exit_code(figures.as_ref());
+        let code = match &halted {
+            Some(halted) if self.errors.is_empty() => halted.code,
+            _ => self.exit_code(figures.as_ref()),
+        };
         for error in &self.errors {
             report.error(error);
         }
@@ -89,10 +94,20 @@ impl Conclusion<'_> {
             job: &self.job,
             broker: self.broker,
             figures,
-            held: self.sink.totals().held,
+            totals: self.sink.totals(),
+            failures: self.sink.failures(),
+            halt_reason: halted.map(|it| it.reason),
             elapsed: self.started.elapsed(),
         };
-        summary.print(code, &config, report);
+        let kind = self
+            .errors
+            .first()
+            .and_then(|it| Some(it.downcast_ref::<Fault>()?.kind));
+        if kind == Some(Kind::StdoutClosed) && !report.is_json() {
+            summary.print_for_closed_pipe(report);
+        } else {
+            summary.print(code, &config, report);
+        }
         Ok(code)
     }
 

@@ -8,7 +8,7 @@ pub(super) const PERL_TIP: &str = "`{= =}` is not supported; change the input in
     worker run 'f={}; cp {} \"${f%.txt}.bak\"' ::: a.txt";
 
 /// Options that `worker run` lacks, and the working alternatives.
-const TIPS: [(&str, &str); 15] = [
+const TIPS: [(&str, &str); 13] = [
     (
         "--trc --transfer --transferfile --tf --return --cleanup --basefile --bf",
         "no files are copied: use a shared file system, or copy them with rsync in the command",
@@ -51,14 +51,6 @@ const TIPS: [(&str, &str); 15] = [
     (
         "--quote",
         "a command that needs no shell gets its arguments as they are",
-    ),
-    (
-        "--tag --halt --halt-on-error",
-        "`new_task --wait` has --tag and --halt, for the tasks of a plain `worker`",
-    ),
-    (
-        "--line-buffer --linebuffer --lb --ungroup",
-        "to follow a running task, use --log-dir DIR",
     ),
     (
         "--exit-when-empty --idle-timeout",

@@ -12,6 +12,7 @@
 //!   history's outcomes.
 //! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
 //!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
+//! - `options` has what only a run offers: `halting`, tags and live output. `failures` lists failed inputs.
 //! - `prune` deletes old jobs, and `jobs` lists the others.
 
 mod args;
@@ -21,12 +22,15 @@ mod command;
 mod conclusion;
 mod doubts;
 mod dry_run;
+mod failures;
 mod figures;
 mod habits;
+mod halting;
 mod inputs;
 mod joblog;
 mod jobs;
 pub mod ledger;
+mod options;
 mod others;
 mod plan;
 mod prune;

@@ -1,6 +1,7 @@
 //! Turns the command line of `worker run` into those of the sender and the worker.
 
 use super::args::RunArgs;
+use super::options::RunOptions;
 use super::scope::{Scope, within};
 use super::{doubts, habits, inputs, spellings};
 use crate::cli::{GivenOption, parse_options};
@@ -197,9 +198,18 @@ impl Work {
         self.options.extend(given);
     }
 
+    pub fn run_options(&self) -> Result<RunOptions, String> {
+        RunOptions::parse(&within(&self.options, &[Scope::Run]))
+    }
+
     /// The worker's command line, with the `further` options of this call. Fails with a usage error.
     pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
-        let mut options = [&self.options, further, &self.shell_options()].concat();
+        let own = within(&self.options, &Scope::OF_WORKERS);
+        let mut options = [&own, further, &self.shell_options()].concat();
+        // Whoever asks to halt wants to know early.
+        if self.run_options()?.may_halt() && !self.has("retries") {
+            options.push(GivenOption::with_value("retries", "0"));
+        }
         options.extend(IMPLIED_OPTIONS.map(GivenOption::flag));
         if find(&options, "concurrency").is_none() {
             options.push(GivenOption::with_value("concurrency", "100%"));

@@ -1,6 +1,7 @@
 //! What each option of `worker run` applies to, which follows from where the option is declared.
 
 use super::args::LIST_OPTIONS;
+use super::options::RunOptions;
 use super::plan::IMPLIED_OPTIONS;
 use crate::cli::{Common, GivenOption};
 use crate::worker::WorkerArgs;
@@ -20,6 +21,8 @@ pub(super) enum Scope {
     Hosts,
     /// How else the tasks are run.
     Tasks,
+    /// What the run does with outputs and outcomes.
+    Run,
     /// A file with which this call reaches the broker.
     Credentials,
     /// How else this call reaches the broker, and what it prints.
@@ -28,11 +31,14 @@ pub(super) enum Scope {
     Nothing,
 }
 
-static WORKER_SCOPES: LazyLock<HashMap<String, Scope>> = LazyLock::new(worker_scopes);
+static DECLARED_SCOPES: LazyLock<HashMap<String, Scope>> = LazyLock::new(declared_scopes);
 
 impl Scope {
-    /// The scopes that a job records for its workers.
-    pub const RECORDED: [Self; 3] = [Self::Format, Self::Hosts, Self::Tasks];
+    /// The scopes that a job passes to its workers.
+    pub const OF_WORKERS: [Self; 3] = [Self::Format, Self::Hosts, Self::Tasks];
+
+    /// The scopes that a job records.
+    pub const RECORDED: [Self; 4] = [Self::Format, Self::Hosts, Self::Tasks, Self::Run];
 
     /// The scopes that cannot change when a job is resumed.
     pub const FIXED: [Self; 3] = [Self::List, Self::Creation, Self::Format];
@@ -46,8 +52,8 @@ impl Scope {
             "dry-run" => Self::Creation,
             "retry-for" => Self::Call,
             "stdin" | "internal-shell" | "internal-lists" => Self::Format,
-            // What the worker does not declare belongs to `worker run` itself.
-            _ => WORKER_SCOPES.get(name).copied().unwrap_or(Self::Creation),
+            // The other options of `worker run` itself describe a new job.
+            _ => DECLARED_SCOPES.get(name).copied().unwrap_or(Self::Creation),
         }
     }
 }
@@ -60,7 +66,7 @@ pub(super) fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOpti
     chosen.cloned().collect()
 }
 
-fn worker_scopes() -> HashMap<String, Scope> {
+fn declared_scopes() -> HashMap<String, Scope> {
     let common = Common::augment_args(Command::new("common"));
     let mut worker = WorkerArgs::augment_args(Command::new("worker"));
     // Building adds each option to its groups.
@@ -80,6 +86,11 @@ fn worker_scopes() -> HashMap<String, Scope> {
     let options = worker.get_arguments();
     options
         .filter_map(|arg| Some((arg.get_long()?.to_owned(), scope(arg))))
+        .chain(
+            RunOptions::names()
+                .into_iter()
+                .map(|name| (name, Scope::Run)),
+        )
         .collect()
 }
 

@@ -65,18 +65,16 @@ impl<'a> Session<'a> {
         };
         let mut options = self.broker.options.clone();
         options.push(GivenOption::with_value("queue", self.job.name.as_str()));
-        let worker = self.job.record.work().worker(&options);
-        let worker = worker.map_err(|text| Fault::new(Kind::Config, text))?;
-        let sink = LedgerSink::open(&self.job, &self.signals.first, report)?;
+        let (work, unusable) = (self.job.record.work(), |text| {
+            Fault::new(Kind::Config, text)
+        });
+        let worker = work.worker(&options).map_err(unusable)?;
         let mode = list
             .as_ref()
             .map_or(LogMode::Append, |_| LogMode::Overwrite);
-        sink.set_joblog(JobLog::open(
-            &self.job.record,
-            &worker.command,
-            mode,
-            report,
-        )?);
+        let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
+        let own = work.run_options().map_err(unusable)?;
+        let sink = LedgerSink::open(&self.job, &own, joblog, &self.signals.first, report)?;
         if worker.passes_url() {
             sink.expect_other_tasks();
         }

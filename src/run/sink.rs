@@ -1,14 +1,20 @@
 //! Carries out the ledger's decisions: prints or holds each output, records the outcome, and steers the worker.
 
+use super::failures::Failures;
+use super::halting::{Halted, Halting};
 use super::joblog::JobLog;
 use super::ledger::{Entry, Journal, Ledger, Room, Step, Totals};
+use super::options::RunOptions;
 use super::others::Others;
 use super::stdout;
 use super::store::Job;
 use crate::base::{Fault, Kind, WhenInterrupted, sleep_until};
-use crate::output::sink::{Halt, Notice, OutcomeSink, Receipt, TaskOutcome, Waker};
+use crate::output::sink::{
+    Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
+};
 use crate::output::{Report, SpillBuffer, Verbosity, stdout_fault};
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +26,7 @@ pub(super) const SIGNAL_DELAY: Duration = Duration::from_millis(100);
 /// The ledger of a running session. The sender's thread has a clone.
 #[derive(Clone)]
 pub(super) struct LedgerSink {
-    batch: String,
+    settings: JobSettings,
     state: Arc<Mutex<State>>,
 }
 
@@ -29,6 +35,10 @@ struct State {
     ledger: Ledger,
     journal: Journal,
     joblog: Option<JobLog>,
+    /// The lines of running tasks that are not due yet.
+    unprinted: HashMap<Option<u64>, SpillBuffer>,
+    failures: Failures,
+    halting: Halting,
     report: Report,
     signal: WhenInterrupted,
     subscriber: Option<(Sender<Notice>, Waker)>,
@@ -45,13 +55,26 @@ struct State {
 
 impl LedgerSink {
     /// Restores the job's ledger, and prints the held output that is due.
-    pub fn open(job: &Job, signal: &WhenInterrupted, report: &Report) -> Result<Self, Fault> {
+    pub fn open(
+        job: &Job,
+        options: &RunOptions,
+        joblog: Option<JobLog>,
+        signal: &WhenInterrupted,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let (ledger, journal) = job.open_ledger()?;
+        let settings = JobSettings {
+            wants_attempts: joblog.is_some(),
+            ..options.settings(&job.record.batch, report.is_terminal() && !report.is_json())
+        };
         let mut state = State {
             job: job.clone(),
             ledger,
             journal,
-            joblog: None,
+            joblog,
+            unprinted: HashMap::new(),
+            failures: Failures::default(),
+            halting: Halting::new(options.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
             subscriber: None,
@@ -63,19 +86,16 @@ impl LedgerSink {
         };
         state.update(State::print_due);
         Ok(Self {
-            batch: job.record.batch.clone(),
+            settings,
             state: Arc::new(Mutex::new(state)),
         })
-    }
-
-    pub fn set_joblog(&self, joblog: Option<JobLog>) {
-        self.state().joblog = joblog;
     }
 
     /// Records that the whole list has been sent.
     pub fn set_length(&self, length: u64) {
         let mut state = self.state();
         state.ledger.set_length(length);
+        state.check_halting();
         state.announce_if_complete();
         if let Some((_, wake)) = &state.subscriber {
             wake();
@@ -99,6 +119,15 @@ impl LedgerSink {
     /// Leaves the end of the job to the workers' general rule.
     pub fn expect_other_tasks(&self) {
         self.state().may_end_job = false;
+    }
+
+    /// Why `--halt` has applied, if it has.
+    pub fn halted(&self) -> Option<Halted> {
+        self.state().halting.halted()
+    }
+
+    pub fn failures(&self) -> Failures {
+        self.state().failures.clone()
     }
 
     pub fn totals(&self) -> Totals {
@@ -138,12 +167,8 @@ impl LedgerSink {
 }
 
 impl OutcomeSink for LedgerSink {
-    fn batch(&self) -> &str {
-        &self.batch
-    }
-
-    fn wants_attempts(&self) -> bool {
-        self.state().joblog.is_some()
+    fn settings(&self) -> &JobSettings {
+        &self.settings
     }
 
     fn finished(&self) -> Vec<Range<u64>> {
@@ -163,12 +188,24 @@ impl OutcomeSink for LedgerSink {
         if state.is_closed {
             return Receipt::Pending;
         }
+        state.check_halting();
         state.announce_if_complete();
         Receipt::Recorded
     }
 
-    fn on_added_task(&self) {
-        self.state().ledger.on_added_task();
+    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+        let state = &mut *self.state();
+        match progress {
+            Progress::Added => state.ledger.on_added_task(),
+            Progress::Lines(input) => state.on_lines(*input, stdout),
+            Progress::Retry(input, failure) => {
+                // Such lines would pile up for all inputs that wait for a retry.
+                state.unprinted.remove(input);
+                if let Some(position) = input {
+                    state.failures.on_retry(*position, failure);
+                }
+            }
+        }
     }
 }
 
@@ -187,11 +224,15 @@ impl State {
                 (error, Halt::Terminate)
             }
         };
-        self.halt(halt, self.job.cannot_write(&error));
+        self.fail(halt, self.job.cannot_write(&error));
     }
 
     fn record(&mut self, outcome: &TaskOutcome, output: &SpillBuffer) -> io::Result<()> {
         let position = self.ledger.position(outcome.position);
+        let earlier = self.unprinted.remove(&outcome.position);
+        let joined = earlier.map(|mut lines| output.copy_to(&mut lines).map(|()| lines));
+        let joined = joined.transpose()?;
+        let output = joined.as_ref().unwrap_or(output);
         let entry = match self.ledger.step(position) {
             Step::Discard => return Ok(()),
             Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
@@ -200,7 +241,42 @@ impl State {
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
         self.ledger.apply(&entry);
-        self.print_due()
+        self.failures
+            .on_outcome(position, outcome.failure.as_deref());
+        self.halting.count(outcome.ending);
+        self.print_due()?;
+        self.print_due_lines();
+        Ok(())
+    }
+
+    /// Prints the lines of a running task if its output is due, and otherwise keeps them.
+    fn on_lines(&mut self, input: Option<u64>, lines: &SpillBuffer) {
+        match self.ledger.step(self.ledger.position(input)) {
+            Step::Discard => {}
+            Step::Print if self.print(lines) => {}
+            // Only reading the temporary file can fail, which would also have kept them from stdout.
+            Step::Print | Step::Hold => {
+                drop(lines.copy_to(self.unprinted.entry(input).or_default()))
+            }
+        }
+    }
+
+    /// Catches up with a running task whose turn has come.
+    fn print_due_lines(&mut self) {
+        let is_due =
+            |input: &&Option<u64>| self.ledger.step(self.ledger.position(**input)) == Step::Print;
+        if let Some(input) = self.unprinted.keys().find(is_due).copied() {
+            let lines = self.unprinted.remove(&input).unwrap_or_default();
+            self.on_lines(input, &lines);
+        }
+    }
+
+    /// A job that is complete ends as any other does.
+    fn check_halting(&mut self) {
+        let halt = self.halting.check(self.ledger.length());
+        if let Some(halt) = halt.filter(|_| !self.is_complete()) {
+            self.halt(halt);
+        }
     }
 
     /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
@@ -209,7 +285,7 @@ impl State {
             return;
         };
         if let Err(fault) = joblog.add(position, attempt, output.size().unwrap_or(0)) {
-            self.halt(Halt::Drain, fault);
+            self.fail(Halt::Drain, fault);
         }
     }
 
@@ -218,7 +294,7 @@ impl State {
         if output.is_empty() {
             return true;
         }
-        let printed = stdout::print(&self.report, |to| output.write(to));
+        let printed = stdout::print(&self.report, |to| output.copy_to(to));
         printed.map_err(|error| self.lose_stdout(&error)).is_ok()
     }
 
@@ -248,19 +324,23 @@ impl State {
             return;
         }
         if fault.kind != Kind::StdoutClosed {
-            self.halt(Halt::Drain, fault);
+            self.fail(Halt::Drain, fault);
         } else if sleep_until(Instant::now() + SIGNAL_DELAY, &self.signal).is_ok() {
-            self.halt(Halt::Terminate, fault);
+            self.fail(Halt::Terminate, fault);
         }
     }
 
-    fn halt(&mut self, halt: Halt, fault: Fault) {
+    fn fail(&mut self, halt: Halt, fault: Fault) {
         // The error itself comes only after the running tasks.
         if halt == Halt::Drain && self.halt.is_none() {
             let text = format!("{fault}; starting no further task");
             self.report.warn_always(&text);
         }
         self.fault.get_or_insert(fault);
+        self.halt(halt);
+    }
+
+    fn halt(&mut self, halt: Halt) {
         if Some(halt) > self.halt {
             self.halt = Some(halt);
             self.notify(Notice::Halt(halt));

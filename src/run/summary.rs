@@ -1,7 +1,9 @@
 //! The last lines of a run: the totals, the causes of failures, and the commands to go on with.
 
 use super::broker::Broker;
+use super::failures::Failures;
 use super::figures::{Figures, State};
+use super::ledger::Totals;
 use super::store::Job;
 use crate::admin::{self, columns::compact};
 use crate::base::{ExitCode, Fault, Kind, counted, quoted};
@@ -19,8 +21,9 @@ pub(super) struct Summary<'a> {
     pub job: &'a Job,
     pub broker: &'a Broker,
     pub figures: Result<Figures, Fault>,
-    /// The number of outputs that the next session prints.
-    pub held: u64,
+    pub totals: Totals,
+    pub failures: Failures,
+    pub halt_reason: Option<String>,
     pub elapsed: Duration,
 }
 
@@ -44,12 +47,7 @@ impl Summary<'_> {
             return;
         }
         let mut lines = vec![self.totals()];
-        if self.held > 0 {
-            let tasks = counted(self.held, "task");
-            lines.push(format!(
-                "the output of {tasks} is kept until the job is resumed"
-            ));
-        }
+        lines.extend(self.remarks());
         let hint = |subcommand| self.broker.hint(subcommand, &name.as_option("-q"));
         let figures = self.figures.as_ref().ok();
         if figures.is_some_and(|it| it.state == State::Done) && resume.is_none() {
@@ -61,10 +59,14 @@ impl Summary<'_> {
             } else {
                 Vec::new()
             });
+            if self.failures.suggest_ok_exit() {
+                lines
+                    .push("if exit code 1 is no failure, as with grep, add --ok-exit 1".to_owned());
+            }
             if let Some(resume) = resume {
                 let only_failed = figures.is_some_and(|it| it.left == 0) && has_dead;
                 let purpose = if only_failed {
-                    "to run the failed tasks again:"
+                    "to run the failed inputs again:"
                 } else {
                     "to continue:"
                 };
@@ -80,10 +82,45 @@ impl Summary<'_> {
         }
     }
 
+    /// A reader such as `head` has seen enough, so one line suffices.
+    pub fn print_for_closed_pipe(&self, report: &Report) {
+        let name = &self.job.name;
+        report.note(&match self.job.record.sent {
+            Some(_) => format!(
+                "stdout was closed; to continue: {}",
+                self.broker.resume_hint(name)
+            ),
+            None => format!("stdout was closed before job {name} had its whole list"),
+        });
+    }
+
+    fn remarks(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        lines.extend(
+            self.halt_reason
+                .iter()
+                .map(|it| format!("halted, because {it} (--halt)")),
+        );
+        if let count @ 1.. = self.totals.inputs.retried + self.totals.added.retried {
+            lines.push(format!(
+                "{} succeeded only after a retry",
+                counted(count, "input")
+            ));
+        }
+        if let count @ 1.. = self.totals.held {
+            let inputs = counted(count, "input");
+            lines.push(format!(
+                "the output of {inputs} is kept until the job is resumed"
+            ));
+        }
+        lines.extend(self.failures.lines());
+        lines
+    }
+
     fn may_resume(&self) -> bool {
         self.figures.as_ref().ok().is_none_or(|figures| {
             let is_open = matches!(figures.state, State::Unfinished | State::Done);
-            figures.left + figures.dead + self.held > 0
+            figures.left + figures.dead + self.totals.held > 0
                 || (is_open && self.job.record.end.is_none())
         })
     }

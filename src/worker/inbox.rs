@@ -2,7 +2,7 @@
 
 use super::core::{CannotRun, Input};
 use super::fleet::core::Notice;
-use super::run_output::RunOutput;
+use super::run_output::{Lines, RunOutput};
 use crate::base::Fault;
 use crossbeam_channel::{Receiver, Sender, unbounded};
 
@@ -17,6 +17,7 @@ pub enum Incoming {
         slot: usize,
         run: Result<RunOutput, CannotRun>,
     },
+    Lines(Box<Lines>),
     /// A slot has closed its persistent command at shutdown.
     CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.

@@ -1,22 +1,33 @@
 //! Hands the final outcomes to the sink of a `worker run`, and holds acknowledgements until they are recorded.
 
-use super::core::{Disposition, ExitStatus, Input, Job, TaskEvent};
+mod describe;
+
+use super::core::{ExitStatus, Input, Job, TaskEvent};
 use super::inbox::Outbox;
+use super::run_output::RunOutput;
 use crate::amqp::AckToken;
 use crate::output::SpillBuffer;
-use crate::output::sink::{Attempt, Ending, Halt, Notice, OutcomeSink, Receipt, TaskOutcome};
-use crate::task::TaskBody;
+use crate::output::sink::{Ending, Halt, Notice, OutcomeSink, Progress, Receipt, TaskOutcome};
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
-use std::time::{Duration, UNIX_EPOCH};
+
+/// What a command has left, until the core has judged it.
+#[derive(Default)]
+struct Exited {
+    stdout: SpillBuffer,
+    is_line_open: bool,
+    /// The end of stderr, after a failure.
+    stderr: Vec<u8>,
+}
 
 pub struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,
     notices: Receiver<Notice>,
-    /// This machine's name, if the sink wants to know about attempts.
-    host: Option<String>,
-    /// The stdout of each slot's last command, until its outcome is known.
-    stdout: HashMap<usize, SpillBuffer>,
+    /// The notices for the core that have arrived.
+    inputs: VecDeque<Input>,
+    host: String,
+    is_live: bool,
+    exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
     /// How many outcomes the sink has not recorded at once, and how many of these it has recorded since.
     pending: u64,
@@ -27,12 +38,14 @@ pub struct Outcomes<'a> {
 }
 
 impl<'a> Outcomes<'a> {
-    pub fn new(sink: &'a dyn OutcomeSink, host: &str, outbox: Outbox) -> Self {
+    pub fn new(sink: &'a dyn OutcomeSink, host: &str, is_live: bool, outbox: Outbox) -> Self {
         Self {
             notices: sink.subscribe(Box::new(move || outbox.input(Input::Time))),
-            host: sink.wants_attempts().then(|| host.to_owned()),
+            inputs: VecDeque::new(),
+            host: host.to_owned(),
+            is_live,
             sink,
-            stdout: HashMap::new(),
+            exited: HashMap::new(),
             has_seen_added_task: false,
             pending: 0,
             recorded: 0,
@@ -43,58 +56,113 @@ impl<'a> Outcomes<'a> {
 
     /// What the core must know before its first delivery.
     pub fn first_input(&self) -> Input {
-        Input::FinishedInputs(self.sink.batch().to_owned(), self.sink.finished())
+        Input::FinishedInputs(self.sink.settings().batch.clone(), self.sink.finished())
     }
 
-    /// Handles the sink's notices, up to the next one that concerns the core.
+    pub fn may_halt(&self) -> bool {
+        self.sink.settings().may_halt()
+    }
+
+    /// Handles the sink's notices, and returns the next one that concerns the core.
     pub fn next_input(&mut self) -> Option<Input> {
-        loop {
-            match self.notices.try_recv().ok()? {
-                Notice::Recorded(count) => self.recorded = count,
-                Notice::Finished(positions) => {
-                    return Some(Input::FinishedInputs(
-                        self.sink.batch().to_owned(),
-                        positions,
-                    ));
-                }
-                Notice::Complete => return Some(Input::Complete),
-                Notice::Halt(halt) => return Some(Input::Halt(halt)),
-                Notice::Closed => {
-                    self.is_closed = true;
-                    return Some(Input::Halt(Halt::Terminate));
-                }
-            }
+        while let Ok(notice) = self.notices.try_recv() {
+            self.on_notice(notice);
         }
+        self.inputs.pop_front()
     }
 
-    pub fn keep_stdout(&mut self, slot: usize, stdout: SpillBuffer) {
-        self.stdout.insert(slot, stdout);
+    fn on_notice(&mut self, notice: Notice) {
+        self.inputs.push_back(match notice {
+            Notice::Recorded(count) => return self.recorded = count,
+            Notice::Finished(positions) => {
+                Input::FinishedInputs(self.sink.settings().batch.clone(), positions)
+            }
+            Notice::Complete => Input::Complete,
+            Notice::Halt(halt) => Input::Halt(halt),
+            Notice::Closed => {
+                self.is_closed = true;
+                Input::Halt(Halt::Terminate)
+            }
+        });
     }
 
-    /// Records the outcome if no further attempt follows `event`. The stdout of any other attempt is discarded.
+    pub fn on_lines(&self, job: &Job, lines: &SpillBuffer) {
+        self.sink
+            .report(&Progress::Lines(self.position(job)), lines);
+    }
+
+    /// Keeps what the command in `slot` has left. `stdout` is `None` if the worker prints that itself.
+    pub fn on_exit(&mut self, slot: usize, stdout: Option<SpillBuffer>, run: &RunOutput) {
+        let has_failed = run.outcome.status != ExitStatus::Exit(0);
+        let exited = Exited {
+            is_line_open: run.output.is_line_open && stdout.is_some(),
+            stdout: stdout.unwrap_or_default(),
+            stderr: if has_failed {
+                run.outcome.stderr.clone()
+            } else {
+                Vec::new()
+            },
+        };
+        self.exited.insert(slot, exited);
+    }
+
+    /// Records the outcome if no further attempt follows `event`. Any other attempt prints only if it is live.
     pub fn on_event(&mut self, job: &Job, event: &TaskEvent) {
-        let position = || job.task.position_in(self.sink.batch());
+        let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
-            if !self.has_seen_added_task && position().is_none() {
-                self.has_seen_added_task = true;
-                self.sink.on_added_task();
+            if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
+                self.sink.report(&Progress::Added, &SpillBuffer::default());
             }
             return;
         }
-        let stdout = job.slot.and_then(|slot| self.stdout.remove(&slot));
-        let Some(ending) = ending(job, event) else {
-            return;
+        let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
+        let Exited {
+            mut stdout,
+            is_line_open,
+            stderr,
+        } = exited.unwrap_or_default();
+        let ending = describe::ending(job, event);
+        if is_line_open && !ending.is_some_and(Ending::is_success) {
+            stdout.push(b"\n");
+        }
+        let failure = describe::failure(job, event, &stderr).map(Box::new);
+        if let Some(ending) = ending {
+            let wants_attempt = self.sink.settings().wants_attempts;
+            let attempt = wants_attempt.then(|| describe::attempt(job, event, &self.host).into());
+            self.record(
+                &TaskOutcome {
+                    position,
+                    ending,
+                    failure,
+                    attempt,
+                },
+                &stdout,
+            );
+        } else if let Some(failure) = failure {
+            if self.is_live && !stdout.is_empty() {
+                self.on_lines(job, &stdout);
+            }
+            self.sink
+                .report(&Progress::Retry(position, failure), &SpillBuffer::default());
+        }
+    }
+
+    /// Waits for the receipt of an outcome that may halt the job. That wait ends with the session of `-S`.
+    fn record(&mut self, outcome: &TaskOutcome, stdout: &SpillBuffer) {
+        self.pending += u64::from(self.sink.record(outcome, stdout) == Receipt::Pending);
+        let settings = self.sink.settings();
+        let may_halt = if outcome.ending.is_success() {
+            settings.halts_on_success
+        } else {
+            settings.halts_on_failure
         };
-        let outcome = TaskOutcome {
-            position: position(),
-            ending,
-            attempt: self
-                .host
-                .as_ref()
-                .map(|host| attempt(job, event, host).into()),
-        };
-        let receipt = self.sink.record(&outcome, &stdout.unwrap_or_default());
-        self.pending += u64::from(receipt == Receipt::Pending);
+        while may_halt && self.recorded < self.pending && !self.is_closed {
+            self.on_notice(self.notices.recv().unwrap_or(Notice::Closed));
+        }
+    }
+
+    fn position(&self, job: &Job) -> Option<u64> {
+        job.task.position_in(&self.sink.settings().batch)
     }
 
     pub fn hold(&mut self, tokens: Vec<AckToken>) {
@@ -111,50 +179,5 @@ impl<'a> Outcomes<'a> {
     /// Whether acknowledgements wait for a notice that may still come.
     pub fn awaits_receipt(&self) -> bool {
         !self.held.is_empty() && !self.is_closed
-    }
-}
-
-fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
-    match event {
-        TaskEvent::Done { .. } => Some(Ending::Done),
-        TaskEvent::Cancelled => Some(Ending::Discarded),
-        TaskEvent::Failed { disposition, .. } => match disposition {
-            Disposition::DeadLetter => Some(Ending::Dead),
-            Disposition::Drop => Some(Ending::Discarded),
-            _ => None,
-        },
-        // A task that has run here got its ending with the failure.
-        TaskEvent::DeadLettered { .. } if job.slot.is_none() => Some(Ending::Dead),
-        _ => None,
-    }
-}
-
-/// A task that has failed without an exit code or a signal gets the code 1.
-fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
-    let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
-    let (elapsed, (exit_code, signal)) = match event {
-        TaskEvent::Done { elapsed } => (*elapsed, (0, 0)),
-        TaskEvent::Failed {
-            elapsed, status, ..
-        } => match status {
-            ExitStatus::Exit(code) => (*elapsed, (byte(code), 0)),
-            ExitStatus::Signal(signal) => (*elapsed, (0, byte(signal))),
-            _ => (*elapsed, (1, 0)),
-        },
-        _ => (Duration::ZERO, (1, 0)),
-    };
-    let body = TaskBody::repeated(&job.task.body);
-    Attempt {
-        host: host.to_owned(),
-        slot: job.slot.unwrap_or(0),
-        started: UNIX_EPOCH
-            .elapsed()
-            .unwrap_or_default()
-            .saturating_sub(elapsed),
-        elapsed,
-        exit_code,
-        signal,
-        body: body.bytes,
-        body_size: body.size,
     }
 }

@@ -7,9 +7,12 @@ use super::event_loop::EventLoop;
 use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
-use super::slots::{LogDir, Slots, Suspension, TaskCommand};
+use super::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
 use crate::amqp::connector::RetryFor;
-use crate::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
+use crate::base::{
+    ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, on_suspend, spawn,
+    stop_process,
+};
 use crate::output::Report;
 use crate::output::sink::OutcomeSink;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
@@ -57,7 +60,7 @@ pub fn run(
         interruptible(interrupt, move || LogDir::open(&path, outbox))
     };
     let logs = logs.map(open).transpose()?;
-    let executor = start_executor(&config, command, logs, report, outbox.clone())?;
+    let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
     Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
 }
 
@@ -65,6 +68,7 @@ fn start_executor(
     config: &Config,
     command: Option<TaskCommand>,
     logs: Option<LogDir>,
+    sink: Option<&dyn OutcomeSink>,
     report: &Report,
     outbox: Outbox,
 ) -> Result<Executor, Fault> {
@@ -76,20 +80,16 @@ fn start_executor(
         .as_ref()
         .map_or(0, |_| super::monitoring::OPEN_FILES);
     let count = config.core.slots;
-    let slots = Slots::open(
-        count,
-        command,
-        config.core.replies.clone(),
-        logs,
-        other_files,
-        report,
-        outbox.clone(),
-    )?;
-    if config.is_embedded {
-        slots.buffer_output();
+    let replies = config.core.replies.clone();
+    let mut output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);
+    if let Some(sink) = sink {
+        output = output.for_run(sink.settings(), count, &command);
     }
+    let slots = Slots::open(count, command, output, other_files, report, outbox.clone())?;
     if config.hosted.is_some() {
         forward_suspension_signals(slots.suspension(), outbox)?;
+    } else if sink.is_some() {
+        suspend_with_process(slots.suspension(), report)?;
     }
     Ok(Executor::Commands(slots))
 }
@@ -117,6 +117,16 @@ fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Re
                 outbox.input(Input::Stalled);
             }
         }
+    })
+}
+
+/// Makes Ctrl+Z suspend the commands of `worker run`, which have sessions of their own.
+fn suspend_with_process(suspension: Arc<Suspension>, report: &Report) -> Result<(), Fault> {
+    let bar = report.bar().clone();
+    on_suspend(move || {
+        suspension.suspend();
+        bar.suspend(stop_process);
+        suspension.resume();
     })
 }
 

@@ -62,7 +62,8 @@ class RunOnHosts(Run):
     def run(self):
         disturber = threading.Thread(target=self.disturb, daemon=True)
         disturber.start()
-        words = [*self.host_options(), *["--keep-order"] * self.keeps_order, "sh", "-c", SCRIPT, self.name]
+        options = self.host_options() + self.output_options()
+        words = [*options, *["--keep-order"] * self.keeps_order, "sh", "-c", SCRIPT, self.name]
         code, errors = self.call([*words, ":::", *self.inputs])
         disturber.join()
         if code:

@@ -10,6 +10,7 @@ import signal
 import subprocess
 import time
 from collections import Counter
+from pathlib import Path
 
 from broker import BIN, ENVIRONMENT
 
@@ -26,13 +27,18 @@ echo "$1"
 """
 
 OPTIONS = "--heartbeat 2s --connect-timeout 3s --kill-after 200ms".split()
-SIGNALS = [[], [signal.SIGINT], [signal.SIGTERM] * 2, [signal.SIGKILL]]
+SIGNALS = [[], [signal.SIGINT], [signal.SIGTERM] * 2, [signal.SIGKILL], [signal.SIGTSTP, signal.SIGCONT]]
 DISTURBED_CALLS = 3
 
 # The exit codes without a broker, for a job that is unfinished, and after a signal outside the job.
 UNFINISHED = (69, 75, 130, -signal.SIGINT, -signal.SIGTERM, -signal.SIGKILL)
 NO_JOB = 73
 STUCK = 180
+
+
+def is_stopped(process):
+    """Whether the process has stopped or exited. It needs a moment to suspend its commands first."""
+    return process.poll() is not None or "T (stopped)" in Path(f"/proc/{process.pid}/status").read_text()
 
 
 class Run:
@@ -57,12 +63,19 @@ class Run:
 
     def lines(self, name):
         path = self.folder / name
-        return path.read_text().splitlines() if path.exists() else []
+        lines = path.read_text().splitlines() if path.exists() else []
+        # A tag ends with a tab.
+        return [line.rpartition("\t")[2] for line in lines]
+
+    def output_options(self):
+        return self.random.choice([[], ["--line-buffer"]]) + self.random.choice([[], ["--tag"], ["--tagstring", "{#}"]])
 
     def first_line(self):
         """The arguments that start the job, and its stdin."""
         options = ["--backoff", "100ms", "--queue-type", self.random.choice(["classic", "quorum"])]
-        options += ["--keep-order"] * self.keeps_order
+        options += ["--keep-order"] * self.keeps_order + self.output_options()
+        if self.random.random() < 0.3:
+            options += ["--retries", "3", "--halt", self.random.choice(["soon,fail=1", "now,fail=2"])]
         # In the line, `set` gives the script its input, and the job's name replaces `$0`.
         line = "set -- {1}" + SCRIPT.replace("$0", self.name)
         command = self.random.choice([["sh", "-c", SCRIPT, self.name], [line]])
@@ -84,6 +97,8 @@ class Run:
                 time.sleep(self.random.uniform(0.05, 3))
             for number in signals:
                 process.send_signal(number)
+                if number == signal.SIGTSTP:
+                    self.soak.holds_within(20, lambda: is_stopped(process))
                 time.sleep(0.15)
             try:
                 process.wait(STUCK)

@@ -13,7 +13,7 @@ pub fn attempts(
     mut on_attempt: impl FnMut(&Header, &Attempt<'_>),
 ) -> Result<(), Fault> {
     read(config, &Period::default(), report, |_, header, attempt| {
-        on_attempt(header, attempt)
+        on_attempt(header, attempt);
     })
     .map(drop)
 }

@@ -15,6 +15,7 @@ use crate::cli::{Common, GivenOption};
 use crate::launch::login::try_login;
 use crate::output::Report;
 use crate::output::marked::MARK_VARIABLE;
+use crate::output::sink::JobSettings;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -56,10 +57,15 @@ pub struct Hosted {
     pub is_tunnelled: bool,
     /// Other hosts work on the job, and get the tasks that the broker requeues.
     pub has_peers: bool,
-    /// The batch ID of the list, if the launcher is a `worker run`.
-    pub batch: Option<String>,
-    /// That run has a job log.
-    pub wants_attempts: bool,
+    /// Present if the launcher is a `worker run`.
+    pub run: Option<JobSettings>,
+}
+
+impl Hosted {
+    /// Whether an acknowledgement could overtake its outcome, or a start the halt that the outcome causes.
+    pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
+        !is_tunnelled || run.may_halt()
+    }
 }
 
 impl FromStr for Hosted {
@@ -77,9 +83,8 @@ pub(super) struct Job {
     pub proxy_logins: Gate,
     /// Tells the messages of workers from the output of their commands.
     pub mark: String,
-    /// See [`Hosted::batch`].
-    pub batch: Option<String>,
-    pub wants_attempts: bool,
+    /// See [`Hosted::run`].
+    pub run: Option<JobSettings>,
     connect_timeout: Duration,
     heartbeat: Duration,
     has_several_hosts: bool,
@@ -123,8 +128,7 @@ impl Job {
             installer: needs_ssh.then(|| Installer::new(cache)).transpose()?,
             proxy_logins: Gate::new(PROXY_LOGINS),
             mark: format!("<{}>", Uuid::now_v7()),
-            batch: None,
-            wants_attempts: false,
+            run: None,
             connect_timeout,
             heartbeat,
             has_several_hosts: hosts.len() > 1,
@@ -174,6 +178,11 @@ impl Job {
         self.nodes.iter().all(|(_, node)| node.is_loopback())
     }
 
+    pub fn sends_receipts(&self) -> bool {
+        let run = self.run.as_ref();
+        run.is_some_and(|run| Hosted::needs_receipts(self.is_tunnelled(), run))
+    }
+
     /// What connects to a tunnelled node.
     pub fn dialer(&self, node: usize) -> impl FnOnce() -> io::Result<TcpStream> + use<> {
         let node = self.nodes.get(node).filter(|(_, node)| node.is_loopback());
@@ -202,7 +211,7 @@ impl Job {
                 .map(|(url, node)| (self.url_for_hosts(url), node.is_loopback()))
                 .collect(),
             sends_tasks: self.has_option("pass-url"),
-            gets_notices: self.batch.is_some(),
+            gets_notices: self.run.is_some(),
             stdin: self.cacert.clone(),
             // Commands must be suspended before a broker that is reached directly requeues their tasks.
             lease: LEASE.min(self.silence_timeout() * 7 / 8),
@@ -256,8 +265,7 @@ impl Job {
             shares: host.shares,
             is_tunnelled: self.is_tunnelled(),
             has_peers: self.has_several_hosts,
-            batch: self.batch.clone(),
-            wants_attempts: self.wants_attempts,
+            run: self.run.clone(),
         };
         let hosted = GivenOption::with_value(
             "internal-hosted",

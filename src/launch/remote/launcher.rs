@@ -15,7 +15,7 @@ use super::supervisor::{
 use super::tunnel::Tunnel;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use crate::output::Report;
-use crate::output::sink::{self, OutcomeSink, Receipt};
+use crate::output::sink::{self, OutcomeSink};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, bounded};
 use signal_hook::consts::{SIGTERM, SIGUSR1, SIGUSR2};
@@ -42,6 +42,8 @@ struct Connection {
     transcript: Transcript,
     /// How many outcomes of this session `worker run` has recorded.
     recorded: u64,
+    /// How many of these the worker has been told of.
+    receipted: u64,
 }
 
 struct Launcher<'a> {
@@ -72,8 +74,7 @@ pub fn run(
 ) -> Result<ExitCode> {
     let hosts = config.args.hosts()?;
     let mut job = Job::new(config, &hosts, report)?;
-    job.batch = sink.map(|sink| sink.batch().to_owned());
-    job.wants_attempts = sink.is_some_and(OutcomeSink::wants_attempts);
+    job.run = sink.map(|sink| sink.settings().clone());
     let job = Arc::new(job);
     // A worker would only see that its tunnel closes.
     if let Some(fault) = job.check_tunnel_targets() {
@@ -213,19 +214,10 @@ impl Launcher<'_> {
         else {
             return;
         };
-        if std::mem::take(&mut connection.transcript.has_added_task) {
-            outcomes.on_added_task();
-        }
-        let earlier = connection.recorded;
         // A task is not finished until its JSON event is written.
-        let ended = connection.transcript.ended.drain(..);
-        for (outcome, stdout) in ended.filter(|_| self.output.failure().is_none()) {
-            connection.recorded +=
-                u64::from(outcomes.record(&outcome, &stdout) == Receipt::Recorded);
-        }
-        if connection.recorded > earlier && !self.job.is_tunnelled() {
-            let receipt = sink::Notice::Recorded(connection.recorded);
-            connection.session.send(Request::Notice(receipt));
+        let messages = connection.transcript.messages.drain(..);
+        for (message, stdout) in messages.filter(|_| self.output.failure().is_none()) {
+            connection.recorded += u64::from(outcomes.pass(&message, &stdout));
         }
     }
 
@@ -240,6 +232,14 @@ impl Launcher<'_> {
             }
             for connection in self.connections.iter().flatten() {
                 connection.session.send(Request::Notice(notice.clone()));
+            }
+        }
+        // A receipt lets its worker start the next task, so it must follow a halt.
+        for connection in self.connections.iter_mut().flatten() {
+            if connection.receipted < connection.recorded && self.job.sends_receipts() {
+                connection.receipted = connection.recorded;
+                let receipt = sink::Notice::Recorded(connection.recorded);
+                connection.session.send(Request::Notice(receipt));
             }
         }
         ControlFlow::Continue(())
@@ -388,6 +388,7 @@ impl Launcher<'_> {
                     session,
                     transcript: Transcript::new(&self.job.mark),
                     recorded: 0,
+                    receipted: 0,
                 });
             }
             Err(error) => {

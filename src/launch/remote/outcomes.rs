@@ -1,8 +1,9 @@
 //! Passes the outcomes of all hosts to the sink of a `worker run`, and keeps the hosts up to date with it.
 
 use super::protocol::Request;
+use super::uplink::Message;
 use crate::output::SpillBuffer;
-use crate::output::sink::{Notice, OutcomeSink, Receipt, TaskOutcome, Waker};
+use crate::output::sink::{Notice, OutcomeSink, Receipt, Waker};
 use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
@@ -42,18 +43,24 @@ impl<'a> Outcomes<'a> {
         notices.chain(self.standing.clone()).map(Request::Notice)
     }
 
-    pub fn record(&mut self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
-        let receipt = self.sink.record(outcome, stdout);
-        let is_finished = receipt == Receipt::Recorded && outcome.ending.is_final();
-        if let Some(position) = outcome.position.filter(|_| is_finished) {
+    /// Returns whether the message was an outcome, and is recorded.
+    pub fn pass(&mut self, message: &Message, stdout: &SpillBuffer) -> bool {
+        let outcome = match message {
+            Message::Outcome(outcome) => outcome,
+            Message::Progress(progress) => {
+                self.sink.report(progress, stdout);
+                return false;
+            }
+        };
+        let is_recorded = self.sink.record(outcome, stdout) == Receipt::Recorded;
+        if let Some(position) = outcome
+            .position
+            .filter(|_| is_recorded && outcome.ending.is_final())
+        {
             self.unannounced
                 .insert(position..position.saturating_add(1));
         }
-        receipt
-    }
-
-    pub fn on_added_task(&self) {
-        self.sink.on_added_task();
+        is_recorded
     }
 
     /// When [`Self::take_notices`] has finished inputs to announce.

@@ -4,9 +4,9 @@
 //! output of commands passes unchanged.
 
 use super::supervisor::{Change, Reason};
+use super::uplink::Message;
 use crate::base::Fault;
 use crate::output::marked::{Piece, Splitter, Tag};
-use crate::output::sink::TaskOutcome;
 use crate::output::{Report, SpillBuffer, Totals};
 use memchr::memrchr;
 use serde_json::json;
@@ -80,11 +80,9 @@ pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
     /// The task whose stdout is arriving.
-    task: Option<(TaskOutcome, SpillBuffer)>,
-    /// The tasks whose stdout has arrived, until the launcher takes them.
-    pub ended: Vec<(TaskOutcome, SpillBuffer)>,
-    /// The worker has started a task that is not from the list of `worker run`.
-    pub has_added_task: bool,
+    task: Option<(Message, SpillBuffer)>,
+    /// The messages for `worker run` whose stdout has arrived, until the launcher takes them.
+    pub messages: Vec<(Message, SpillBuffer)>,
     /// The worker has printed that it waits for tasks.
     has_waited: bool,
     /// The worker has given up a task.
@@ -101,8 +99,7 @@ impl Transcript {
             splitters: STREAMS.map(|_| Splitter::new(mark)),
             pending: Default::default(),
             task: None,
-            ended: Vec::new(),
-            has_added_task: false,
+            messages: Vec::new(),
             has_waited: false,
             has_given_up: false,
             reason: None,
@@ -245,15 +242,14 @@ impl<'a> Output<'a> {
             }
             Tag::NoProgram => from.lacks_program = true,
             Tag::GaveUp => from.has_given_up = true,
-            Tag::Added => from.has_added_task = true,
             Tag::Stopped => from.reason = text.parse().ok(),
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {
-                let outcome = serde_json::from_str(&text).ok();
-                from.task = outcome.zip(Some(SpillBuffer::default()));
+                let message = serde_json::from_str(&text).ok();
+                from.task = message.zip(Some(SpillBuffer::default()));
             }
             Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
-                Some(task) => from.ended.push(task),
+                Some(task) => from.messages.push(task),
                 None => self.print(stream, from.pending[stream as usize].release()),
             },
             Tag::Waiting => {

@@ -4,9 +4,12 @@
 use super::job::Hosted;
 use crate::base::{Fault, Kind, spawn};
 use crate::output::marked::{NOTICES_VARIABLE, Tag};
-use crate::output::sink::{Notice, OutcomeSink, Receipt, TaskOutcome, Waker};
+use crate::output::sink::{
+    JobSettings, Live, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
+};
 use crate::output::{Report, SpillBuffer, Verbosity};
 use crossbeam_channel::{Receiver, Sender, unbounded};
+use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::env;
 use std::fs::File;
@@ -14,11 +17,16 @@ use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
 use std::ops::Range;
 use std::os::fd::RawFd;
 
+/// What precedes a piece of a task's stdout.
+#[derive(Deserialize, Serialize)]
+pub(super) enum Message {
+    Progress(Progress),
+    Outcome(TaskOutcome),
+}
+
 pub struct Uplink {
-    batch: String,
-    wants_attempts: bool,
-    /// An acknowledgement follows its outcome through the same stream, so it needs no receipt.
-    is_tunnelled: bool,
+    settings: JobSettings,
+    needs_receipts: bool,
     report: Report,
     finished: RefCell<Vec<Range<u64>>>,
     /// The pipe, until the worker subscribes.
@@ -29,7 +37,7 @@ pub struct Uplink {
 impl Uplink {
     /// Waits for the list of finished inputs. Returns `None` in the worker of a plain `worker -S`.
     pub fn open(hosted: &Hosted, report: &Report) -> Result<Option<Self>, Fault> {
-        let Some(batch) = hosted.batch.clone() else {
+        let Some(mut settings) = hosted.run.clone() else {
             return Ok(None);
         };
         let lost = |why: String| Fault::new(Kind::Lost, format!("cannot hear the launcher: {why}"));
@@ -42,10 +50,12 @@ impl Uplink {
                 None => return Err(lost("the session has ended".to_owned())),
             }
         }
+        if hosted.has_peers && settings.live == Live::WithOneSlot {
+            settings.live = Live::Never;
+        }
         Ok(Some(Self {
-            batch,
-            wants_attempts: hosted.wants_attempts,
-            is_tunnelled: hosted.is_tunnelled,
+            needs_receipts: Hosted::needs_receipts(hosted.is_tunnelled, &settings),
+            settings,
             report: report.for_thread(Verbosity::Quiet),
             finished: RefCell::new(finished),
             pipe: RefCell::new(Some(pipe)),
@@ -53,23 +63,19 @@ impl Uplink {
         }))
     }
 
-    fn write(&self, outcome: &TaskOutcome, output: &SpillBuffer) -> io::Result<()> {
+    fn write(&self, message: &Message, output: &SpillBuffer) -> io::Result<()> {
         let mut stdout = BufWriter::new(io::stdout().lock());
-        let outcome = serde_json::to_string(outcome)?;
-        writeln!(stdout, "{}", self.report.tagged(Tag::Task, &outcome))?;
-        output.write(&mut stdout)?;
+        let message = serde_json::to_string(message)?;
+        writeln!(stdout, "{}", self.report.tagged(Tag::Task, &message))?;
+        output.copy_to(&mut stdout)?;
         writeln!(stdout, "{}", self.report.tagged(Tag::End, ""))?;
         stdout.flush()
     }
 }
 
 impl OutcomeSink for Uplink {
-    fn batch(&self) -> &str {
-        &self.batch
-    }
-
-    fn wants_attempts(&self) -> bool {
-        self.wants_attempts
+    fn settings(&self) -> &JobSettings {
+        &self.settings
     }
 
     fn finished(&self) -> Vec<Range<u64>> {
@@ -94,16 +100,17 @@ impl OutcomeSink for Uplink {
     }
 
     fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
-        match self.write(outcome, stdout) {
-            Ok(()) if self.is_tunnelled => return Receipt::Recorded,
+        match self.write(&Message::Outcome(outcome.clone()), stdout) {
+            Ok(()) if !self.needs_receipts => return Receipt::Recorded,
             Ok(()) => {}
             Err(_) => drop(self.notices.0.send(Notice::Closed)),
         }
         Receipt::Pending
     }
 
-    fn on_added_task(&self) {
-        self.report.tell_launcher(Tag::Added, "");
+    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+        // The next outcome notices that the launcher is gone.
+        let _ = self.write(&Message::Progress(progress.clone()), stdout);
     }
 }
 

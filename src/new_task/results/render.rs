@@ -3,7 +3,7 @@
 use super::task_result::TaskResult;
 use crate::base::{Fault, escape, milliseconds};
 use crate::new_task::option_files::write_error;
-use crate::output::{Fields, Report, insert_body, insert_bytes};
+use crate::output::{Fields, Report, Tagger, insert_body, insert_bytes};
 use crate::task::TaskBody;
 use serde_json::json;
 use std::fs;
@@ -129,13 +129,9 @@ fn write_tagged(mut out: impl Write, text: &[u8], tag: Option<&str>) -> io::Resu
         return out.flush();
     };
     let mut out = BufWriter::new(out);
-    for line in text.split_inclusive(|byte| *byte == b'\n') {
-        write!(out, "{tag}\t")?;
-        out.write_all(line)?;
-    }
-    if text.last().is_some_and(|last| *last != b'\n') {
-        out.write_all(b"\n")?;
-    }
+    let mut tagger = Tagger::new(tag);
+    tagger.write(text, &mut out)?;
+    tagger.finish(&mut out)?;
     out.flush()
 }
 

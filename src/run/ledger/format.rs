@@ -5,7 +5,7 @@
 //! held POSITION SIZE ENDING   SIZE bytes of output and a newline follow
 //! ```
 //!
-//! ENDING is `done`, `discarded` or `dead`. Entries of dead letters are not restored, because a resumed job
+//! ENDING is `done`, `retried` (done after a retry), `discarded` or `dead`. Entries of dead letters are not restored, because a resumed job
 //! runs those again.
 
 use super::{Entry, MAX_RANGE};

@@ -117,7 +117,7 @@ impl Journal {
                 let (size, mut file) = (output.size()?, &*self.file);
                 file.seek(SeekFrom::Start(self.end))?;
                 let mut to = BufWriter::new(file);
-                write_entry(&mut to, entry, size, |to| output.write(to))?;
+                write_entry(&mut to, entry, size, |to| output.copy_to(to))?;
                 to.flush()?;
                 self.offsets.set(*position, self.end + 1);
                 self.held_bytes += size;

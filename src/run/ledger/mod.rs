@@ -60,17 +60,23 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     pub done: u64,
+    /// These are among the done ones.
+    pub retried: u64,
     pub discarded: u64,
     /// Only those of this session, because the next one replays them.
     pub dead: u64,
 }
 
 impl Counts {
-    fn of(&mut self, ending: Ending) -> &mut u64 {
+    fn add(&mut self, ending: Ending, change: i64) {
+        let add = |count: &mut u64| *count = count.saturating_add_signed(change);
         match ending {
-            Ending::Done => &mut self.done,
-            Ending::Discarded => &mut self.discarded,
-            Ending::Dead => &mut self.dead,
+            Ending::Done | Ending::Retried => add(&mut self.done),
+            Ending::Discarded => add(&mut self.discarded),
+            Ending::Dead => add(&mut self.dead),
+        }
+        if ending == Ending::Retried {
+            add(&mut self.retried);
         }
     }
 }
@@ -127,6 +133,10 @@ impl Ledger {
         self.totals
     }
 
+    pub fn length(&self) -> Option<u64> {
+        self.length
+    }
+
     pub fn set_length(&mut self, length: u64) {
         self.length = Some(length);
     }
@@ -151,6 +161,7 @@ impl Ledger {
             done,
             discarded,
             dead,
+            ..
         } = self.totals.inputs;
         self.length == Some(done + discarded + dead)
     }
@@ -229,9 +240,9 @@ impl Ledger {
             self.next_added = self.next_added.max(position.saturating_add(1));
             &mut self.totals.added
         };
-        *counts.of(ending) += 1;
+        counts.add(ending, 1);
         if let Some(earlier) = old.ending {
-            *counts.of(earlier) -= 1;
+            counts.add(earlier, -1);
         }
     }
 

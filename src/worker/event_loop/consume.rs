@@ -13,6 +13,7 @@ use crate::worker::connection::{QueueConnection, Subscription};
 use crate::worker::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
 use crate::worker::fleet::core::Notice;
 use crate::worker::inbox::Incoming;
+use crate::worker::outcomes::Outcomes;
 use crossbeam_channel::{after, never, select};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
@@ -197,7 +198,9 @@ impl EventLoop<'_> {
 
     /// Lets slots start their next tasks by themselves, and sleeps briefly while they do.
     fn offer_ready_tasks(&self) {
-        if let Some(slots) = self.executor.slots() {
+        // The next task must wait for the verdict on the last one.
+        let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
+        if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
             if slots.offer(self.core.next_tasks()) {
                 slots.wait_for_progress(self.timeout());
             }

@@ -6,6 +6,7 @@ use crate::worker::connection::Subscription;
 use crate::worker::core::{Input, Job, TaskEvent};
 use crate::worker::inbox::Incoming;
 use crate::worker::outcomes::Outcomes;
+use crate::worker::run_output::{Lines, OutputStream};
 
 impl EventLoop<'_> {
     /// Call this before each action, so that no task starts after an outcome that halts the job.
@@ -22,6 +23,16 @@ impl EventLoop<'_> {
             if self.reporter.write_error().is_none() {
                 outcomes.on_event(job, event);
             }
+        }
+    }
+
+    /// Prints the lines of a running task, after the events that preceded them.
+    pub(super) fn forward_lines(&mut self, lines: &Lines) {
+        self.report_pending_events();
+        let is_output = lines.stream == OutputStream::Stdout && self.reporter.prints_only_output();
+        match &self.outcomes {
+            Some(outcomes) if is_output => outcomes.on_lines(&lines.job, &lines.text),
+            _ => self.reporter.lines_on_stderr(&lines.text),
         }
     }
 

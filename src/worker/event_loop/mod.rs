@@ -35,6 +35,7 @@ use super::rate_limit::RateLimiter;
 use super::reconnect::Reconnector;
 use super::recorder::Recorder;
 use super::reporter::{self, Reporter};
+use super::slots::Slots;
 use super::watcher::Watcher;
 use crate::base::{ExitCode, Fault};
 use crate::output::Report;
@@ -93,7 +94,9 @@ impl<'a> EventLoop<'a> {
         if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
             core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
         }
-        let outcomes = sink.map(|sink| Outcomes::new(sink, &config.core.host, outbox.clone()));
+        let is_live = executor.slots().is_some_and(Slots::has_live_output);
+        let outcomes =
+            sink.map(|sink| Outcomes::new(sink, &config.core.host, is_live, outbox.clone()));
         if let Some(outcomes) = &outcomes {
             core.handle(Moment::now(), outcomes.first_input());
         }
@@ -194,6 +197,7 @@ impl<'a> EventLoop<'a> {
                 slot,
                 run: Err(cause),
             } => self.input(Input::NotStarted(slot, cause)),
+            Incoming::Lines(lines) => self.forward_lines(&lines),
             Incoming::AddSlots(change) => {
                 let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));

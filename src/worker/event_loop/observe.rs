@@ -140,9 +140,9 @@ impl EventLoop<'_> {
                 .insert(slot, output.outcome.stderr.clone());
         }
         if let Some(outcomes) = &mut self.outcomes {
-            if self.reporter.prints_only_output() {
-                outcomes.keep_stdout(slot, output.output.take_stdout());
-            }
+            let has_stdout = self.reporter.prints_only_output();
+            let stdout = has_stdout.then(|| output.output.take_stdout());
+            outcomes.on_exit(slot, stdout, &output);
         }
         self.reporter.command_output(slot, output)
     }

@@ -12,7 +12,7 @@ use crate::base::{Fault, counted, rounded};
 use crate::control::WorkerState;
 use crate::output::marked::Tag;
 use crate::output::progress::TaskBars;
-use crate::output::{Fields, Report};
+use crate::output::{Fields, Report, SpillBuffer};
 use crate::queues::QueueName;
 use humantime::format_duration;
 use rustix::pipe::PIPE_BUF;
@@ -219,6 +219,13 @@ impl<'a> Reporter<'a> {
             self.report.record_foreign_output(is_line_open);
         }
         run.outcome
+    }
+
+    pub fn lines_on_stderr(&self, text: &SpillBuffer) {
+        // Writing to stderr never fails.
+        let _ = self
+            .report
+            .keep_together(|| OutputStream::Stderr.write_buffer(text));
     }
 
     /// Removes the slot's task from the progress display.

@@ -9,6 +9,9 @@ use anstyle::Style;
 use humantime::format_duration;
 use serde_json::json;
 
+/// The user of `worker run` need not know what a dead letter is.
+const GIVING_UP: &str = "giving up";
+
 /// The event's line on stdout, if it has one.
 pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
     let host = || {
@@ -57,14 +60,17 @@ pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<Stri
             "attempt {}: {}; {}",
             headers::attempt(&job.task),
             status.describe(),
-            consequence(settings.ack, *disposition)
+            match disposition {
+                Disposition::DeadLetter => GIVING_UP.to_owned(),
+                other => consequence(settings.ack, *other),
+            }
         ),
         TaskEvent::DeadLettered { reason } if job.slot.is_none() => {
-            format!("{reason}; dead letter")
+            format!("{reason}; {GIVING_UP}")
         }
         _ => return None,
     };
-    Some(format!("{} failed ({reason})", job.task.line()))
+    Some(format!("input `{}` failed ({reason})", job.task.line()))
 }
 
 /// Describes what happens to a failed task.

@@ -2,8 +2,9 @@
 
 mod stream;
 
-use super::core::{ExitStatus, Outcome};
+use super::core::{ExitStatus, Job, Outcome};
 use crate::output::SpillBuffer;
+use crossbeam_channel::Sender;
 use std::io;
 pub use stream::OutputStream;
 
@@ -25,6 +26,15 @@ impl From<ExitStatus> for RunOutput {
             has_ignored_task: false,
         }
     }
+}
+
+/// Whole lines of a task that is still running.
+pub struct Lines {
+    pub job: Job,
+    pub stream: OutputStream,
+    pub text: SpillBuffer,
+    /// The slot waits until this is dropped.
+    pub(super) _pending: Sender<()>,
 }
 
 /// Output that was buffered until the end of its task.

@@ -33,7 +33,7 @@ impl OutputStream {
     }
 
     pub fn write_buffer(self, buffer: &SpillBuffer) -> io::Result<()> {
-        self.write_with(|mut to| buffer.write(&mut to))
+        self.write_with(|mut to| buffer.copy_to(&mut to))
     }
 
     fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {

@@ -5,8 +5,9 @@ use super::environment::Environment;
 use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
 use super::shell::Shell;
-use super::template::{Arguments, Input, Suspects, Unfilled, log_dir_hint};
+use super::template::{Arguments, Input, Suspects, TagTemplate, Unfilled, log_dir_hint};
 use crate::base::{Fault, Kind, escape};
+use crate::output::sink::Tag;
 use crate::worker::core::{CannotRun, ExitStatus, Job};
 use rustix::io::Errno;
 use rustix::process::Pid;
@@ -103,7 +104,11 @@ impl TaskCommand {
         log_dir_hint(directory, self.mode.syntax())
     }
 
-    pub(super) fn protocol(&self) -> Option<Protocol> {
+    pub(super) fn tag_template(&self, tag: &Tag) -> TagTemplate {
+        TagTemplate::new(tag, self.mode.syntax())
+    }
+
+    pub fn protocol(&self) -> Option<Protocol> {
         match self.mode {
             Mode::OneShot { .. } => None,
             Mode::Persistent(protocol) => Some(protocol),
@@ -187,7 +192,7 @@ impl TaskCommand {
 }
 
 /// What fills the placeholders. A persistent command has no job.
-fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
+pub(super) fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
     Input {
         body: job.map_or(&[], |job| job.task.item()),
         number: job.and_then(|job| job.task.number()),

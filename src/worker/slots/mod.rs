@@ -23,7 +23,7 @@ pub use command::TaskCommand;
 pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
 pub use environment::is_task_variable;
 pub use lookup::{exported_function, find_program};
-pub use output::LogDir;
+pub use output::{LogDir, OutputPlan};
 pub use process::suspension::Suspension;
 pub use process::watchdog::run_if_watchdog;
 pub use shell::Shell;
@@ -36,11 +36,9 @@ use super::core::{Job, Moment, StopSignal};
 use super::inbox::Outbox;
 use crate::base::{Fault, Kind, spawn};
 use crate::output::Report;
-use crate::queues::ReplyPolicy;
 use crate::task::Task;
 use crate::worker::run_output::RunOutput;
 use crossbeam_channel::{Sender, unbounded};
-use output::OutputPlan;
 use process::control::{Control, Controls};
 use process::watchdog::Watchdog;
 use rustix::process::Signal;
@@ -67,13 +65,11 @@ impl Slots {
     pub fn open(
         count: usize,
         command: TaskCommand,
-        replies: ReplyPolicy,
-        logs: Option<LogDir>,
+        output: OutputPlan,
         other_files: u64,
         report: &Report,
         outbox: Outbox,
     ) -> Result<Self, Fault> {
-        let output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);
         let watchdog = Watchdog::start().inspect_err(|error| {
             report.warn(&format!(
                 "cannot start the watchdog: {error}; commands will keep running if this worker is killed"
@@ -100,13 +96,13 @@ impl Slots {
         Ok(())
     }
 
-    pub fn suspension(&self) -> Arc<Suspension> {
-        Arc::clone(&self.suspension)
+    /// Whether lines are printed while their task runs.
+    pub fn has_live_output(&self) -> bool {
+        self.shared.output.is_live()
     }
 
-    /// Holds all output until its task ends, even with a single slot.
-    pub fn buffer_output(&self) {
-        self.shared.output.set_concurrent();
+    pub fn suspension(&self) -> Arc<Suspension> {
+        Arc::clone(&self.suspension)
     }
 
     /// Adds slots until there are at least `count`. Fails if the system allows too few files or threads.

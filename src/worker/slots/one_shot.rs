@@ -120,6 +120,7 @@ fn run(
     if slot.awaits_announcement() {
         capture.buffer_all();
     }
+    capture.end_live_output();
     // The command's own output is in the pipes now. Its children may keep them open for long.
     read_output(&mut child, buffer, &mut capture);
     let written = (body.len() - unwritten.len()) as u64;

@@ -119,7 +119,13 @@ impl Slot {
         let plan = &self.shared.output;
         let timeout = self.command().limits().timeout;
         let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
-        Capture::new(plan, job, plan.logs().and_then(begin))
+        Capture::new(
+            plan,
+            self.index,
+            job,
+            plan.logs().and_then(begin),
+            self.outbox(),
+        )
     }
 
     /// Whether output goes to a log file too.

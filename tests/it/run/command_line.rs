@@ -249,5 +249,7 @@ fn keep_order_warns_about_skipped_lines() {
     let user = User::new();
     user.write("list", "a\n\nb\n");
     let ended = user.worker("run -k --file list echo").expect(0);
-    assert_eq!(ended.says("skipped 1 empty line").stdout, "a\nb\n");
+    assert_eq!(ended.says("warning: skipped 1 empty line").stdout, "a\nb\n");
+    user.worker("run --file list echo")
+        .says("note: skipped 1 empty line");
 }

@@ -12,6 +12,12 @@ mod lists;
 /// Lines for the shell, and lists of commands.
 mod shell;
 
+/// `--halt`, and what the end says about failures.
+mod halting;
+
+/// Live output, tags, and Ctrl+Z.
+mod live;
+
 /// The list of jobs, and their deletion.
 mod jobs;
 

@@ -1,10 +1,16 @@
 //! Collects the output of one task.
 
+use super::live::LiveOutput;
 use super::log::AttemptLog;
 use super::plan::OutputPlan;
+use crate::output::Tagger;
 use crate::task::stderr::{last_bytes, shorten};
 use crate::worker::core::{ExitStatus, Job};
+use crate::worker::inbox::Outbox;
 use crate::worker::run_output::{CommandOutput, OutputStream, RunOutput};
+use crate::worker::slots::command::input;
+use crate::worker::slots::template::TagTemplate;
+use std::borrow::Cow;
 use std::io;
 
 /// How many bytes from the end of stderr a result or dead letter holds.
@@ -24,9 +30,20 @@ const RESULT_MAX: usize = 15 * 1024 * 1024;
 struct Relay {
     is_buffered: bool,
     is_mid_line: bool,
+    tagger: Option<Tagger>,
 }
 
 impl Relay {
+    fn tagged<'b>(&mut self, bytes: &'b [u8]) -> Cow<'b, [u8]> {
+        let Some(tagger) = &mut self.tagger else {
+            return bytes.into();
+        };
+        let mut text = Vec::new();
+        // Writing to memory cannot fail.
+        let _ = tagger.write(bytes, &mut text);
+        text.into()
+    }
+
     /// Splits `bytes` into a part to print now and a part to buffer. If buffering becomes necessary
     /// during a task, because the worker gained a slot, the current line is completed first.
     fn split<'b>(&mut self, bytes: &'b [u8], should_buffer: bool) -> (&'b [u8], &'b [u8]) {
@@ -52,29 +69,47 @@ pub struct Capture<'a> {
     stderr: Relay,
     run: RunOutput,
     log: Option<AttemptLog<'a>>,
+    live: Option<LiveOutput>,
 }
 
 impl<'a> Capture<'a> {
     pub(in crate::worker::slots) fn new(
         plan: &'a OutputPlan,
+        slot: usize,
         job: &Job,
         log: Option<AttemptLog<'a>>,
+        outbox: &Outbox,
     ) -> Self {
+        let fill = |tag: &TagTemplate| Tagger::new(&tag.fill(input(slot, Some(job))));
+        let tagger = plan.tag().map(fill);
+        let relay = |tagger| Relay {
+            tagger,
+            ..Relay::default()
+        };
         let wants_result = plan.wants_result(&job.task);
         Self {
             plan,
             wants_result,
             inherits_stdout: plan.inherits_stdout() && !wants_result,
-            stdout: Relay::default(),
-            stderr: Relay::default(),
+            stdout: relay(tagger.clone()),
+            stderr: relay(tagger),
             run: ExitStatus::Exit(0).into(),
             log,
+            live: plan.is_live().then(|| LiveOutput {
+                job: job.clone(),
+                outbox: outbox.clone(),
+            }),
         }
     }
 
     /// The worker's stream that serves as the command's stdout, if no pipe is needed.
     pub fn inherited_stdout(&self) -> Option<OutputStream> {
         self.inherits_stdout.then_some(self.plan.destination())
+    }
+
+    /// Leaves further lines for the end of the task, which is about to follow.
+    pub fn end_live_output(&mut self) {
+        self.live = None;
     }
 
     /// Buffers all further output, whatever the plan says.
@@ -97,7 +132,11 @@ impl<'a> Capture<'a> {
                 .extend_from_slice(&bytes[..bytes.len().min(room)]);
             outcome.is_truncated |= bytes.len() > room;
         }
-        let (relayed, buffered) = self.stdout.split(bytes, self.plan.buffers_stdout());
+        let bytes = self.stdout.tagged(bytes);
+        if let Some(live) = self.live.as_ref().filter(|_| self.plan.has_live_stdout()) {
+            return live.push(OutputStream::Stdout, &mut output.stdout, &bytes);
+        }
+        let (relayed, buffered) = self.stdout.split(&bytes, self.plan.buffers_stdout());
         output.stdout.push(buffered);
         if relayed.is_empty() {
             return;
@@ -114,7 +153,11 @@ impl<'a> Capture<'a> {
         } = &mut self.run;
         output.size = output.size.saturating_add(bytes.len());
         push_to_tail(&mut outcome.stderr, bytes);
-        let (relayed, buffered) = self.stderr.split(bytes, self.plan.is_concurrent());
+        let bytes = self.stderr.tagged(bytes);
+        if let Some(live) = &self.live {
+            return live.push(OutputStream::Stderr, &mut output.stderr, &bytes);
+        }
+        let (relayed, buffered) = self.stderr.split(&bytes, self.plan.is_concurrent());
         output.stderr.push(buffered);
         if !relayed.is_empty() {
             let _ = OutputStream::Stderr.write(relayed);
@@ -156,7 +199,16 @@ impl<'a> Capture<'a> {
     }
 
     pub fn finish(mut self, status: ExitStatus) -> RunOutput {
-        let outcome = &mut self.run.outcome;
+        let RunOutput {
+            outcome, output, ..
+        } = &mut self.run;
+        if let Some((stdout, stderr)) = self.stdout.tagger.zip(self.stderr.tagger) {
+            let _ = (
+                stdout.finish(&mut output.stdout),
+                stderr.finish(&mut output.stderr),
+            );
+            output.is_line_open = false;
+        }
         outcome.has_lost_terminal = self.inherits_stdout && self.plan.has_lost_terminal();
         outcome.status = status;
         outcome.log = self.log.and_then(AttemptLog::finish);

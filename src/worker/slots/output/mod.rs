@@ -1,10 +1,11 @@
 //! Forwards a command's output to the worker's streams, and to the task's log, result and dead letter.
 
 mod capture;
+mod live;
 mod log;
 mod log_writer;
 mod plan;
 
 pub(super) use capture::Capture;
 pub use log::LogDir;
-pub(super) use plan::OutputPlan;
+pub use plan::OutputPlan;

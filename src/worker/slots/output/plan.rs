@@ -2,10 +2,13 @@
 
 use super::log::LogDir;
 use crate::output::Report;
+use crate::output::sink::{JobSettings, Live};
 use crate::queues::ReplyPolicy;
 use crate::task::Task;
 use crate::worker::run_output::OutputStream;
+use crate::worker::slots::command::TaskCommand;
 use crate::worker::slots::config::Protocol;
+use crate::worker::slots::template::TagTemplate;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// How the output of all commands is handled.
@@ -22,6 +25,9 @@ pub struct OutputPlan {
     /// The worker has, or has had, more than one slot.
     is_concurrent: AtomicBool,
     logs: Option<LogDir>,
+    /// Whole lines go to the event loop as they come. Only `worker run` asks for that, or for a tag.
+    is_live: bool,
+    tag: Option<TagTemplate>,
 }
 
 impl OutputPlan {
@@ -36,11 +42,39 @@ impl OutputPlan {
             prints_lines: !report.is_quiet() && !report.is_json(),
             is_concurrent: AtomicBool::new(false),
             logs: None,
+            is_live: false,
+            tag: None,
         }
     }
 
     pub fn with_logs(self, logs: Option<LogDir>) -> Self {
         Self { logs, ..self }
+    }
+
+    /// Keeps all output from the worker's streams, because `worker run` prints it.
+    pub fn for_run(self, settings: &JobSettings, slots: usize, command: &TaskCommand) -> Self {
+        self.set_concurrent();
+        let is_live =
+            settings.live == Live::Always || (settings.live == Live::WithOneSlot && slots == 1);
+        let tag = settings.tag.as_ref().map(|tag| command.tag_template(tag));
+        Self {
+            is_live,
+            tag,
+            ..self
+        }
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.is_live
+    }
+
+    /// A persistent command's stdout is its reply, which ends the task.
+    pub(super) fn has_live_stdout(&self) -> bool {
+        self.is_live && !self.is_persistent
+    }
+
+    pub(super) fn tag(&self) -> Option<&TagTemplate> {
+        self.tag.as_ref()
     }
 
     pub fn logs(&self) -> Option<&LogDir> {

@@ -2,7 +2,7 @@
 //!
 //! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
-//! `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
+//! `tag` fills the tag of an output. `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
 
 mod display;
 mod expand;
@@ -12,6 +12,7 @@ mod line;
 mod parse;
 mod path;
 mod shell;
+mod tag;
 mod unfilled;
 mod values;
 
@@ -22,6 +23,7 @@ pub(super) use hints::log_dir_hint;
 pub use line::{Evaluation, Line};
 pub use parse::Syntax;
 pub use shell::{ScriptMistake, is_shell, script_mistake};
+pub(super) use tag::TagTemplate;
 pub(super) use unfilled::{Suspects, Unfilled};
 pub use values::Input;
 
