@@ -15,6 +15,7 @@ from pathlib import Path
 from broker import BIN, ENVIRONMENT
 
 # Logs the run and the input. A bad input fails until the file `fixed` exists, and a flaky one at its first attempt.
+# An odd one succeeds with an exit code of --ok-exit.
 SCRIPT = """
 echo "$0 $1" >> started
 case $1 in
@@ -24,6 +25,7 @@ case $1 in
 esac
 echo "$1" >> succeeded
 echo "$1"
+case $1 in *odd) exit 5 ;; esac
 """
 
 OPTIONS = "--heartbeat 2s --connect-timeout 3s --kill-after 200ms".split()
@@ -49,7 +51,9 @@ class Run:
         self.random = soak.chance(self.name)
         self.folder = soak.folder / self.name
         self.folder.mkdir()
-        kinds = self.random.choices(["ok", "nap", "flaky", "bad"], [20, 10, 1, 1], k=self.random.choice([1, 20, 100]))
+        self.has_ok_exit = self.random.random() < 0.3
+        shares = {"ok": 20, "nap": 10, "flaky": 1, "bad": 1, "odd": 5 * self.has_ok_exit}
+        kinds = self.random.choices(list(shares), list(shares.values()), k=self.random.choice([1, 20, 100]))
         self.inputs = [f"{self.name}-{place}-{kind}" for place, kind in enumerate(kinds)]
         self.keeps_order = self.random.random() < 0.5
         self.url = soak.site.draw_url(self.random)
@@ -76,6 +80,7 @@ class Run:
         options += ["--keep-order"] * self.keeps_order + self.output_options()
         if self.random.random() < 0.3:
             options += ["--retries", "3", "--halt", self.random.choice(["soon,fail=1", "now,fail=2"])]
+        options += ["--ok-exit", "5,6"] * self.has_ok_exit
         # In the line, `set` gives the script its input, and the job's name replaces `$0`.
         line = "set -- {1}" + SCRIPT.replace("$0", self.name)
         command = self.random.choice([["sh", "-c", SCRIPT, self.name], [line]])

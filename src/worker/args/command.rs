@@ -1,5 +1,6 @@
 //! The options that describe the command and how it receives its task.
 
+use super::failures::exit_code;
 use crate::base::{Fault, Kind, duration};
 use crate::cli::Common;
 use crate::worker::slots::{
@@ -102,6 +103,10 @@ pub struct CommandArgs {
     #[arg(long, value_name = "BODY", requires = "command")]
     pub dry_run: Option<OsString>,
 
+    /// Treat these exit codes like 0, separated by commas, as in `--ok-exit 1` for grep
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code, requires = "command", conflicts_with_all = ["lines", "json_lines"], help_heading = "Failures")]
+    ok_exit: Vec<u8>,
+
     /// After DUR, send TERM to COMMAND and its children; the task fails
     #[arg(value_parser = duration, long, value_name = "DUR", requires = "command", help_heading = "Failures")]
     timeout: Option<Duration>,
@@ -200,6 +205,7 @@ impl CommandArgs {
                 },
             },
             allows_body_as_code: self.body_as_code,
+            ok_exit: self.ok_exit.clone(),
             limits: TimeLimits {
                 timeout: self.timeout,
                 kill_after: self.kill_after,

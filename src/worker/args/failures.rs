@@ -81,7 +81,7 @@ impl ValueEnum for OnFailure {
     }
 }
 
-fn exit_code(text: &str) -> Result<u8, String> {
+pub(super) fn exit_code(text: &str) -> Result<u8, String> {
     let code = text.trim().parse();
     code.map_err(|_| "it must be a number from 0 to 255".to_owned())
 }

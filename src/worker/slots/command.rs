@@ -29,6 +29,7 @@ pub struct TaskCommand {
     suspects: Suspects,
     mode: Mode,
     limits: TimeLimits,
+    ok_exit: Vec<u8>,
     environment: Environment,
     dev_null: File,
 }
@@ -66,6 +67,7 @@ impl TaskCommand {
             suspects,
             mode: config.mode,
             limits: config.limits,
+            ok_exit: config.ok_exit,
             environment: Environment::new(env::vars_os(), config.environment),
             dev_null,
         })
@@ -117,6 +119,12 @@ impl TaskCommand {
 
     pub(super) fn limits(&self) -> TimeLimits {
         self.limits
+    }
+
+    /// Whether `--ok-exit` names this status.
+    pub(super) fn accepts(&self, status: &ExitStatus) -> bool {
+        let mut codes = self.ok_exit.iter();
+        codes.any(|code| *status == ExitStatus::Exit((*code).into()))
     }
 
     pub(super) fn dev_null(&self) -> BorrowedFd<'_> {

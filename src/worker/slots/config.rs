@@ -16,6 +16,8 @@ pub struct CommandConfig {
     pub warns_about_dashes: bool,
     /// Whether a shell's script may contain placeholders.
     pub allows_body_as_code: bool,
+    /// The exit codes that count as 0.
+    pub ok_exit: Vec<u8>,
     pub limits: TimeLimits,
     pub environment: EnvironmentConfig,
 }

@@ -127,6 +127,10 @@ fn run(
     let unread = child.unread_input();
     let status = child.reap(slot.control());
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    // A command that has lost its terminal may have failed to write, whatever its code usually means.
+    if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
+        run.outcome.status = ExitStatus::Exit(0);
+    }
     if unread < written {
         slot.record_stdin_read();
     } else if written > 0 && !command.has_body_in_arguments() {

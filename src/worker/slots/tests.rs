@@ -20,6 +20,7 @@ pub(super) fn command_config(command: &[&str], syntax: Syntax) -> CommandConfig 
             force_stdin: false,
         },
         allows_body_as_code: false,
+        ok_exit: Vec::new(),
         limits: TimeLimits {
             timeout: None,
             kill_after: DEADLINE,

@@ -129,6 +129,18 @@ fn a_terminal_shows_the_progress_below_the_output() {
 }
 
 #[test]
+fn an_ok_exit_code_is_a_success_on_any_host() {
+    let user = User::new();
+    user.write("match", "x\n");
+    user.write("other", "y\n");
+    for hosts in ["", "-S :"] {
+        let line = format!("run {hosts} --ok-exit 1 grep -l x ::: match other");
+        let ended = user.worker(&line).expect(0).says("2 done");
+        assert_eq!(ended.stdout, "match\n");
+    }
+}
+
+#[test]
 fn a_job_needs_no_history() {
     let (broker, mut user, name) = (env::shared(), User::new(), env::unique("no-history"));
     let rights = "^(?!.*history$)";

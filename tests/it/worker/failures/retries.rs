@@ -56,6 +56,24 @@ fn a_task_is_retried_and_then_dead_lettered_with_failure_details() {
     assert_eq!(ended.events("done")[0]["attempt"], 1, "{ended}");
 }
 
+#[test]
+fn an_ok_exit_code_counts_as_zero() {
+    let broker = env::shared();
+    let admin = Admin::with_queue(broker, "ok-exit", Kind::Plain);
+    admin.publish(&["0", "1", "2", "3"]);
+    let options = ["--ok-exit", "1,3", "--fatal-exit", "2,3"];
+    let script = ["sh", "-c", "exit $1", "sh", "{}"];
+    let ended = run(broker, &admin.queue, &options, &script).expect(0);
+    assert_eq!(ended.bodies("done"), ["0", "1", "3"], "{ended}");
+    assert_eq!(ended.bodies("failed"), ["2"], "{ended}");
+
+    admin.publish(&["late"]);
+    let options = ["--ok-exit", "1", "--timeout", "200ms", "--retries", "0"];
+    let script = ["sh", "-c", "trap 'exit 1' TERM; sleep 90 & wait"];
+    let ended = run(broker, &admin.queue, &options, &script).expect(0);
+    assert_eq!(ended.bodies("failed"), ["late"], "{ended}");
+}
+
 fn replay(broker: &Broker, queue: &str, options: &[&str]) -> Ended {
     let mut replay = env::on("worker", &broker.url, queue);
     replay.args(["--replay-dead"]).args(options);
