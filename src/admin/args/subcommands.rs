@@ -104,8 +104,8 @@ pub enum AdminCommand {
 
     /// Print the log file of a task's last attempt
     ///
-    /// The job must run with --history and --log-dir. If several tasks match, they are listed. If the
-    /// file cannot be read here, its host and path are named.
+    /// The job needs --history. Without --log-dir, only the end of stderr is printed. If several tasks
+    /// match, they are listed. If the file cannot be read here, its host and path are named.
     Logs {
         /// The task's ID, its body, or a part of its body
         #[arg(value_name = "TEXT")]

@@ -1,4 +1,5 @@
-//! `worker logs`: finds a task in the history or on a worker, and prints its last log file.
+//! `worker logs`: finds a task in the history or on a worker, and prints its last log file, or else the
+//! stored end of its stderr.
 
 use super::{Period, read};
 use crate::admin::config::Config;
@@ -9,6 +10,7 @@ use crate::control::WorkerStatus;
 use crate::history::{Attempt, Gap, Header, Outcome, RecordedBody, now_ms};
 use crate::output::{Report, stdout_fault};
 use crate::task::line;
+use crate::task::stderr::visible_lines;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -37,6 +39,8 @@ struct Found {
     start_ms: u64,
     host: String,
     log: Option<String>,
+    /// The end of stderr that the history holds.
+    stderr: Option<String>,
 }
 
 impl Found {
@@ -84,6 +88,7 @@ impl Search<'_> {
             start_ms: attempt.start_ms,
             host: header.host.clone(),
             log: attempt.log.clone(),
+            stderr: attempt.stderr.clone(),
         };
         self.recorded.insert(task, (sequence, found));
     }
@@ -114,6 +119,7 @@ impl Search<'_> {
                 start_ms: now_ms().saturating_sub(task.age_ms),
                 host: worker.host.clone(),
                 log: task.log.clone(),
+                stderr: None,
             });
         }
         let best = all.iter().map(|it| it.quality).max();
@@ -148,7 +154,7 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
     let found = search.finish(&reading.workers);
     for it in &found {
         report.json_event("log", || {
-            json!({ "id": it.id, "body": it.body, "attempt": it.attempt, "outcome": it.state(), "host": it.host, "log": it.log })
+            json!({ "id": it.id, "body": it.body, "attempt": it.attempt, "outcome": it.state(), "host": it.host, "log": it.log, "stderr": it.stderr })
         });
     }
     let text = line(text);
@@ -210,7 +216,7 @@ fn table(found: &[Found]) -> Vec<String> {
     lines
 }
 
-fn print(config: &Config, found: &Found, report: &Report) -> Result<(), Fault> {
+fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Fault> {
     let Found { attempt, host, .. } = found;
     let body = line(found.body.as_bytes());
     let name = format!(
@@ -218,8 +224,7 @@ fn print(config: &Config, found: &Found, report: &Report) -> Result<(), Fault> {
         found.state()
     );
     let Some(path) = found.log.clone() else {
-        let text = format!("{name} has no log file; give the workers --log-dir DIR");
-        return Err(Fault::new(Kind::Other, text));
+        return print_stored_stderr(found, &name, report);
     };
     if report.is_json() {
         return Ok(());
@@ -247,6 +252,23 @@ fn print(config: &Config, found: &Found, report: &Report) -> Result<(), Fault> {
             written.map_err(|error| stdout_fault(&error))?;
         }
     })
+}
+
+/// Always fails, because a script takes exit code 0 to mean that it has the whole log.
+fn print_stored_stderr(found: &Found, name: &str, report: &mut Report) -> Result<(), Fault> {
+    let Some(stderr) = &found.stderr else {
+        let text = format!("{name} has no log file; give the workers --log-dir DIR");
+        return Err(Fault::new(Kind::Other, text));
+    };
+    if !report.is_json() {
+        let lines = visible_lines(stderr).map(|line| escape(line.as_bytes()));
+        let text = lines.collect::<Vec<_>>().join("\n");
+        report.event("log", || Some(text), || json!({}));
+    }
+    let text = format!(
+        "{name} has no log file, only this end of its stderr; --log-dir DIR keeps all output"
+    );
+    Err(Fault::new(Kind::Other, text))
 }
 
 /// Opens only what a worker can have written, since anyone who may send tasks can forge a record.

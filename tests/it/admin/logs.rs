@@ -60,6 +60,20 @@ fn a_task_is_found_by_its_id_or_a_part_of_its_body() {
 }
 
 #[test]
+fn without_a_log_file_the_stored_end_of_stderr_is_printed() {
+    let admin = new_queue("stderr-logs");
+    send(&admin, "bad.mov");
+    let options = ["--history", "--exit-when-empty", "--retries", "0"];
+    let script = env::sh(r"echo out; printf 'first\n\033[2Jlast\n' >&2; exit 3");
+    let worker = env::worker_with(env::shared(), &admin.queue, &options, &script);
+    worker.ended().expect(0);
+    let printed = run(&admin, "logs bad").expect(1).says("end of its stderr");
+    assert_eq!(printed.stdout, "first\n\\x1b[2Jlast\n");
+    let found = run(&admin, "logs bad --log-format json").expect(1);
+    assert_eq!(found.events("log")[0]["stderr"], "first\n\x1b[2Jlast");
+}
+
+#[test]
 fn a_group_of_one_is_found_by_its_item() {
     let admin = new_queue("group-logs");
     let folder = tempfile::tempdir().unwrap();
