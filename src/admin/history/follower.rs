@@ -17,6 +17,8 @@ pub struct Recorded {
     /// Failed attempts.
     pub failed: Count,
     pub failures: LatestFailures,
+    /// The tasks whose retry has no outcome yet.
+    pub retrying: u64,
 }
 
 pub struct Follower {
@@ -97,6 +99,7 @@ impl Follower {
             done: count(done, is_exact),
             failed: count(ledger.failed_attempts(workers), is_exact && has_all_records),
             failures: ledger.failures().clone(),
+            retrying: balance.totals.retrying,
         })
     }
 }

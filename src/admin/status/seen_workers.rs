@@ -85,6 +85,11 @@ impl SeenWorkers {
         self.total(|it| it.failed, |it| it.failed)
     }
 
+    /// The tasks whose retry has no outcome yet, as far as the history knows.
+    pub fn retrying(&self) -> u64 {
+        self.recorded.as_ref().map_or(0, |it| it.retrying)
+    }
+
     /// The latest failures that the workers or the history know of, latest first.
     pub fn latest_failures(&self) -> Vec<FailedAttempt> {
         let (mut all, now) = (LatestFailures::default(), now_ms());

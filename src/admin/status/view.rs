@@ -59,6 +59,18 @@ impl View<'_> {
             .ok()
     }
 
+    /// The tasks that wait for a retry. After its delay, a retry waits at the end of the work queue, where
+    /// only the history can tell it from a new task.
+    pub fn awaiting_retry(&self) -> u64 {
+        let tasks = self.tasks();
+        let started = tasks.iter().filter(|(_, task)| task.attempt > 1).count();
+        let recorded = self.seen.retrying().saturating_sub(started as u64);
+        // The history does not know of purged tasks.
+        let running = self.snapshot.running().minimum();
+        let pending = self.snapshot.remaining().saturating_sub(running);
+        recorded.min(pending).max(self.snapshot.delayed().minimum())
+    }
+
     /// The running tasks of all workers, oldest first.
     pub fn tasks(&self) -> Vec<(&WorkerStatus, &RunningTask)> {
         let workers = self.snapshot.workers.iter();

@@ -24,6 +24,8 @@ pub struct Totals {
     pub cancelled: u64,
     /// The tasks that have had a failed attempt with a retry.
     pub retried: u64,
+    /// The tasks whose retry has no outcome yet.
+    pub retrying: u64,
 }
 
 impl Totals {
@@ -109,7 +111,8 @@ impl Ledger {
                 Outcome::Dead => totals.dead += 1,
                 Outcome::Dropped => totals.dropped += 1,
                 Outcome::Cancelled => totals.cancelled += 1,
-                Outcome::Failed | Outcome::Interrupted => {}
+                Outcome::Failed => totals.retrying += 1,
+                Outcome::Interrupted => {}
             }
         }
         (totals, seen)

@@ -129,6 +129,25 @@ fn a_terminal_shows_the_progress_below_the_output() {
 }
 
 #[test]
+fn the_progress_counts_retries_and_names_the_input_that_holds_it_up() {
+    let user = User::new();
+    let script = "[ $1 = bad ] && exec test -e go; until [ -e go ]; do sleep 0.1; done";
+    let mut command = user.command("run -j 1 -p 1 --backoff 1ms sh -c");
+    command.args([script, "sh", ":::", "bad", "slow\x1b[2J\n."]);
+    let terminal = Terminal::run(&command, 80, 24);
+    terminal.shows("1 running, 1 to retry, ");
+    let screen = terminal.shows(r"s: slow\x1b[2J\n.");
+    // The retry has long left its delay queue.
+    let (_, rest) = screen.split_once("1 to retry, ").expect(&screen);
+    let (seconds, rest) = rest.split_once("s so far").expect(&screen);
+    assert!(seconds.parse::<u32>().unwrap() >= 10, "{screen}");
+    assert!(rest.contains("\noldest, running for "), "{screen}");
+    user.write("go", "");
+    let (code, screen) = terminal.ended();
+    assert!(code == 0 && !screen.contains("oldest"), "{screen}");
+}
+
+#[test]
 fn an_ok_exit_code_is_a_success_on_any_host() {
     let user = User::new();
     user.write("match", "x\n");
