@@ -21,7 +21,7 @@ const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const DEFAULT_HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// The options of both commands.
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct Common {
     /// URL of the broker; for a cluster, URLs of its nodes, separated by commas [default:
     /// `amqp://guest:guest@localhost:5672`]
@@ -133,6 +133,17 @@ pub struct Common {
 }
 
 impl Common {
+    /// These options for another queue, on the broker at `url`.
+    #[must_use]
+    pub fn for_queue(&self, queue: QueueName, url: String) -> Self {
+        Self {
+            queue,
+            url: Some(vec![url]),
+            connection_options: OnceLock::new(),
+            ..self.clone()
+        }
+    }
+
     /// The work queue.
     pub fn work_queue(&self) -> WorkQueue {
         WorkQueue {

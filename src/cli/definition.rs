@@ -6,7 +6,7 @@ use clap::{Arg, Args as _, Command, Parser};
 use std::ffi::OsString;
 
 /// The options of the main command that the help of each subcommand repeats.
-const REPEATED_OPTIONS: [&str; 3] = ["url", "queue", "log_format"];
+const REPEATED_OPTIONS: [&str; 4] = ["url", "queue", "job", "log_format"];
 
 /// The command line of a binary.
 pub trait CommandLine: Parser {

@@ -4,9 +4,10 @@ use crate::admin::{Action, AdminCommand, AdminFlags};
 use crate::cli::{CommandLine, Common, GivenOption};
 use crate::launch::broker::BrokerArgs;
 use crate::launch::remote::HOST_LIST_TIP;
+use crate::queues::QueueName;
 use crate::run::{self, JobsArgs, RunArgs};
 use crate::worker::WorkerArgs;
-use clap::{Parser, Subcommand};
+use clap::{Arg, Parser, Subcommand, value_parser};
 use std::ffi::OsString;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
@@ -36,6 +37,16 @@ pub struct EntryArgs {
 
     #[command(flatten)]
     admin_flags: AdminFlags,
+
+    /// Select a job of `worker run`; `last` is this directory's latest
+    ///
+    /// A subcommand then uses the job's queue and broker. Any broker but the private one needs its URL.
+    #[arg(long, value_name = "NAME", help_heading = "Queue")]
+    pub(super) job: Option<QueueName>,
+
+    /// With --job: the options of this call.
+    #[arg(skip)]
+    pub(super) given: Vec<GivenOption>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -47,6 +58,8 @@ pub(super) enum WorkerCommand {
     /// Stdout has only the output of the commands. The exit code is 0 if every task succeeded, 1 if
     /// some failed, and 75 if the job is unfinished. The options of `worker --help` for running tasks
     /// apply too.
+    // The help of `run` leaves out --job, because --resume takes a name itself.
+    #[command(arg = Arg::new("job").long("job").value_parser(value_parser!(QueueName)).hide(true))]
     Run(RunArgs),
 
     /// List the jobs of `worker run`
@@ -75,6 +88,7 @@ impl CommandLine for EntryArgs {
         "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
     );
     const GLOBAL_OPTIONS: &[&str] = &[
+        "job",
         "retry-for",
         "dead-letter-queue",
         "retries",
@@ -89,10 +103,10 @@ impl CommandLine for EntryArgs {
     }
 
     fn mistake(&self) -> Option<String> {
-        match &self.subcommand {
+        self.job_mistake().or_else(|| match &self.subcommand {
             Some(WorkerCommand::Run(args)) => args.mistake(),
             _ => self.worker.mistake(),
-        }
+        })
     }
 
     fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
@@ -110,10 +124,16 @@ impl CommandLine for EntryArgs {
     }
 
     fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
+        let mut given = options();
+        // `entry` resolves --job, so no program gets it as an option.
+        given.retain(|option| option.name != "job");
+        if self.job.is_some() {
+            self.given.clone_from(&given);
+        }
         match &mut self.subcommand {
-            Some(WorkerCommand::Run(args)) => args.keep_options(options()),
-            Some(WorkerCommand::Jobs(args)) => args.keep_options(options()),
-            _ => self.worker.keep_options(options),
+            Some(WorkerCommand::Run(args)) => args.keep_options(given),
+            Some(WorkerCommand::Jobs(args)) => args.keep_options(given),
+            _ => self.worker.keep_options(|| given),
         }
     }
 
@@ -123,6 +143,26 @@ impl CommandLine for EntryArgs {
 }
 
 impl EntryArgs {
+    /// A use of `--job` that has no meaning.
+    fn job_mistake(&self) -> Option<String> {
+        self.job.as_ref()?;
+        let text = match &self.subcommand {
+            Some(WorkerCommand::Run(args)) if !args.resumes_unnamed_job() => {
+                "`run` takes --job only with a bare --resume; -q NAME names a new job, and -j N sets the slots"
+            }
+            Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
+            None if self.admin_action().is_none() => {
+                "--job needs a subcommand, as in: worker status --job last"
+            }
+            // A conflict in clap would also refuse `TASK_QUEUE`.
+            _ if self.given.iter().any(|option| option.name == "queue") => {
+                "--job cannot be used with --queue, because it selects the job's queue"
+            }
+            _ => return None,
+        };
+        Some(text.to_owned())
+    }
+
     /// The administrative command, whether it is a subcommand or a flag.
     pub(super) fn admin_action(&self) -> Option<Action> {
         match &self.subcommand {

@@ -2,10 +2,22 @@
 
 use super::name::{DEFAULT_QUEUE, QueueName};
 use crate::base::quoted;
+use std::sync::OnceLock;
+
+/// The job that this process works on. Like `TASK_QUEUE`, it holds for the whole process.
+static JOB: OnceLock<QueueName> = OnceLock::new();
 
 impl QueueName {
+    /// Makes later hints name this queue with `--job`, because `-q` would not find its broker.
+    pub fn hint_as_job(&self) {
+        JOB.get_or_init(|| self.clone());
+    }
+
     /// The command line that runs `program` on this queue with `arguments`, which are already quoted.
     pub fn hint(&self, program: &str, arguments: &str) -> String {
+        if program == "worker" && JOB.get() == Some(self) {
+            return format!("{program} {arguments} {}", self.as_option("--job"));
+        }
         let default = std::env::var_os("TASK_QUEUE");
         if self.as_str() == DEFAULT_QUEUE && default.is_none_or(|name| name == DEFAULT_QUEUE) {
             return format!("{program} {arguments}");

@@ -136,6 +136,11 @@ impl RunArgs {
     pub fn keep_options(&mut self, options: Vec<GivenOption>) {
         self.given = spellings::normalized(options);
     }
+
+    /// Whether `--resume` is given without a name.
+    pub fn resumes_unnamed_job(&self) -> bool {
+        matches!(self.resume, Some(None))
+    }
 }
 
 impl JobsArgs {

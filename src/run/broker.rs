@@ -18,8 +18,8 @@ pub(super) struct Broker {
     pub is_private: bool,
     /// The options of this call, with the broker's URL.
     pub options: Vec<GivenOption>,
-    /// What precedes a subcommand that is to reach this broker, and what follows it.
-    affixes: (&'static str, String),
+    /// What a suggested command needs to reach this broker.
+    access_options: String,
     common: Common,
     connection_name: String,
     /// `--retry-for`.
@@ -41,16 +41,11 @@ impl Broker {
         let retry_for = find(given, "retry-for");
         let mut shared = options.clone();
         shared.retain(|option| option.name != "retry-for");
-        let prefix = if common.has_url() {
-            ""
-        } else {
-            "AMQP_URL=$(worker broker) "
-        };
         Ok(Self {
             store: store(&url, report)?,
             is_private,
             options,
-            affixes: (prefix, access_options(given)),
+            access_options: access_options(given),
             common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
             connection_name: format!("worker {}", report.worker_id()),
             retry_for: retry_for.and_then(|option| option.value().to_str()?.parse().ok()),
@@ -77,14 +72,18 @@ impl Broker {
         format!(
             "worker run {}{}",
             name.as_option("--resume"),
-            self.affixes.1
+            self.access_options
         )
     }
 
-    /// The command that applies `subcommand` to a job. `option` names the job, as in `-q NAME`.
-    pub fn hint(&self, subcommand: &str, option: &str) -> String {
-        let (prefix, suffix) = &self.affixes;
-        format!("{prefix}worker {subcommand} {option}{suffix}")
+    /// The command that applies `subcommand` to the job `name`.
+    pub fn job_hint(&self, subcommand: &str, name: &QueueName) -> String {
+        self.hint(&format!("{subcommand} {}", name.as_option("--job")))
+    }
+
+    /// The command that runs `worker` with `arguments` on this broker.
+    pub fn hint(&self, arguments: &str) -> String {
+        format!("worker {arguments}{}", self.access_options)
     }
 }
 

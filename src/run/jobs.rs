@@ -33,8 +33,10 @@ const COLUMNS: [(&str, Column); 7] = [
     ("COMMAND", Column::Text(12)),
 ];
 
+/// `only` is the job that `--job` has selected.
 pub fn list_jobs(
     args: &JobsArgs,
+    only: Option<&QueueName>,
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
@@ -50,9 +52,14 @@ pub fn list_jobs(
         &interrupt,
         api.as_ref().map(Address::scheme),
     )?;
-    let names = queue_names(&broker, api.as_ref(), &connector, report);
+    let names = match only {
+        Some(_) => Ok(Vec::new()),
+        None => queue_names(&broker, api.as_ref(), &connector, report),
+    };
     let (jobs, queues) = with_connection(&connector, report, |connection| {
-        let jobs = own_jobs(&broker, &connector, connection, report)?;
+        let mut jobs = broker.store.jobs();
+        jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+        let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
         Ok((jobs, queues))
     })?;
@@ -67,7 +74,7 @@ pub fn list_jobs(
         report.note(&format!(
             "a job that is done is deleted after {KEPT_JOBS} newer ones; to delete any other:"
         ));
-        report.line_on_stderr(&format!("  {}", broker.hint("delete --yes", "-q NAME")));
+        report.line_on_stderr(&format!("  {}", broker.hint("delete --yes --job NAME")));
     }
     match names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
@@ -96,15 +103,15 @@ fn queue_names(
     }
 }
 
-/// The jobs whose queue exists, the oldest first.
-fn own_jobs(
-    broker: &Broker,
+/// Those of the `recorded` jobs whose queue exists, the oldest first.
+fn with_figures(
+    recorded: Vec<Job>,
     connector: &Connector,
     connection: &mut Connection,
     report: &Report,
 ) -> Result<Vec<(Job, Figures)>, Fault> {
     let mut jobs = Vec::new();
-    for job in broker.store.jobs().into_iter().rev() {
+    for job in recorded.into_iter().rev() {
         let is_running = job.is_running();
         let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
             // On another machine with the same home, `localhost` is another broker.

@@ -13,7 +13,7 @@
 //! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
 //!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
 //! - `options` has what only a run offers: `halting`, tags and live output. `failures` lists failed inputs.
-//! - `prune` deletes old jobs, and `jobs` lists the others.
+//! - `prune` deletes old jobs, and `jobs` lists the others. `lookup` finds the job of `--job`.
 
 mod args;
 mod broker;
@@ -30,6 +30,7 @@ mod inputs;
 mod joblog;
 mod jobs;
 pub mod ledger;
+mod lookup;
 mod options;
 mod others;
 mod plan;
@@ -49,15 +50,22 @@ mod summary;
 
 pub use args::{JobsArgs, RunArgs};
 pub use jobs::list_jobs;
+pub use lookup::{has_jobs, select_job};
 pub use prune::forget;
 pub use spellings::tip;
 
 use crate::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
 use crate::cli::Common;
 use crate::output::Report;
+use crate::queues::QueueName;
 
-/// Starts or resumes a job.
-pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+/// Starts or resumes a job. `job` is the one that `--job` has selected.
+pub fn run(
+    args: &RunArgs,
+    job: Option<&QueueName>,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
     // Until a job exists, a signal simply ends this process.
     keep_hangup_ignored();
     if spellings::lacks_url(&args.given) {
@@ -65,6 +73,6 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     }
     match &args.resume {
         None => start::start(args, common, report),
-        Some(name) => resume::resume(args, name.as_ref(), common, report),
+        Some(name) => resume::resume(args, name.as_ref().or(job), common, report),
     }
 }

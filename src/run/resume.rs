@@ -37,6 +37,7 @@ pub fn resume(
         None => choice::latest(&broker, connection, report),
     })?;
     let name = job.name.clone();
+    name.hint_as_job();
     if job.record.has_succeeded() {
         report.note(&format!(
             "job {name} is done: {}",
@@ -46,7 +47,7 @@ pub fn resume(
             report.warn_always(&format!(
                 "its queue has {} added later, which --resume does not run; see: {}",
                 counted(added, "task"),
-                broker.hint("status", &name.as_option("-q"))
+                broker.job_hint("status", &name)
             ));
         }
         return Ok(ExitCode::DONE);
@@ -60,7 +61,7 @@ pub fn resume(
     let lock = job.lock()?;
     let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
         let text = format!("job {name} is running; to watch it:");
-        let hint = broker.hint("status --watch", &name.as_option("-q"));
+        let hint = broker.job_hint("status --watch", &name);
         return Err(Fault::new(Kind::NotAccepted, text)
             .with_commands(vec![hint])
             .into());

@@ -89,6 +89,7 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
         note_unfinished(&earlier, &record, &broker, connection, report);
         Ok(created)
     })?;
+    job.name.hint_as_job();
     let mut silent = report.for_thread(Verbosity::Quiet);
     let session = Session::new(job, lock, &broker, &signals);
     let prune = || prune(&earlier, &connector, &mut silent);
@@ -184,12 +185,24 @@ fn random_name(program: &OsStr) -> Option<QueueName> {
 }
 
 fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
-    let mut commands = vec![broker.hint("delete --yes", &name.as_option("-q"))];
-    let mut advice = "choose another, or discard that queue with all its tasks:";
-    if let Ok(Some(_)) = broker.store.find(name) {
-        commands.insert(0, broker.resume_hint(name));
-        advice = "choose another, continue that job, or discard it:";
-    }
-    let text = format!("the name `{name}` is in use; {advice}");
+    let (advice, commands) = if let Ok(Some(_)) = broker.store.find(name) {
+        let commands = vec![
+            broker.resume_hint(name),
+            broker.job_hint("delete --yes", name),
+        ];
+        ("continue that job, or discard it", commands)
+    } else {
+        let prefix = if broker.is_private {
+            "AMQP_URL=$(worker broker) "
+        } else {
+            ""
+        };
+        let delete = broker.hint(&format!("delete --yes {}", name.as_option("-q")));
+        (
+            "or discard that queue with all its tasks",
+            vec![format!("{prefix}{delete}")],
+        )
+    };
+    let text = format!("the name `{name}` is in use; choose another, {advice}:");
     Fault::new(Kind::Queue, text).with_commands(commands)
 }

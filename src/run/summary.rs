@@ -48,7 +48,7 @@ impl Summary<'_> {
         }
         let mut lines = vec![self.totals()];
         lines.extend(self.remarks());
-        let hint = |subcommand| self.broker.hint(subcommand, &name.as_option("-q"));
+        let hint = |subcommand| self.broker.job_hint(subcommand, name);
         let figures = self.figures.as_ref().ok();
         if figures.is_some_and(|it| it.state == State::Done) && resume.is_none() {
             lines.push(format!("details: {}", hint("history")));

@@ -81,9 +81,9 @@ impl WorkerArgs {
         self.command.is_given()
     }
 
-    /// The queues that these options name.
-    pub fn job_queues(&self) -> Result<JobQueues, Fault> {
-        let work = self.common.work_queue().name;
+    /// The queues that these options name for the work queue of `common`.
+    pub fn job_queues(&self, common: &Common) -> Result<JobQueues, Fault> {
+        let work = common.work_queue().name;
         Ok(JobQueues {
             dead_letters: self.work.dead_letters(&work)?,
             retry_delays: self.work.retry_delays(),

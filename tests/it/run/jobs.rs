@@ -13,7 +13,7 @@ fn jobs_are_listed_until_they_are_deleted() {
     let listed = user
         .worker("jobs")
         .expect(0)
-        .says("worker delete --yes -q NAME");
+        .says("worker delete --yes --job NAME");
     let listed = listed.says("other work queues cannot be listed");
     let row: Vec<_> = listed
         .stdout
@@ -132,7 +132,12 @@ fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
     let failed = private(user.script("--retries 1", "::: a bad")).expect(1);
     failed
         .says("starting RabbitMQ")
-        .says("  AMQP_URL=$(worker broker) worker dead -q sh-");
+        .says("  worker dead --job sh-");
+    // The job's broker replaces that of `AMQP_URL`, but not that of `--url`.
+    let dead = user.worker("dead --job last").expect(0);
+    assert!(dead.stdout.contains("cannot read bad"), "{dead}");
+    let with_url = user.worker(&format!("dead --job last --url {}", user.url));
+    with_url.expect(78).says("leave out --url");
     let url = user.worker("broker").expect(0).stdout;
     let mut send = env::on("new_task", url.trim_end(), "fotos.ü");
     send.args(["--history", "x"]);
@@ -145,6 +150,7 @@ fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
         .says("may hold back retries")
         .says("2 done");
     assert_eq!(user.ran(), "a bad bad bad");
+    private(user.command("wait --job last")).expect(0);
     let mut with_url = user.command("jobs --log-format json");
     with_url.env("AMQP_URL", url.trim_end());
     let listed = env::spawn(with_url).ended().expect(0);

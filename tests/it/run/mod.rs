@@ -24,6 +24,9 @@ mod jobs;
 /// What a job repeats and loses after a disaster, and when it ends.
 mod ledger;
 
+/// How subcommands find a job with `--job`.
+mod lookup;
+
 /// What a job prints, and its exit code.
 mod output;
 

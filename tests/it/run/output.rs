@@ -12,7 +12,7 @@ fn stdout_has_each_output_in_one_piece_and_nothing_else() {
     user.write("go", "");
     let ended = run.ended().expect(0).says("2 done");
     assert_eq!(ended.stdout, outputs("a slow"));
-    ended.says(&format!("worker history -q {}", user.latest_name()));
+    ended.says(&format!("worker history --job {}", user.latest_name()));
 }
 
 #[test]
