@@ -2,6 +2,7 @@
 
 use super::options::RunOptions;
 use super::{habits, joblog, spellings};
+use crate::base::duration;
 use crate::cli::GivenOption;
 use crate::new_task::NewTaskArgs;
 use crate::queues::QueueName;
@@ -11,6 +12,7 @@ use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use clap::{Arg, ArgAction, Args, Command, ValueHint};
 use std::ffi::OsString;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// The sender's options for reading a list.
 pub(super) const LIST_OPTIONS: [&str; 9] = [
@@ -127,6 +129,14 @@ pub struct JobsArgs {
     /// Also list the other work queues, with RabbitMQ's management API at URL
     #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
     pub(super) management: Option<String>,
+
+    /// Delete the jobs that started more than DUR ago, such as `30d`, unless they are running
+    #[arg(long, value_name = "DUR", value_parser = duration, conflicts_with = "management")]
+    pub(super) delete_older_than: Option<Duration>,
+
+    /// Confirm; without this option, only list the jobs that would be deleted
+    #[arg(long, requires = "delete_older_than")]
+    pub(super) yes: bool,
 
     #[arg(skip)]
     pub(super) given: Vec<GivenOption>,

@@ -2,6 +2,7 @@
 
 use super::args::JobsArgs;
 use super::broker::{Broker, admin_config, with_connection};
+use super::delete::delete_jobs;
 use super::figures::{Figures, Progress, State};
 use super::others::Others;
 use super::prune::KEPT_JOBS;
@@ -9,7 +10,7 @@ use super::record::display;
 use super::store::Job;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
-use crate::admin::{self, terminal_size};
+use crate::admin::{self, Consent, terminal_size};
 use crate::amqp::Connection;
 use crate::amqp::connector::Connector;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
@@ -52,19 +53,31 @@ pub fn list_jobs(
         &interrupt,
         api.as_ref().map(Address::scheme),
     )?;
-    let names = match only {
-        Some(_) => Ok(Vec::new()),
-        None => queue_names(&broker, api.as_ref(), &connector, report),
+    let names = match (only, args.delete_older_than) {
+        (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
+        _ => Ok(Vec::new()),
     };
     let (jobs, queues) = with_connection(&connector, report, |connection| {
         let mut jobs = broker.store.jobs();
         jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+        if let Some(age) = args.delete_older_than {
+            jobs.retain(|job| job.record.age() > age && !job.is_running());
+        }
         let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
         Ok((jobs, queues))
     })?;
     print(&jobs, &queues, report);
     report.result()?;
+    if args.delete_older_than.is_some() {
+        let jobs: Vec<&Job> = jobs.iter().map(|(job, _)| job).collect();
+        let consent = if args.yes {
+            Consent::Given
+        } else {
+            Consent::Missing
+        };
+        return Ok(delete_jobs(&jobs, consent, &connector, report)?);
+    }
     if jobs.is_empty() {
         report.note(NO_JOBS);
     } else if jobs
@@ -74,7 +87,9 @@ pub fn list_jobs(
         report.note(&format!(
             "a job that is done is deleted after {KEPT_JOBS} newer ones; to delete any other:"
         ));
-        report.line_on_stderr(&format!("  {}", broker.hint("delete --yes --job NAME")));
+        for arguments in ["delete --yes --job NAME", "jobs --delete-older-than 30d"] {
+            report.line_on_stderr(&format!("  {}", broker.hint(arguments)));
+        }
     }
     match names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),

@@ -13,13 +13,15 @@
 //! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
 //!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
 //! - `options` has what only a run offers: `halting`, tags and live output. `failures` lists failed inputs.
-//! - `prune` deletes old jobs, and `jobs` lists the others. `lookup` finds the job of `--job`.
+//! - `prune` deletes old jobs that are done, `delete` those that the user asks for, and `jobs` lists the others.
+//!   `lookup` finds the job of `--job`.
 
 mod args;
 mod broker;
 mod choice;
 mod command;
 mod conclusion;
+mod delete;
 mod doubts;
 mod dry_run;
 mod failures;

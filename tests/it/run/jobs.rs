@@ -36,6 +36,29 @@ fn jobs_are_listed_until_they_are_deleted() {
 }
 
 #[test]
+fn jobs_are_deleted_by_age_after_a_confirmation() {
+    let user = User::new();
+    user.start("--retries 0", "bad").ended().expect(1);
+    let failed = user.latest_name();
+    user.start("", "a").ended().expect(0);
+    let running = user.start("", "slow");
+    user.wait_until_ran("a bad slow");
+    let young = user.worker("jobs --delete-older-than 1h --yes");
+    young.expect(0).says("no job is that old");
+    let asked = user.worker("jobs --delete-older-than 0").expect(1);
+    assert!(asked.stdout.contains(&failed), "{asked}");
+    asked.says("2 jobs").says("--yes");
+    assert_eq!(user.jobs().len(), 3);
+
+    let deleted = user.worker("jobs --delete-older-than 0 --yes --log-format json");
+    assert_eq!(deleted.expect(0).events("deleted").len(), 2);
+    assert_eq!(user.jobs().len(), 1);
+    user.worker(&format!("history -q {failed}")).expect(73);
+    user.write("go", "");
+    running.ended().expect(0);
+}
+
+#[test]
 fn only_old_jobs_with_nothing_left_are_deleted() {
     let user = User::new();
     let names = ["failed", "refilled", "done", "kept"].map(|what| {
