@@ -10,8 +10,8 @@
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. The ledger
 //!   decides what is done; `sink` carries that out on `stdout` and in the `joblog`, and `others` adds the
 //!   history's outcomes.
-//! - `start` and `resume`, after its `choice` of a job, each prepare a `session`, in which `sending` and the worker run. Its
-//!   `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
+//! - `start` and `resume`, after its `choice` of a job and any `relocation`, each prepare a `session`, in which
+//!   `sending` and the worker run. Its `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
 //! - `options` has what only a run offers: `halting`, tags and live output. `failures` lists failed inputs.
 //! - `prune` deletes old jobs that are done, `delete` those that the user asks for, and `jobs` lists the others.
 //!   `lookup` finds the job of `--job`.
@@ -38,6 +38,7 @@ mod others;
 mod plan;
 mod prune;
 mod record;
+mod relocation;
 mod resume;
 mod scope;
 mod sending;

@@ -6,6 +6,7 @@ use super::choice::{self, Choice};
 use super::joblog;
 use super::plan::find;
 use super::record::display;
+use super::relocation::relocate;
 use super::scope::Scope;
 use super::session::{Origin, Session};
 use super::signals::Signals;
@@ -55,9 +56,6 @@ pub fn resume(
     if let Some(newer) = finished_since.filter(|_| !job.is_running()) {
         choice::announce_old_job(&job, &newer, report);
     }
-    if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
-        return Err(restart_in_directory(&job, args, common).into());
-    }
     let lock = job.lock()?;
     let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
         let text = format!("job {name} is running; to watch it:");
@@ -66,8 +64,16 @@ pub fn resume(
             .with_commands(vec![hint])
             .into());
     };
+    let given = relocate(&mut job, &args.given)?;
+    if !job.record.directory().is_dir() {
+        return Err(directory_is_gone(&job, &broker).into());
+    }
+    if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
+        drop(lock);
+        return Err(restart_in_directory(&job, &given, common).into());
+    }
     let mut work = job.record.work();
-    work.override_with(&args.given);
+    work.override_with(&given);
     let worker = work
         .worker(&[])
         .map_err(|text| Fault::new(Kind::Config, text))?;
@@ -92,12 +98,22 @@ pub fn resume(
     Session::new(job, lock, &broker, &signals).run(origin, report)
 }
 
+fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {
+    let text = format!(
+        "the directory {} of job {} is gone; if it has moved:",
+        job.record.directory().display(),
+        job.name
+    );
+    let hint = broker.resume_hint(&job.name) + " --workdir DIR";
+    Fault::new(Kind::Config, text).with_commands(vec![hint])
+}
+
 /// Executes this command anew in the job's directory, so that commands inherit the right `PWD`. Returns
 /// only on failure.
-fn restart_in_directory(job: &Job, args: &RunArgs, common: &Common) -> Fault {
+fn restart_in_directory(job: &Job, given: &[GivenOption], common: &Common) -> Fault {
     let directory = job.record.directory();
     let mut work = job.record.work();
-    work.override_with(&args.given);
+    work.override_with(given);
     let is_local_path = |name: &str| match name {
         // With `--workdir`, the logs are below that directory.
         "log-dir" => find(&work.options, "workdir").is_none(),
@@ -110,7 +126,7 @@ fn restart_in_directory(job: &Job, args: &RunArgs, common: &Common) -> Fault {
             "run".into(),
             GivenOption::with_value("resume", job.name.as_str()).word,
         ]);
-        for option in &args.given {
+        for option in given {
             match &*option.name {
                 "resume" | "url" => {}
                 name if is_local_path(name) => {

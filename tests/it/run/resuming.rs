@@ -87,6 +87,26 @@ fn dead_letters_run_again_in_the_recorded_directory() {
 }
 
 #[test]
+fn a_job_follows_its_directory_with_workdir() {
+    for hosts in ["", "-S :"] {
+        let user = User::new();
+        fs::create_dir(user.path("old")).unwrap();
+        let mut first = user.script(&format!("--retries 0 --joblog log {hosts}"), "::: bad");
+        first.current_dir(user.path("old"));
+        env::spawn(first).ended().expect(1);
+        fs::rename(user.path("old"), user.path("new")).unwrap();
+        let resume = format!("run --resume {}", user.latest_name());
+        user.worker(&resume).expect(78).says("--workdir DIR");
+        let mistyped = user.worker(&format!("{resume} --workdir nwe"));
+        mistyped.expect(78).says("cannot use --workdir nwe");
+        user.worker(&format!("{resume} --workdir new")).expect(1);
+        // The job remembers its new directory.
+        user.write("new/fixed", "");
+        assert_eq!(user.worker(&resume).expect(0).stdout, outputs("bad"));
+    }
+}
+
+#[test]
 fn a_list_that_was_cut_short_never_succeeds() {
     // Ctrl+C may end the writer of the list up to 100 ms before it reaches the reader. On a busy machine, it
     // takes several tries to be that quick.
