@@ -118,6 +118,8 @@ impl CommandLine for EntryArgs {
             follows_hosts && !word.starts_with('-') && arguments.iter().any(|it| it == "--");
         let tip = match subcommand {
             Some("run") => run::tip(word, arguments),
+            // clap would only suggest --job.
+            None if word == "--jobs" => Some("for N tasks at once, write -j N"),
             _ => is_host.then_some(HOST_LIST_TIP),
         };
         tip.map(str::to_owned)

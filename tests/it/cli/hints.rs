@@ -28,6 +28,7 @@ fn worker_usage_errors_include_a_hint() {
         (&["--fatal-exit", "64, x"], "a number from 0 to 255"),
         (&["--ok-exit", "256", "--", "cat"], "a number from 0 to 255"),
         (&["--ok-exit", "1", "--lines", "--", "cat"], "'--lines'"),
+        (&["--jobs", "4"], "write -j N"),
         (&["-j", "100000"], "it must be at most 65535"),
         (&["-j", "many"], "it must be a whole number"),
         (&["-j", "-1%"], "it should look like 4, 100%, +1 or -1"),
