@@ -5,6 +5,7 @@
 //! failed start, `status` describes the broker, and `queues` lists what it holds.
 
 mod address;
+mod configuration;
 mod failure;
 mod installation;
 mod machine;
