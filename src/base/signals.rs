@@ -70,6 +70,14 @@ pub fn on_signal(
     Ok(when_interrupted)
 }
 
+/// Acts like the first signal, unless there has been one.
+pub fn request_stop() {
+    let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
+    if handler.count == 0 {
+        handler.handle_signal();
+    }
+}
+
 /// A flag that the next signal sets at once, before the subscribers of [`on_signal`] learn of it. Call
 /// that function first.
 pub fn signal_flag() -> Arc<AtomicBool> {

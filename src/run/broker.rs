@@ -6,6 +6,7 @@ use super::store::{Store, file_name};
 use crate::admin;
 use crate::amqp::Connection;
 use crate::amqp::connector::{Connector, RetryFor};
+use crate::base::ownership::check_state_owner;
 use crate::base::{Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, split_urls, state_home};
 use crate::cli::{Common, GivenOption, parse_options, without_password};
 use crate::launch::broker as private;
@@ -128,15 +129,21 @@ pub(super) fn with_connection<T>(
 
 /// The records of the broker at `url`. Those of the private broker are in its directory, and go with it.
 pub(super) fn store(url: &str, report: &Report) -> Result<Store, Fault> {
-    if is_private(url, report) {
-        return Ok(Store(private::directory(report)?.join("jobs")));
-    }
+    let path = if is_private(url, report) {
+        private::directory(report)?.join("jobs")
+    } else {
+        state_home()?.join("jobs").join(store_name(url)?)
+    };
+    check_state_owner(&path)?;
+    Ok(Store(path))
+}
+
+fn store_name(url: &str) -> Result<String, Fault> {
     let nodes = split_urls(url).into_iter().map(Endpoint::parse);
     let nodes = nodes.map(|node| node.map(|node| format!("{}/{}", node.address(), node.vhost)));
     // The order of a cluster's URLs does not matter.
     let first = nodes.collect::<Result<Vec<_>, _>>()?.into_iter().min();
-    let name = file_name(&first.unwrap_or_default());
-    Ok(Store(state_home()?.join("jobs").join(name)))
+    Ok(file_name(&first.unwrap_or_default()))
 }
 
 fn is_private(url: &str, report: &Report) -> bool {

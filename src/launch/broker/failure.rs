@@ -1,28 +1,50 @@
-//! Explains why RabbitMQ has exited during its start.
+//! Explains why RabbitMQ has exited.
 
 use super::installation::Installation;
+use super::node::OUTPUT_FILE;
+use super::resources::{lack_of_memory, lack_of_space};
+use super::state::load;
 use crate::base::redact;
 use crate::task::stderr::error_line;
 use rustix::process::{Resource, getrlimit};
+use std::fs;
+use std::path::Path;
 
 /// An Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
-/// The cause in RabbitMQ's `output`, and the remedies that may apply.
-pub(super) fn explain(output: &[u8], installation: &Installation, password: &str) -> String {
-    let secret = [(password.to_owned(), "***".to_owned())];
-    let output = redact(String::from_utf8_lossy(output).into_owned(), &secret);
+/// The sentence on a broker that has died after its start.
+pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
+    let Ok(Some(state)) = load(directory, host) else {
+        return "the private broker has exited".to_owned();
+    };
+    let output = read_output(directory, &state.password);
+    // A process that is killed prints nothing after the banner of its start.
+    let crash = output.lines().find(|line| line.starts_with("Crash dump"));
+    let last = crash.and(
+        output
+            .lines()
+            .rfind(|line| !line.is_empty() && Some(*line) != crash),
+    );
+    let cause = match last {
+        Some(line) => format!("has crashed: {}", shorten(line)),
+        None => "was killed, perhaps for lack of memory".to_owned(),
+    };
+    let parts = [format!("the private broker {cause}")].into_iter();
+    let parts = parts
+        .chain(lack_of_memory())
+        .chain(lack_of_space(directory));
+    parts.collect::<Vec<_>>().join("; ")
+}
+
+/// The cause of a failed start in RabbitMQ's output, and the remedies that may apply.
+pub(super) fn explain(directory: &Path, installation: &Installation, password: &str) -> String {
+    let output = read_output(directory, password);
     let cause = first_error(&output).or_else(|| {
         error_line(output.as_bytes()).map(|line| String::from_utf8_lossy(&line).into_owned())
     });
     let cause = cause.as_deref().unwrap_or("it printed nothing");
-    let mut parts = vec![
-        cause
-            .trim_end_matches('.')
-            .chars()
-            .take(MAX_CHARS)
-            .collect(),
-    ];
+    let mut parts = vec![shorten(cause)];
     if installation.has_space() {
         parts.push(format!(
             "its scripts cannot run from a path with a space, so replace {} with an installation \
@@ -36,7 +58,20 @@ pub(super) fn explain(output: &[u8], installation: &Installation, password: &str
             "`ulimit -v` is {kib}, and Erlang reserves several GB of virtual memory"
         ));
     }
+    parts.extend(lack_of_memory());
+    parts.extend(lack_of_space(directory));
     parts.join("; ")
+}
+
+fn read_output(directory: &Path, password: &str) -> String {
+    let output = fs::read(directory.join(OUTPUT_FILE)).unwrap_or_default();
+    let secret = [(password.to_owned(), "***".to_owned())];
+    redact(String::from_utf8_lossy(&output).into_owned(), &secret)
+}
+
+fn shorten(cause: &str) -> String {
+    let cause = cause.trim_end_matches('.');
+    cause.chars().take(MAX_CHARS).collect()
 }
 
 /// The first error of RabbitMQ's boot. Those after it are its consequences.

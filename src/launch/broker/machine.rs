@@ -3,8 +3,10 @@
 //! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
 //! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
 
+use super::state::load;
 use crate::base::private_broker::{directories, is_running, runs_here};
-use crate::base::{Fault, Kind, replace_file, state_home};
+use crate::base::{Endpoint, Fault, Kind, replace_file, state_home};
+use crate::launch::login::try_login;
 use crate::output::Report;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -89,6 +91,16 @@ fn place(directory: &Path) -> Place {
     }
 }
 
+/// Whether the broker is among this machine's processes, and knows the directory's password. That outweighs
+/// any record of the owner.
+fn serves_here(directory: &Path, host: &str) -> bool {
+    let log_in = || {
+        let state = load(directory, host).ok()??;
+        try_login(&Endpoint::parse(&state.url_at(state.address.loopback())).ok()?).ok()
+    };
+    runs_here(directory) && log_in().is_some()
+}
+
 /// Whether the file system is a local one, and this machine exports nothing by NFS.
 fn is_on_private_disk(directory: &Path) -> bool {
     const LOCAL: &str = "bcachefs btrfs ecryptfs ext2 ext3 ext4 f2fs overlay tmpfs xfs zfs";
@@ -121,7 +133,7 @@ impl Location {
         all.retain(|path| path.join(STATE_FILE).exists());
         let (mut own, foreign): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            machine.owns(&name, owner(path).as_ref(), place(path))
+            machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)
         });
         // Release 0.3.0 has created a directory for each name of the machine.
         own.sort_by_cached_key(|path| {

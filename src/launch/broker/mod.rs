@@ -1,30 +1,40 @@
 //! `worker broker`: a private RabbitMQ for the current user.
 //!
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a
-//! restart, `address` chooses ports, `node` starts and stops the processes, `failure` explains a
-//! failed start, `status` describes the broker, and `queues` lists what it holds.
+//! restart, `address` chooses ports, `configuration` writes the settings, `node` starts and stops the
+//! processes, `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds.
+//!
+//! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker,
+//! `timers.erl` applies the `idle_stop`. They and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;
 mod failure;
+mod flags;
+mod idle_stop;
 mod installation;
 mod machine;
 mod node;
 mod queues;
+mod resources;
 mod state;
 mod status;
+mod watch;
 
 pub use queues::queue_names;
 pub use state::{directory, uptime};
+pub use watch::Watch;
 
+use crate::base::private_broker::is_running;
 use crate::base::{ExitCode, Fault, Kind};
 use crate::output::{Report, stdout_fault};
 use address::Listen;
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use flags::Flag;
+use idle_stop::IdleStop;
 use installation::{CONDA_CREATE, Installation};
 use state::{Directory, State};
-use std::fs;
 use std::io::{self, Write as _};
 
 /// The arguments of `worker broker`.
@@ -43,6 +53,22 @@ pub struct BrokerArgs {
     /// addresses. Later calls keep it, until `--listen 127.0.0.1`.
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<Listen>,
+
+    /// Only set when a broker that `worker run` has started stops itself [default: 1h]
+    ///
+    /// It stops after DUR without a connection, or `never`. The setting is remembered. This starts no
+    /// broker and prints no URL: a broker whose URL `worker broker` has printed runs until it is stopped.
+    #[arg(long, value_name = "DUR", conflicts_with = "listen")]
+    idle_stop: Option<IdleStop>,
+}
+
+/// How long a broker is wanted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lifetime {
+    /// The user has its URL, and may use that at any time.
+    UntilStopped,
+    /// Whoever needs it starts it.
+    UntilIdle,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -63,7 +89,21 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
         Some(BrokerCommand::Status) => return Ok(status::run(report)?),
         None => {}
     }
-    let state = ensure_running(args.listen.as_ref(), report)?;
+    let directory = Directory::lock(report)?;
+    if let Some(idle_stop) = args.idle_stop {
+        set_idle_stop(&directory, idle_stop, report)?;
+        return Ok(ExitCode::DONE);
+    }
+    let state = ensure_running(
+        &directory,
+        args.listen.as_ref(),
+        Lifetime::UntilStopped,
+        report,
+    )?;
+    if let Some(text) = resources::lack_of_space(directory.path()) {
+        report.warn(&text);
+    }
+    drop(directory);
     if !state.address.is_loopback() {
         report.warn(&format!(
             "the broker listens on {} without encryption: others on the network can read the \
@@ -75,9 +115,32 @@ pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
     Ok(ExitCode::DONE)
 }
 
-/// Starts the broker unless it is running, and returns its URL.
+fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) -> Result<(), Fault> {
+    idle_stop.save(directory)?;
+    let path = directory.path();
+    let stays = is_running(path).unwrap_or(false) && !Flag::MayStop.is_set(path);
+    let exception = if stays && idle_stop != IdleStop::Never {
+        "; the one that is running stays until `worker broker stop`"
+    } else {
+        ""
+    };
+    report.note(&format!(
+        "a broker that `worker run` starts {}{exception}",
+        idle_stop.describe()
+    ));
+    Ok(())
+}
+
+/// Starts the broker unless it is running, and returns its URL. A broker that this starts stops when it is idle.
 pub fn running_url(report: &Report) -> Result<String> {
-    Ok(ensure_running(None, report)?.url())
+    let directory = Directory::lock(report)?;
+    Ok(ensure_running(&directory, None, Lifetime::UntilIdle, report)?.url())
+}
+
+/// Fails if the broker's disk is so full that it would accept no task.
+pub fn check_space(report: &Report) -> Result<(), Fault> {
+    let lack = resources::lack_of_space(&directory(report)?);
+    lack.map_or(Ok(()), |text| Err(Fault::new(Kind::InputOutput, text)))
 }
 
 /// The broker's URL, if it has ever been started.
@@ -86,17 +149,25 @@ pub fn saved_url(report: &Report) -> Option<String> {
     Some(state.url())
 }
 
-fn ensure_running(listen: Option<&Listen>, report: &Report) -> Result<State> {
-    let directory = Directory::lock(report)?;
+fn ensure_running(
+    directory: &Directory,
+    listen: Option<&Listen>,
+    lifetime: Lifetime,
+    report: &Report,
+) -> Result<State> {
+    Flag::Stopped.clear(directory.path());
+    if lifetime == Lifetime::UntilStopped {
+        Flag::MayStop.clear(directory.path());
+    }
     match directory.load()? {
-        Some(state) if node::wait_until_ready(&directory, &state)? => {
+        Some(state) if node::wait_until_ready(directory, &state)? => {
             check_running(&state, listen, report)?;
             Ok(state)
         }
         saved => {
             directory.warn_about_others(report);
             let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
-            start(&directory, saved, installation, listen, report)
+            start(directory, saved, installation, listen, lifetime, report)
         }
     }
 }
@@ -127,6 +198,7 @@ fn start(
     saved: Option<State>,
     installation: Installation,
     listen: Option<&Listen>,
+    lifetime: Lifetime,
     report: &Report,
 ) -> Result<State> {
     let previous = saved.as_ref().map(|state| &state.address);
@@ -153,15 +225,22 @@ fn start(
         return Err(Fault::new(Kind::Unreachable, text).into());
     }
     directory.save(&state)?;
+    let path = directory.path();
+    Flag::clear_all(path);
+    let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
+    let end = if may_stop && Flag::MayStop.set(path).is_ok() {
+        format!("it {}", IdleStop::load(path).describe())
+    } else {
+        "`worker broker stop` stops it".to_owned()
+    };
     report.note(&format!(
-        "starting RabbitMQ {new} in {}; `worker broker stop` stops it",
-        directory.path().display()
+        "starting RabbitMQ {new} in {}; {end}",
+        path.display()
     ));
     node::start(directory, &state, &installation)?;
     if !node::wait_until_ready(directory, &state)? {
-        let output = directory.path().join(node::OUTPUT_FILE);
-        let printed = fs::read(&output).unwrap_or_default();
-        let cause = failure::explain(&printed, &installation, &state.password);
+        let cause = failure::explain(path, &installation, &state.password);
+        let output = path.join(node::OUTPUT_FILE);
         let output = output.display();
         let text = if new.series() == old.series() {
             format!("RabbitMQ has exited: {cause}; see {output}")

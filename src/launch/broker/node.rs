@@ -4,11 +4,12 @@
 //! the broker runs: unlike a process ID, it is never stale after a kill or a reboot.
 
 use super::address::free_port;
-use super::configuration::{self, ADVANCED_FILE};
+use super::configuration::{self, ADVANCED_FILE, TIMERS_FILE};
+use super::flags::Flag;
 use super::installation::Installation;
 use super::state::{Directory, State, cannot_use, secret};
 use crate::base::private_broker::{self, PID_FILE};
-use crate::base::{Endpoint, Fault, Kind};
+use crate::base::{Endpoint, Fault, Kind, spawn};
 use crate::launch::helper::Role;
 use crate::launch::login::try_login;
 use crate::output::Report;
@@ -47,7 +48,7 @@ pub(super) fn start(
     state: &State,
     installation: &Installation,
 ) -> Result<()> {
-    configuration::write(directory, state)?;
+    configuration::write(directory, state, installation)?;
     // The cookie gives full access through the distribution port, and Erlang's own are guessable.
     directory.write(".erlang.cookie", &secret()?)?;
     directory.write(OUTPUT_FILE, "")?;
@@ -66,12 +67,16 @@ pub(super) fn start(
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
+    let timers = format!("-run file eval {TIMERS_FILE}");
+    command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
     command.current_dir(directory.path());
     command
         .stdin(lock)
         .stdout(output.try_clone()?)
         .stderr(output);
-    command.spawn().context("cannot start RabbitMQ")?;
+    let mut child = command.spawn().context("cannot start RabbitMQ")?;
+    // A run may outlive its broker, which would otherwise remain as a zombie.
+    let _ = spawn("broker exit", move || drop(child.wait()));
     Ok(())
 }
 
@@ -112,6 +117,21 @@ pub(super) fn set_environment(
 
 /// Waits until the broker accepts a login. Returns `false` if it does not run, or exits meanwhile.
 pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<bool, Fault> {
+    let is_ready = wait_for_login(directory, state);
+    // The login has restarted the idle time, so a stop has either begun by now or is far off.
+    if !Flag::Idle.is_set(directory.path()) {
+        return is_ready;
+    }
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while is_running(directory)? && Instant::now() < deadline {
+        thread::sleep(POLL_INTERVAL);
+    }
+    // A broker that still runs was started by an earlier release, which has left the flag.
+    Flag::Idle.clear(directory.path());
+    wait_for_login(directory, state)
+}
+
+fn wait_for_login(directory: &Directory, state: &State) -> Result<bool, Fault> {
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;
     while is_running(directory)? {
@@ -133,6 +153,8 @@ pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<b
 
 /// Stops the processes, and waits until they have exited.
 pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> {
+    // A full disk must not prevent a stop.
+    let _ = Flag::Stopped.set(directory.path());
     if !is_running(directory)? {
         report.note("the broker is not running");
         directory.warn_about_others(report);

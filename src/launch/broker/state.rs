@@ -3,20 +3,29 @@
 use super::address::Address;
 use super::installation::Installation;
 use super::machine::{Location, STATE_FILE};
+use super::resources::{OTHER_DISK, free_bytes, megabytes};
+use crate::base::ownership::{check_state_owner, foreign_owner};
 use crate::base::{Fault, Kind, replace_file, try_lock};
 use crate::output::Report;
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
 
 /// The broker's only user.
 pub(super) const USER: &str = "worker";
+
+/// Each run holds the lock for a login. Only a start or a stop holds it for longer than this.
+const BRIEF_LOCK_TIME: Duration = Duration::from_secs(1);
+const LOCK_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Deserialize, Serialize)]
 pub(super) struct State {
@@ -64,13 +73,19 @@ impl Directory {
     pub fn lock(report: &Report) -> Result<Self, Fault> {
         let location = Location::find(report.host())?;
         let path = &location.path;
+        check_state_owner(path)?;
         let lock = || {
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
             fs::set_permissions(path, Permissions::from_mode(0o700))?;
             let file = open(&path.join("command.lock"))?;
-            if !try_lock(&file)? {
-                report.note("waiting for another `worker broker`");
-                flock(&file, FlockOperation::LockExclusive)?;
+            let deadline = Instant::now() + BRIEF_LOCK_TIME;
+            while !try_lock(&file)? {
+                if Instant::now() >= deadline {
+                    report.note("waiting for another command, which starts or stops the broker");
+                    flock(&file, FlockOperation::LockExclusive)?;
+                    break;
+                }
+                thread::sleep(LOCK_INTERVAL);
             }
             Ok(file)
         };
@@ -120,7 +135,7 @@ pub fn directory(report: &Report) -> Result<PathBuf, Fault> {
 }
 
 /// How long ago the broker became ready. Saving the state is the last step of a start.
-pub fn uptime(report: &Report) -> Option<std::time::Duration> {
+pub fn uptime(report: &Report) -> Option<Duration> {
     let state = fs::metadata(directory(report).ok()?.join(STATE_FILE)).ok()?;
     Some(state.modified().ok()?.elapsed().unwrap_or_default())
 }
@@ -150,7 +165,23 @@ fn open(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
+/// The error of a file or directory of the broker, with the remedy if one is known.
 pub(super) fn cannot_use(path: &Path, error: &io::Error) -> Fault {
-    let text = format!("cannot use {}: {error}", path.display());
+    let free = || megabytes(free_bytes(path).unwrap_or(0));
+    let remedy = match (error.kind(), Errno::from_io_error(error)) {
+        (_, Some(Errno::NOLCK | Errno::NOSYS | Errno::OPNOTSUPP)) => Some(format!(
+            "its file system, with {} MB free, has no flock; {OTHER_DISK}",
+            free()
+        )),
+        (io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded, _) => Some(format!(
+            "its disk has {} MB free; free some space, or {OTHER_DISK}",
+            free()
+        )),
+        (io::ErrorKind::ReadOnlyFilesystem, _) => Some(OTHER_DISK.to_owned()),
+        (io::ErrorKind::PermissionDenied, _) => foreign_owner(path),
+        _ => None,
+    };
+    let remedy = remedy.map(|text| format!("; {text}")).unwrap_or_default();
+    let text = format!("cannot use {}: {error}{remedy}", path.display());
     Fault::new(Kind::InputOutput, text)
 }

@@ -1,0 +1,45 @@
+//! Empty files by which commands and the broker's `timers.erl` signal each other.
+//!
+//! An empty file can be created on a disk that is full. Each start clears them all.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use strum::{AsRefStr, EnumIter, IntoEnumIterator as _};
+
+#[derive(AsRefStr, Clone, Copy, Debug, EnumIter, PartialEq, Eq)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Flag {
+    /// The broker may stop itself when it is idle.
+    MayStop,
+    /// The broker has renamed [`Self::MayStop`] to this, and stops. Whoever removes that flag first prevents it.
+    Idle,
+    /// `worker broker stop` was called, so no run starts the broker again.
+    Stopped,
+    /// The broker accepts no tasks, for lack of disk space.
+    DiskAlarm,
+    /// The same for memory.
+    MemoryAlarm,
+}
+
+impl Flag {
+    pub fn is_set(self, directory: &Path) -> bool {
+        self.path(directory).exists()
+    }
+
+    pub fn set(self, directory: &Path) -> io::Result<()> {
+        File::create(self.path(directory)).map(drop)
+    }
+
+    pub fn clear(self, directory: &Path) {
+        let _ = fs::remove_file(self.path(directory));
+    }
+
+    pub fn clear_all(directory: &Path) {
+        Self::iter().for_each(|flag| flag.clear(directory));
+    }
+
+    fn path(self, directory: &Path) -> PathBuf {
+        directory.join(self.as_ref()).with_extension("flag")
+    }
+}

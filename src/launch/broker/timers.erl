@@ -1,0 +1,53 @@
+% The private broker evaluates this file in its directory when it has started. `worker broker` rewrites it, and binds
+% the variables above. Each timer is a process of its own, so one that fails on a later RabbitMQ affects nothing else.
+
+Second = fun() -> timer:sleep(1000) end.
+
+% Mirrors the resource alarms in flags, from which a run explains why it waits.
+spawn(fun() ->
+    Mirror = fun Loop(Before) ->
+        Now = [atom_to_list(Kind) ++ "-alarm.flag" || {{resource_limit, Kind, _}, _} <- rabbit_alarm:get_alarms()],
+        [file:write_file(Flag, "") || Flag <- Now -- Before],
+        [file:delete(Flag) || Flag <- Before -- Now],
+        Second(),
+        Loop(Now)
+    end,
+    Mirror([])
+end).
+
+% Stops an idle broker. The listeners' counters reveal connections that have come and gone between two checks.
+spawn(fun() ->
+    Limit = fun() ->
+        case file:read_file("idle-stop") of
+            {ok, Text} -> try binary_to_integer(Text) catch error:badarg -> infinity end;
+            {error, _} -> DefaultIdleSeconds
+        end
+    end,
+    Count = fun Loop(Before, IdleSeconds) ->
+        Second(),
+        Listeners = maps:values(ranch:info()),
+        Now = [maps:get(metrics, Listener) || Listener <- Listeners],
+        Open = lists:sum([maps:get(all_connections, Listener) || Listener <- Listeners]),
+        case Open =:= 0 andalso Now =:= Before of
+            false -> Loop(Now, 0);
+            true ->
+                case IdleSeconds + 1 >= Limit() of
+                    false -> Loop(Now, IdleSeconds + 1);
+                    true -> file:rename("may-stop.flag", "idle.flag") =:= ok andalso init:stop()
+                end
+        end
+    end,
+    filelib:is_file("may-stop.flag") andalso Count([], 0)
+end).
+
+% Ends the short confirm timeout of the start. New delay queues read the setting. The forwarders of the others have
+% copied it into their state, and keep it until they have moved what the start has held back.
+RaisesTimeout andalso spawn(fun() ->
+    application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, LongTimeout),
+    [Second() || _ <- lists:seq(1, 3 * ShortTimeout div 1000)],
+    Raise = fun(State) ->
+        list_to_tuple([case Field of ShortTimeout -> LongTimeout; _ -> Field end || Field <- tuple_to_list(State)])
+    end,
+    [catch sys:replace_state(Process, Raise)
+     || Process <- processes(), {rabbit_fifo_dlx_worker, _, _} <- [proc_lib:initial_call(Process)]]
+end).
