@@ -25,8 +25,8 @@ pub use file::{read_bounded, replace_file, state_home, try_lock, working_directo
 pub use init::{is_pid_1, supervise};
 pub use job_control::{on_suspend, stop_process};
 pub use password::Password;
-pub use table::Table;
 pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, request_stop, signal_flag};
+pub use table::Table;
 pub(crate) use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{

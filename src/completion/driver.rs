@@ -22,6 +22,10 @@ pub trait Caller {
     /// Warns even under `--quiet`.
     fn warn_always(&self, text: &str);
 
+    fn warn_of_silent_consumer(&self, text: &str) {
+        self.warn(text);
+    }
+
     /// Reports a lost connection or a failed attempt to connect.
     fn warn_of_connection(&self, text: &str);
 
@@ -67,6 +71,7 @@ pub fn await_verdict<C: Caller>(
             Step::Sleep { until } => wakes_at = until,
             Step::Warn(text) => caller.warn(&text),
             Step::WarnAlways(text) => caller.warn_always(&text),
+            Step::WarnOfSilentConsumer(text) => caller.warn_of_silent_consumer(&text),
             // Workers that miss a verdict elect another watcher.
             Step::Notify(request) => drop(driver.observer.client().notify(&request)),
             Step::NoteHold(lifetime) => {

@@ -343,15 +343,27 @@ impl Snapshot {
 
     /// What could not be observed, one sentence each.
     pub fn blind_spots(&self) -> Vec<String> {
-        let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
+        let silent = self.describe_silent_consumers().into_iter();
+        silent.chain(self.other_blind_spots()).collect()
+    }
+
+    /// The blind spot of consumers that were asked and did not reply.
+    pub fn describe_silent_consumers(&self) -> Option<String> {
         let consumers = counted(self.silent, "consumer");
-        match &self.survey_fault {
-            Some(fault) => spots.push(format!("cannot query the workers ({consumers}): {fault}")),
-            None if self.silent == 0 => {}
-            None if self.alarm.is_some() => spots.push(format!("no reply from {consumers}")),
-            None => spots.push(format!(
-                "no reply from {consumers}: frozen, an earlier release, foreign or restricted"
-            )),
+        let causes = match self.alarm {
+            Some(_) => "",
+            None => ": frozen, an earlier release, foreign or restricted",
+        };
+        (self.silent > 0 && self.survey_fault.is_none())
+            .then(|| format!("no reply from {consumers}{causes}"))
+    }
+
+    /// All blind spots but that of silent consumers.
+    pub fn other_blind_spots(&self) -> Vec<String> {
+        let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
+        if let Some(fault) = &self.survey_fault {
+            let consumers = counted(self.silent, "consumer");
+            spots.push(format!("cannot query the workers ({consumers}): {fault}"));
         }
         spots.extend(self.lost_node.map(|node| node.to_string()));
         if let (Some(fault), None) = (self.delays.fault(), self.in_delay_queues().exact()) {

@@ -27,6 +27,10 @@ pub enum Tag {
     Totals,
     /// A task has failed for good, in the sense of `--fail`.
     GaveUp,
+    /// An attempt has failed.
+    Failed,
+    /// A warning about a consumer that does not reply, which may be a silent host's.
+    SilentConsumer,
     /// The worker stops. The text is the `reason` of the JSON event `stopped`.
     Stopped,
     /// The stream's output from here to [`Self::End`] belongs together.

@@ -12,6 +12,8 @@ pub enum Incoming {
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
+    /// A warning about a consumer that does not reply. `worker -S` may know whose that is.
+    SilentConsumer(String),
     /// The attempt in this slot finished or could not start.
     Ended {
         slot: usize,

@@ -2,7 +2,7 @@
 
 use super::config::Config;
 use super::core::{Input, Occupation};
-use super::inbox::Outbox;
+use super::inbox::{Incoming, Outbox};
 use crate::base::{Fault, Kind, spawn};
 use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, Role};
 use crate::completion::{Caller, await_verdict};
@@ -93,6 +93,10 @@ impl Caller for Thread {
 
     fn warn_always(&self, text: &str) {
         self.outbox.warn_always(text.to_owned());
+    }
+
+    fn warn_of_silent_consumer(&self, text: &str) {
+        self.outbox.send(Incoming::SilentConsumer(text.to_owned()));
     }
 
     /// The worker itself reports an outage.

@@ -28,7 +28,7 @@ echo "$SOAK_PREFIX$1"
 
 FAULTS = ["silent", "reset", "killed"]
 
-# Longer than the hosts' lease, and shorter than the 30 s after which a free worker takes over.
+# Long enough for the launcher to notice, and shorter than the 40 s after which a free worker takes over.
 SILENCE = 8
 
 

@@ -51,6 +51,8 @@ pub enum Step {
     Warn(String),
     /// Announce a wait of minutes, even to a user who wants no warnings.
     WarnAlways(String),
+    /// A warning about a consumer that does not reply. The caller may know whose that is.
+    WarnOfSilentConsumer(String),
     /// Add a marker to the index of delays.
     Mark,
     /// Send this to all workers, and expect no reply.

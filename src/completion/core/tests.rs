@@ -46,7 +46,9 @@ impl Script {
                     self.now = until;
                     return names;
                 }
-                Step::Warn(text) | Step::WarnAlways(text) => names.push(text),
+                Step::Warn(text) | Step::WarnAlways(text) | Step::WarnOfSilentConsumer(text) => {
+                    names.push(text)
+                }
                 Step::Mark => names.push("mark".to_owned()),
                 Step::Notify(_) => names.push("verdict".to_owned()),
                 Step::NoteHold(_) => names.push("notice".to_owned()),

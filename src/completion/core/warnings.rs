@@ -34,7 +34,7 @@ impl Warnings {
             Role::Wait(_) => HINT,
             Role::Watcher { .. } => "",
         };
-        let mut warnings = warnings_for(queue, now, role.on_unknown(), hint);
+        let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
         // Once, that also happens to a history that is just being created.
         let misses_senders = matches!(now.senders, Senders::Unknown(_));
         if !replace(&mut self.missed_senders, misses_senders) && misses_senders {
@@ -49,7 +49,7 @@ impl Warnings {
                     .map(|fault| format!("{fault}; waiting")),
             );
         }
-        if warnings.is_empty() {
+        if warnings.is_empty() && about_silent.is_empty() {
             self.printed.clear();
         }
         let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
@@ -58,7 +58,7 @@ impl Warnings {
         if has_left && now.stats.is_none() {
             let text = "a consumer that did not reply has stopped consuming; if it still runs \
                         tasks, only `worker wait --management` sees them";
-            warnings.push(text.to_owned());
+            about_silent.push(text.to_owned());
         }
         warnings.extend(now.lost_sender.iter().map(|name| {
             format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
@@ -68,6 +68,7 @@ impl Warnings {
             warnings.extend(now.describe_backoff());
         }
         warnings.retain(|warning| self.printed.insert(warning.clone()));
+        about_silent.retain(|warning| self.printed.insert(warning.clone()));
         let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
         let step = |text: String| {
             let is_long = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
@@ -77,17 +78,19 @@ impl Warnings {
                 Step::Warn(text)
             }
         };
-        warnings.into_iter().map(step).collect()
+        let about_silent = about_silent.into_iter().map(Step::WarnOfSilentConsumer);
+        warnings.into_iter().map(step).chain(about_silent).collect()
     }
 }
 
-/// What keeps the job from being finished. `hint` follows a blind spot that is waited for.
+/// What keeps the job from being finished, and apart from that, consumers that do not reply. `hint`
+/// follows a blind spot that is waited for.
 fn warnings_for(
     queue: &QueueName,
     snapshot: &Snapshot,
     on_unknown: OnUnknown,
     hint: &str,
-) -> Vec<String> {
+) -> (Vec<String>, Vec<String>) {
     let seen = snapshot.observation();
     let blind = format!("waiting, because unseen tasks may remain{hint}");
     let held = format!("waiting that long{hint}");
@@ -104,9 +107,11 @@ fn warnings_for(
         text.push_str(ENDLESS_SENDER_HINT);
     }
     let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
+    let mut about_silent = Vec::new();
     if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
-        let spots = snapshot.blind_spots().into_iter();
-        warnings.extend(spots.map(|spot| format!("{spot}; {consequence}")));
+        let explain = |spot| format!("{spot}; {consequence}");
+        warnings.extend(snapshot.other_blind_spots().into_iter().map(explain));
+        about_silent.extend(snapshot.describe_silent_consumers().map(explain));
     }
-    warnings
+    (warnings, about_silent)
 }

@@ -8,6 +8,8 @@ use std::str::FromStr;
 /// The most hosts that a range may name. Each takes an ssh process.
 const MAX_HOSTS: usize = 10_000;
 
+const SLOTS_ADVICE: &str = "write a host's slots before its name, as in 4/node1";
+
 /// A host, with the slots of all the entries that name it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host {
@@ -22,6 +24,18 @@ pub struct Host {
 impl Host {
     pub(super) fn is_local(&self) -> bool {
         self.name == ":"
+    }
+
+    /// What the user may have meant, if ssh cannot reach a host with such a name. It can also be an alias.
+    pub(super) fn advice(&self) -> Option<&'static str> {
+        let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
+        match self.name.split_once(':') {
+            None if is_number(&self.name) => Some(SLOTS_ADVICE),
+            Some((_, suffix)) if is_number(suffix) => {
+                Some("write a port as in ssh://node1:2222, and slots as in 4/node1")
+            }
+            _ => None,
+        }
     }
 
     /// The name in messages.
@@ -98,10 +112,6 @@ pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
 
 /// Refuses what ssh would take for an option, or for a host that the user does not mean.
 fn check_destination(entry: &str, name: &str) -> Result<(), String> {
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    let has_suffix = name
-        .split_once(':')
-        .is_some_and(|(_, suffix)| is_number(suffix));
     let problem = if name.is_empty() {
         "a host's name is empty"
     } else if name.starts_with('-')
@@ -109,10 +119,8 @@ fn check_destination(entry: &str, name: &str) -> Result<(), String> {
         || entry.rsplit('/').next() == Some("ssh")
     {
         "name only the hosts, and put options for ssh in ~/.ssh/config"
-    } else if is_number(name) || name.contains('=') {
-        "write a host's slots before its name, as in 4/node1"
-    } else if has_suffix {
-        "write a port as in ssh://node1:2222, and slots as in 4/node1"
+    } else if name.contains('=') {
+        SLOTS_ADVICE
     } else if name.contains(['{', '}']) {
         "write a range as in node[1-3]"
     } else if name.contains(|c: char| c.is_control() || c == char::REPLACEMENT_CHARACTER) {
@@ -184,6 +192,7 @@ mod tests {
         for (text, expected) in [
             (" 8/me@node1", "8+0j/me@node1"),
             ("2/:", "2+0j/:"),
+            ("10,2/n1:22", "10 2+0j/n1:22"),
             ("a, b\r\nc\td,", "a b c d"),
             (
                 "3/ssh://node1:2222 ssh://[::1]:22 fe80::1",
@@ -202,7 +211,7 @@ mod tests {
 
     #[test]
     fn what_would_name_other_hosts_is_refused() {
-        let texts = "|,|8/|0/a|x/a|-oX=y|2/-v|me@-v|ssh -p 2 a|/usr/bin/ssh a|a 4|a slots=4|a:22|n{1..3}|n[1-3|\
+        let texts = "|,|8/|0/a|x/a|-oX=y|2/-v|me@-v|ssh -p 2 a|/usr/bin/ssh a|a slots=4|n{1..3}|n[1-3|\
                      n[3-1]|n[]|n[a-c]|n[1-4000000000]|n[1-200][1-200]|a\0";
         for text in texts.split('|') {
             assert!(parsed(text).is_err(), "{text}");

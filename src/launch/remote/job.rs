@@ -4,7 +4,7 @@ use super::args::RemoteArgs;
 use super::gate::Gate;
 use super::host::Host;
 use super::install::Installer;
-use super::protocol::{Assignment, LEASE, MAX_SUSPENSION};
+use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
 use super::supervisor::Settings;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::amqp::is_listening;
@@ -34,6 +34,12 @@ const MAX_CACERT_KIB: u64 = 4096;
 
 /// By default, the sshd of a jump host starts to drop connections beyond ten unfinished logins.
 const PROXY_LOGINS: usize = 8;
+
+/// RabbitMQ proposes this heartbeat by default, and the shorter one applies.
+const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// A shorter lease could expire on a link that works.
+const MIN_LEASE: Duration = Duration::from_millis(1750);
 
 /// The command line of `worker -S`.
 pub struct Config<'a> {
@@ -147,6 +153,17 @@ impl Job {
         self.heartbeat * 2
     }
 
+    /// How long a host runs its commands without being heard: until shortly before another could get its tasks.
+    pub fn lease(&self) -> Duration {
+        let takeover = if self.is_tunnelled() {
+            self.silence_timeout().min(MAX_SUSPENSION)
+        } else {
+            // The broker waits for two heartbeats, of which one may have passed when the link fails.
+            self.heartbeat.min(BROKER_HEARTBEAT)
+        };
+        MIN_LEASE.max(takeover * 7 / 8)
+    }
+
     /// The timeout of ssh, for a host to which the user's configuration gives that of `configured`.
     pub fn connect_timeout(&self, configured: Option<Duration>) -> Duration {
         let configured = configured.filter(|_| !self.has_option("connect-timeout"));
@@ -198,7 +215,7 @@ impl Job {
     }
 
     /// What `host` runs.
-    pub fn assignment(&self, host: &Host, predecessor: Option<u32>) -> Assignment {
+    pub fn assignment(&self, host: &Host, predecessor: Option<Predecessor>) -> Assignment {
         let mark = (MARK_VARIABLE.into(), self.mark.clone().into());
         Assignment {
             directories: self.directories(host),
@@ -213,8 +230,7 @@ impl Job {
             sends_tasks: self.has_option("pass-url"),
             gets_notices: self.run.is_some(),
             stdin: self.cacert.clone(),
-            // Commands must be suspended before a broker that is reached directly requeues their tasks.
-            lease: LEASE.min(self.silence_timeout() * 7 / 8),
+            lease: self.lease(),
             predecessor,
         }
     }

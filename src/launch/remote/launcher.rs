@@ -1,5 +1,6 @@
 //! The launcher's main loop. It passes events to the supervisor, and carries out its actions.
 
+use super::abandoned::Abandoned;
 use super::fleet::Fleet;
 use super::host::Host;
 use super::job::{Config, Job};
@@ -7,11 +8,9 @@ use super::keeper::Keeper;
 use super::notice::Notice;
 use super::outcomes::Outcomes;
 use super::output::{Output, Stream, Transcript};
-use super::protocol::{Frame, Packet, Request};
+use super::protocol::{Frame, Packet, Predecessor, Request};
 use super::session::Session;
-use super::supervisor::{
-    Action, Event, Exit, Failure, REQUEUE_TIME, Reason, Settings, Supervisor, TICK,
-};
+use super::supervisor::{Action, Event, Exit, Failure, Link, Reason, Settings, Supervisor, TICK};
 use super::tunnel::Tunnel;
 use crate::base::{ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn};
 use crate::output::Report;
@@ -50,11 +49,10 @@ struct Launcher<'a> {
     job: Arc<Job>,
     hosts: &'a [Host],
     connections: Vec<Option<Connection>>,
-    /// The process ID of each host's latest worker.
-    pids: Vec<Option<u32>>,
+    /// Each host's latest worker.
+    workers: Vec<Option<Predecessor>>,
     last_serial: u64,
-    /// The tunnels of broken sessions. Each holds its tasks until their commands have ended or are suspended.
-    abandoned: Vec<(Instant, Tunnel)>,
+    abandoned: Abandoned,
     keeper: Option<Arc<Keeper>>,
     /// The host that has started on each machine.
     machines: HashMap<String, usize>,
@@ -92,8 +90,11 @@ pub fn run(
                 counts_failures: config.settings.counts_failures && sink.is_none(),
                 ..config.settings
             },
-            job.silence_timeout(),
-            job.is_tunnelled(),
+            Link {
+                silence_timeout: job.silence_timeout(),
+                lease: job.lease(),
+                is_tunnelled: job.is_tunnelled(),
+            },
         ),
         fleet: Fleet {
             connector: job.connector(config.common, name, interrupt)?,
@@ -101,15 +102,15 @@ pub fn run(
         },
         keeper: job
             .has_tunnel()
-            .then(Keeper::start)
+            .then(|| Keeper::start(job.lease()))
             .and_then(Result::ok)
             .map(Arc::new),
         job,
         hosts: &hosts,
         connections: hosts.iter().map(|_| None).collect(),
-        pids: vec![None; hosts.len()],
+        workers: vec![None; hosts.len()],
         last_serial: 0,
-        abandoned: Vec::new(),
+        abandoned: Abandoned::default(),
         machines: HashMap::new(),
         output: Output::new(report),
         outcomes: sink.map(|sink| {
@@ -137,9 +138,7 @@ pub fn run(
             Err(_) if Instant::now() < next_tick => {}
             Err(_) => {
                 launcher.supervisor.on_tick();
-                launcher
-                    .abandoned
-                    .retain(|(until, _)| Instant::now() < *until);
+                launcher.abandoned.release_expired();
                 next_tick = Instant::now() + TICK;
             }
         }
@@ -250,9 +249,11 @@ impl Launcher<'_> {
         let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
         let event = match frame {
             Frame::Ping => Event::Ping,
-            Frame::Suspended(suspension) => {
-                connection.session.send(Request::Continue(suspension));
-                Event::Suspended(suspension.now.saturating_sub(suspension.began))
+            Frame::Heartbeat { outage, .. } => outage.map_or(Event::Ping, Event::Suspended),
+            Frame::PredecessorGone => {
+                let pid = self.workers[index].as_ref().map(|worker| worker.pid);
+                self.abandoned.release((index, pid));
+                Event::PredecessorGone
             }
             Frame::Tunnel(Packet::Open(id, node)) => {
                 let dial = self.job.dialer(node);
@@ -271,8 +272,8 @@ impl Launcher<'_> {
                 Event::Ping
             }
             Frame::Started { pid, machine } => {
-                self.pids[index] = Some(pid);
-                self.check_machine(index, machine);
+                self.check_machine(index, machine.clone());
+                self.workers[index] = Some(Predecessor { pid, machine });
                 return Some(Event::Started);
             }
             Frame::Stdout(chunk) => {
@@ -309,6 +310,12 @@ impl Launcher<'_> {
         };
         if transcript.has_given_up {
             self.supervisor.on_given_up();
+        }
+        for _ in 0..std::mem::take(&mut transcript.failures) {
+            self.supervisor.on_task_failed();
+        }
+        for text in std::mem::take(&mut transcript.silent_consumers) {
+            self.supervisor.on_silent_consumer(index, text);
         }
         Some(event)
     }
@@ -347,6 +354,7 @@ impl Launcher<'_> {
                 }
                 Action::Announce(change, text) => self.output.announce(host, change, &text),
                 Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
+                Action::Relay(text) => self.output.report().warn(&format!("{host}: {text}")),
                 Action::Note(text) => self.output.report().note(&format!("{host}: {text}")),
             }
         }
@@ -357,7 +365,8 @@ impl Launcher<'_> {
             return;
         };
         let host = &self.hosts[index];
-        if let Some(pid) = self.pids[index].filter(|_| !self.job.is_tunnelled()) {
+        let pid = self.workers[index].as_ref().map(|worker| worker.pid);
+        if let Some(pid) = pid.filter(|_| !self.job.is_tunnelled()) {
             self.fleet.dismiss(&host.name, pid);
             if self.outcomes.is_none() {
                 let text = "the output of its last tasks may be missing, as it reaches the broker directly";
@@ -366,10 +375,9 @@ impl Launcher<'_> {
             }
         }
         self.output.abandon(connection.transcript);
-        self.abandoned.push((
-            Instant::now() + REQUEUE_TIME.saturating_sub(2 * TICK),
-            connection.tunnel,
-        ));
+        let ends = (connection.session, connection.tunnel);
+        self.abandoned
+            .hold((index, pid), ends, self.job.lease(), self.keeper.as_deref());
     }
 
     fn connect(&mut self, index: usize) {
@@ -377,7 +385,12 @@ impl Launcher<'_> {
         let (serial, outbox) = (self.last_serial, self.outbox.clone());
         let listener =
             Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
-        match Session::start(&self.job, &self.hosts[index], self.pids[index], listener) {
+        match Session::start(
+            &self.job,
+            &self.hosts[index],
+            self.workers[index].clone(),
+            listener,
+        ) {
             Ok(session) => {
                 for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
                     session.send(request);
@@ -400,6 +413,9 @@ impl Launcher<'_> {
 
     fn finish(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.perform_actions();
+        if !self.supervisor.is_finished() {
+            self.abandoned.leave_to_keeper();
+        }
         self.output.print_totals();
         let Some(error) = exit.error else {
             return Ok(exit.code);

@@ -87,6 +87,9 @@ pub(super) struct Transcript {
     has_waited: bool,
     /// The worker has given up a task.
     pub has_given_up: bool,
+    /// The failed attempts, and the warnings about consumers that do not reply, until the launcher takes them.
+    pub failures: u32,
+    pub silent_consumers: Vec<String>,
     /// `None` until the worker stops, and if it has failed to start.
     pub reason: Option<Reason>,
     pub error: Option<String>,
@@ -102,6 +105,8 @@ impl Transcript {
             messages: Vec::new(),
             has_waited: false,
             has_given_up: false,
+            failures: 0,
+            silent_consumers: Vec::new(),
             reason: None,
             error: None,
             lacks_program: false,
@@ -242,6 +247,8 @@ impl<'a> Output<'a> {
             }
             Tag::NoProgram => from.lacks_program = true,
             Tag::GaveUp => from.has_given_up = true,
+            Tag::Failed => from.failures += 1,
+            Tag::SilentConsumer => from.silent_consumers.push(text),
             Tag::Stopped => from.reason = text.parse().ok(),
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {

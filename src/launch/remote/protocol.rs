@@ -17,10 +17,6 @@ pub(super) const READY: &str = "work-queue: ready";
 /// How often each side shows that it is alive.
 pub(super) const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a host runs its commands without hearing from the launcher. Suspending them is harmless, and the
-/// tasks of a broken session wait this long.
-pub(super) const LEASE: Duration = Duration::from_secs(5);
-
 /// How long a host may be silent or suspended before its work is given up in any case.
 pub(super) const MAX_SUSPENSION: Duration = Duration::from_secs(60 * 60);
 
@@ -50,10 +46,17 @@ pub(super) struct Assignment {
     pub gets_notices: bool,
     /// The worker's stdin. It must not be secret, as it passes through a temporary file.
     pub stdin: Option<Vec<u8>>,
-    /// How long the launcher may be silent before the agent suspends the commands.
+    /// How long the commands may run after the time of a [`Request::Renew`].
     pub lease: Duration,
-    /// The process ID of the job's previous worker on this host, which may have missed the end of its session.
-    pub predecessor: Option<u32>,
+    /// The job's previous worker on this host, which may have missed the end of its session.
+    pub predecessor: Option<Predecessor>,
+}
+
+#[derive(Clone, Deserialize, Serialize)]
+pub(super) struct Predecessor {
+    pub pid: u32,
+    /// One name of `-S` may lead to several machines.
+    pub machine: String,
 }
 
 /// A part of a tunnelled connection, which has this number.
@@ -68,32 +71,31 @@ pub(super) enum Packet {
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Request {
     Ping,
-    /// Replaces [`Self::Ping`] while the launcher takes no frames, because its stdout is blocked.
+    /// The launcher takes no frames, because its stdout is blocked.
     Stalled,
     /// Sends TERM to the worker, which escalates with each one.
     Stop,
     AddSlot,
     RemoveSlot,
-    /// The reply to [`Frame::Suspended`], with the same value.
-    Continue(Suspension),
     /// Passes a notice of `worker run` to the worker.
     Notice(Notice),
+    /// The launcher gives the tasks to nobody else for a lease from this time of the session's clock.
+    Renew(Duration),
     Tunnel(Packet),
-}
-
-/// The times of a suspension, on the agent's clock.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
-pub(super) struct Suspension {
-    /// When the launcher was last heard before it.
-    pub began: Duration,
-    pub now: Duration,
 }
 
 #[derive(Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Frame {
     Ping,
-    /// Replaces [`Self::Ping`] while the commands are suspended.
-    Suspended(Suspension),
+    /// The [`Assignment::predecessor`] and its commands have ended.
+    PredecessorGone,
+    /// Replaces [`Self::Ping`] once the worker runs.
+    Heartbeat {
+        /// The time of the session's clock.
+        now: Duration,
+        /// For how long the lease has not been renewed, if the commands are suspended.
+        outage: Option<Duration>,
+    },
     /// The worker's process has started, on the machine with this name.
     Started {
         pid: u32,

@@ -5,19 +5,19 @@ use super::host::Host;
 use super::install::read_line;
 use super::job::Job;
 use super::notice::{Listener, Notice};
-use super::protocol::{Frame, PING_INTERVAL, Packet, READY, Request};
+use super::protocol::{Frame, PING_INTERVAL, Packet, Predecessor, READY, Request};
+use super::renewal::Renewals;
 use super::ssh::{self, SshConfig};
 use super::supervisor::{Failure, LOGIN_HINT};
 use super::tunnel::Emit;
 use crate::base::spawn;
 use crate::launch::helper::Role;
 use anyhow::{Context as _, Result, ensure};
-use crossbeam_channel::{Receiver, Sender, bounded, select, unbounded};
+use crossbeam_channel::{Receiver, Sender, bounded, select, tick, unbounded};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 use std::io::{self, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -42,35 +42,40 @@ pub(super) struct Session {
     process: Arc<Mutex<Process>>,
     requests: Sender<Request>,
     packets: Sender<Packet>,
+    renewals: Arc<Mutex<Renewals>>,
 }
 
 impl Session {
     pub fn start(
         job: &Arc<Job>,
         host: &Host,
-        predecessor: Option<u32>,
+        predecessor: Option<Predecessor>,
         listener: Listener,
     ) -> Result<Self> {
         let ((requests, pending), (packets, incoming)) = (unbounded(), bounded(PACKETS_IN_FLIGHT));
         let process = Arc::new(Mutex::new(Process::NotStarted));
+        let renewals = Arc::new(Mutex::new(Renewals::new()));
         let mut link = Link {
             job: Arc::clone(job),
             host: host.clone(),
             predecessor,
             process: Arc::clone(&process),
+            renewals: Arc::clone(&renewals),
             messages: crossbeam_channel::never(),
             has_logged_in: host.is_local(),
             listener,
         };
         spawn("ssh stdout", move || {
             if let Err(error) = link.run(pending, incoming) {
-                (link.listener)(Notice::Failed(link.explain(error)));
+                let advice = link.host.advice().filter(|_| !link.has_logged_in);
+                (link.listener)(Notice::Failed(link.explain(error).with_advice(advice)));
             }
         })?;
         Ok(Self {
             process,
             requests,
             packets,
+            renewals,
         })
     }
 
@@ -85,6 +90,11 @@ impl Session {
             Process::Running(child) => Some(Pid::from_child(child)),
             Process::NotStarted | Process::Closed => None,
         }
+    }
+
+    /// Renews the host's lease no more, and returns when that was last done.
+    pub fn end_renewals(&self) -> Instant {
+        lock(&self.renewals).close()
     }
 
     /// The way to the agent's end of the tunnel.
@@ -106,16 +116,42 @@ impl Drop for Session {
     }
 }
 
-fn lock(process: &Mutex<Process>) -> MutexGuard<'_, Process> {
-    process.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns when the session has ended.
+fn write_requests(
+    stdin: &mut ChildStdin,
+    requests: &Receiver<Request>,
+    packets: &Receiver<Packet>,
+    renewals: &Mutex<Renewals>,
+) -> Result<()> {
+    let (ticks, mut was_blocked) = (tick(PING_INTERVAL), false);
+    loop {
+        select! {
+            recv(requests) -> request => request?.write(stdin)?,
+            recv(packets) -> packet => Request::Tunnel(packet?).write(stdin)?,
+            recv(ticks) -> _ => {
+                let renewal = lock(renewals).renew();
+                renewal.unwrap_or(Request::Ping).write(stdin)?;
+                // Any frame takes a moment, so one sample is no sign of a stall.
+                let is_blocked = lock(renewals).is_delivering();
+                if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
+                    Request::Stalled.write(stdin)?;
+                }
+            }
+        }
+    }
 }
 
 /// The thread that starts a session's process, and reads its stdout.
 struct Link {
     job: Arc<Job>,
     host: Host,
-    predecessor: Option<u32>,
+    predecessor: Option<Predecessor>,
     process: Arc<Mutex<Process>>,
+    renewals: Arc<Mutex<Renewals>>,
     /// The lines on stderr, which come from ssh and from login scripts.
     messages: Receiver<String>,
     /// `bootstrap.sh` has started.
@@ -133,42 +169,24 @@ impl Link {
             return Err(failure.into());
         }
         let mut assignment =
-            serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor))?;
+            serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
         assignment.push(b'\n');
         stdin.write_all(&assignment)?;
-        // Pings need their own thread: the others block while stdout is full.
-        let is_delivering = Arc::new(AtomicBool::new(false));
-        let is_blocked = Arc::clone(&is_delivering);
+        // Renewals need their own thread: the others block while stdout is full.
+        let renewals = Arc::clone(&self.renewals);
         spawn("ssh stdin", move || {
-            let mut was_blocked = false;
-            // Any frame takes a moment, so one sample is no sign of a stall.
-            let mut ping = || {
-                let is_blocked = is_blocked.load(Ordering::Relaxed);
-                if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
-                    Request::Stalled
-                } else {
-                    Request::Ping
-                }
-            };
-            let next = || {
-                select! {
-                    recv(requests) -> request => request.ok(),
-                    recv(packets) -> packet => packet.ok().map(Request::Tunnel),
-                    default(PING_INTERVAL) => Some(ping()),
-                }
-            };
-            let _ = std::iter::from_fn(next).try_for_each(|request| request.write(&mut stdin));
+            let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
         })?;
         loop {
             let frame = Frame::read(&mut stdout)?;
             let is_last = frame.is_last();
-            if frame == Frame::Ping {
+            if matches!(frame, Frame::Ping | Frame::Heartbeat { .. }) {
                 // The session has outlived these messages, so they do not explain its end.
                 self.messages.try_iter().for_each(drop);
             }
-            is_delivering.store(true, Ordering::Relaxed);
+            lock(&self.renewals).on_frame(&frame);
             (self.listener)(Notice::Frame(frame));
-            is_delivering.store(false, Ordering::Relaxed);
+            lock(&self.renewals).on_delivered();
             if is_last {
                 return Ok(());
             }

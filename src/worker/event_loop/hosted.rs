@@ -21,8 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Returns a check for each notice that bypasses the event loop, which may be writing to a dead session.
 ///
-/// The agent of a dismissed worker either terminates the commands in order, or suspends them within
-/// seconds. Only in the second case must the worker give up its tasks by itself.
+/// The agent of a dismissed worker either terminates the commands in order, or suspends them when its
+/// lease ends. Only in the second case must the worker give up its tasks by itself.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
     let (host, alias) = (
         config.core.host.clone(),
@@ -79,6 +79,13 @@ impl EventLoop<'_> {
         if self.suspension().is_some_and(|it| it.is_active()) {
             status.state = WorkerState::HostBusy;
             "suspended, as it hears nothing from `worker -S`".clone_into(&mut status.reason);
+        }
+    }
+
+    pub(super) fn warn_of_silent_consumer(&self, text: &str) {
+        match self.config.hosted {
+            Some(_) => self.reporter.tell_launcher(Tag::SilentConsumer, text),
+            None => self.reporter.warn(text),
         }
     }
 

@@ -185,6 +185,7 @@ impl<'a> EventLoop<'a> {
             Incoming::Input(input) => self.input(input),
             Incoming::Warning(text) => self.reporter.warn(&text),
             Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
+            Incoming::SilentConsumer(text) => self.warn_of_silent_consumer(&text),
             Incoming::Ended {
                 slot,
                 run: Ok(output),

@@ -150,7 +150,10 @@ impl<'a> Reporter<'a> {
                 let expected = self.settings.dot.map(|dot| simulated_duration(dot, body));
                 self.bars.started(slot, body, expected);
             }
-            (TaskEvent::Failed { .. }, _) => self.flush(),
+            (TaskEvent::Failed { .. }, _) => {
+                self.flush();
+                self.report.tell_launcher(Tag::Failed, "");
+            }
             _ => {}
         }
     }

@@ -6,6 +6,8 @@ use crate::env::{self, Running};
 use rustix::process::Signal;
 use std::fs;
 use std::process::Stdio;
+use std::thread;
+use std::time::Duration;
 
 /// Logs its start, then ticks until the file `go` exists. It would log a TERM, too.
 const TICKING: &str = r#"trap 'echo "term $1" >> starts; exit 1' TERM
@@ -49,7 +51,7 @@ fn work_outlives_the_silence_of_all_hosts_and_its_own_timeout() {
     };
     for host in ["a", "b"] {
         hosts.signal(host, "STOP", "sshd");
-        launcher.message("its tasks are suspended until it returns");
+        launcher.message(&format!("{host}: silent for"));
     }
     hosts.write("work/go", "");
     for host in ["a", "b"] {
@@ -99,6 +101,76 @@ fn a_suspended_launcher_suspends_the_commands() {
 }
 
 #[test]
+fn a_silence_of_25_seconds_touches_no_command() {
+    let Some((hosts, mut launcher)) = busy(&["a"], &["1"], "--until-done") else {
+        return;
+    };
+    let ticks = || fs::metadata(hosts.path("work/ticks.1")).map_or(0, |file| file.len());
+    hosts.signal("a", "STOP", "sshd");
+    // The length of the outage is the subject.
+    thread::sleep(Duration::from_secs(25));
+    let before = ticks();
+    env::wait_for("a tick", || (ticks() > before).then_some(()));
+    hosts.signal("a", "CONT", "sshd");
+    launcher.message("a: back after");
+    hosts.write("work/go", "");
+    launcher.ended().expect(0);
+}
+
+#[test]
+fn a_suspended_host_is_named_beside_failures_and_as_the_silent_consumer() {
+    let Some(hosts) = Hosts::new(&["a", "b"]) else {
+        return;
+    };
+    hosts.send(&["1", "2"]);
+    let script = r#"exec 9> "lock.$1"; flock -n 9 || exit; touch "$(hostname)"
+        until [ -e "go.$(hostname)" ]; do sleep 0.05; done"#;
+    let mut launcher = hosts.launch("-S a,b --until-done --heartbeat 4s --retries 0", script);
+    hosts.wait_for_file("a");
+    hosts.wait_for_file("b");
+    hosts.refuse_logins("b");
+    let _pipes = hosts.open_agent_pipes("b");
+    hosts.signal("b", "STOP", "sshd");
+    hosts.write("work/go.a", "");
+    launcher.message("b: its commands are suspended now");
+    let ended = launcher.ended_within(Duration::from_secs(120)).expect(0);
+    let ended = ended
+        .says("b: its worker does not reply")
+        .says("b: its suspended commands keep their locks until")
+        .says("b: its suspended commands may hold a lock that the failed task needs")
+        .says("b: 1 attempt failed while");
+    for text in ["foreign", "--management"] {
+        assert!(!ended.stderr.contains(text), "{ended}");
+    }
+}
+
+#[test]
+fn the_tasks_of_a_silent_host_outlast_the_launcher_until_their_commands_are_suspended() {
+    for signal in [Signal::INT, Signal::KILL] {
+        let Some(hosts) = Hosts::new(&["a"]) else {
+            return;
+        };
+        // The kernel would hang up on a stopped sshd in the process group of an orphaned ssh.
+        let config = fs::read_to_string(hosts.path("ssh_config")).unwrap();
+        hosts.write(
+            "ssh_config",
+            &config.replace("ProxyCommand", "ProxyCommand setsid"),
+        );
+        hosts.send(&["1"]);
+        let launcher = hosts.launch("-S a --until-done --heartbeat 6s", TICKING);
+        hosts.wait_for_file("a");
+        let mut other = hosts.launch("--log-format json", TICKING);
+        other.event("waiting");
+        let _pipes = hosts.open_agent_pipes("a");
+        hosts.signal("a", "STOP", "sshd");
+        launcher.signal(signal);
+        other.event("received");
+        hosts.wait_until_stopped("a", "sh");
+        assert_no_overlap(&hosts, "1");
+    }
+}
+
+#[test]
 fn a_host_that_returns_too_late_never_continues_its_commands() {
     let Some((hosts, mut launcher)) = busy(&["a"], &["1"], &format!("{QUICK} --log-format json"))
     else {
@@ -122,7 +194,7 @@ fn a_host_that_returns_too_late_never_continues_its_commands() {
 
 #[test]
 fn a_reset_that_only_the_launcher_sees_starts_no_second_copy_early() {
-    let Some((hosts, mut launcher)) = busy(&["a"], &["1"], "--until-done") else {
+    let Some((hosts, mut launcher)) = busy(&["a"], &["1"], "--until-done --heartbeat 5s") else {
         return;
     };
     let mut other = hosts.command("--log-format json -- sh -c");

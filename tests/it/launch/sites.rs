@@ -12,6 +12,23 @@ fn ssh(hosts: &Hosts, arguments: &str) -> Command {
 }
 
 #[test]
+fn a_name_that_looks_like_a_mistake_may_be_an_alias() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    let config = std::fs::read_to_string(hosts.path("ssh_config")).unwrap();
+    hosts.write("ssh_config", &config.replace("Host a\n", "Host 10 n1:22\n"));
+    hosts.send(&["1", "2"]);
+    let launcher = hosts.launch("-S 10,n1:22 --max-tasks 1", "true");
+    launcher.ended().expect(0).says("stopped: 2 done");
+    hosts.configure("Host 4 n2:22\nProxyCommand false");
+    let ended = hosts.launch("-S 4,n2:22", "true").ended().expect(69);
+    ended
+        .says("slots before its name")
+        .says("write a port as in");
+}
+
+#[test]
 fn an_open_shared_connection_is_enough_and_needs_no_forwarding() {
     let Some(mut hosts) = Hosts::new(&[]) else {
         return;

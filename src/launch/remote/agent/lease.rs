@@ -1,9 +1,9 @@
 //! Decides, without I/O, when an agent suspends the commands and when it continues them.
 //!
-//! Any request keeps the commands running. But what arrives after an outage may be older than the launcher's
-//! decision to give up this host. So only a prompt reply to a new [`Suspension`] continues them.
+//! What arrives after an outage may be older than the launcher's decision to give up this host. So a renewal
+//! counts from the time that it names, not from its arrival.
 
-use crate::launch::remote::protocol::{MAX_SUSPENSION, Suspension};
+use crate::launch::remote::protocol::MAX_SUSPENSION;
 use std::time::Duration;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -13,11 +13,10 @@ pub(super) enum Decision {
     Abandon,
 }
 
-/// All times count from the agent's start.
+/// All times are those of the session's clock.
 pub(super) struct Lease {
     duration: Duration,
-    /// When the launcher was last heard while the commands ran.
-    heard_at: Duration,
+    renewed_at: Duration,
     is_suspended: bool,
 }
 
@@ -25,47 +24,45 @@ impl Lease {
     pub fn new(duration: Duration) -> Self {
         Self {
             duration,
-            heard_at: Duration::ZERO,
+            renewed_at: Duration::ZERO,
             is_suspended: false,
         }
     }
 
-    /// When [`Self::on_time`] has something to decide.
-    pub fn deadline(&self) -> Duration {
-        self.heard_at
-            + if self.is_suspended {
-                MAX_SUSPENSION
-            } else {
-                self.duration
-            }
-    }
-
-    /// Call this before [`Self::on_request`] too, because this process may have been frozen.
-    pub fn on_time(&mut self, now: Duration) -> Option<Decision> {
-        let was_suspended = self.is_suspended;
-        let is_due = now >= self.deadline();
-        self.is_suspended |= is_due;
-        is_due.then_some(if was_suspended {
-            Decision::Abandon
+    /// How long it is until [`Self::decide`] has something to decide without a renewal.
+    pub fn remaining(&self, now: Duration) -> Duration {
+        let limit = if self.is_suspended {
+            MAX_SUSPENSION
         } else {
-            Decision::Suspend
-        })
+            self.duration
+        };
+        limit.saturating_sub(self.age(now))
     }
 
-    /// `reply` is the value of the request, if that is `Continue`.
-    pub fn on_request(&mut self, reply: Option<Suspension>, now: Duration) -> Option<Decision> {
-        let is_prompt = reply.is_some_and(|asked| now.saturating_sub(asked.now) < self.duration);
-        if self.is_suspended && !is_prompt {
-            return None;
+    pub fn renew(&mut self, time: Duration) {
+        self.renewed_at = self.renewed_at.max(time);
+    }
+
+    pub fn decide(&mut self, now: Duration) -> Option<Decision> {
+        let has_expired = self.age(now) >= self.duration;
+        match (
+            std::mem::replace(&mut self.is_suspended, has_expired),
+            has_expired,
+        ) {
+            (false, false) => None,
+            (false, true) => Some(Decision::Suspend),
+            (true, false) => Some(Decision::Continue),
+            (true, true) => (self.age(now) >= MAX_SUSPENSION).then_some(Decision::Abandon),
         }
-        self.heard_at = now;
-        std::mem::take(&mut self.is_suspended).then_some(Decision::Continue)
     }
 
-    /// What to tell the launcher, if the commands are suspended.
-    pub fn suspension(&self, now: Duration) -> Option<Suspension> {
-        let began = self.heard_at;
-        self.is_suspended.then_some(Suspension { began, now })
+    /// The time since the last renewal, if the commands are suspended.
+    pub fn outage(&self, now: Duration) -> Option<Duration> {
+        self.is_suspended.then(|| self.age(now))
+    }
+
+    fn age(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.renewed_at)
     }
 }
 
@@ -78,27 +75,29 @@ mod tests {
     }
 
     #[test]
-    fn only_a_prompt_reply_continues_the_commands() {
-        let mut lease = Lease::new(at(5));
-        assert_eq!(lease.on_request(None, at(4)), None);
-        assert_eq!(lease.on_time(at(8)), None);
-        assert_eq!(lease.on_time(at(9)), Some(Decision::Suspend));
-        let early = lease.suspension(at(10));
-        assert_eq!(lease.on_time(at(300)), None);
-        assert_eq!(lease.on_request(None, at(300)), None);
-        assert_eq!(lease.on_request(early, at(300)), None);
-        let recent = lease.suspension(at(300));
-        assert_eq!(lease.on_request(recent, at(301)), Some(Decision::Continue));
+    fn a_delayed_renewal_neither_prolongs_the_lease_nor_continues_the_commands() {
+        let mut lease = Lease::new(at(35));
+        // This arrives when the link returns for a moment, after 33 seconds.
+        lease.renew(at(1));
         assert_eq!(
-            (lease.deadline(), lease.suspension(at(302))),
-            (at(306), None)
+            (lease.decide(at(34)), lease.remaining(at(34))),
+            (None, at(2))
         );
+        assert_eq!(lease.decide(at(36)), Some(Decision::Suspend));
+        lease.renew(at(2));
+        assert_eq!(
+            (lease.decide(at(300)), lease.outage(at(300))),
+            (None, Some(at(298)))
+        );
+        lease.renew(at(300));
+        assert_eq!(lease.decide(at(301)), Some(Decision::Continue));
+        assert_eq!(lease.outage(at(302)), None);
     }
 
     #[test]
     fn a_suspension_is_bounded() {
         let mut lease = Lease::new(at(5));
-        assert_eq!(lease.on_time(at(5)), Some(Decision::Suspend));
-        assert_eq!(lease.on_time(MAX_SUSPENSION), Some(Decision::Abandon));
+        assert_eq!(lease.decide(at(5)), Some(Decision::Suspend));
+        assert_eq!(lease.decide(MAX_SUSPENSION), Some(Decision::Abandon));
     }
 }

@@ -7,6 +7,7 @@ mod predecessor;
 mod start;
 mod upstream;
 
+use super::clock::SessionClock;
 use super::protocol::{Assignment, Frame, PING_INTERVAL, Packet, READY, Request};
 use super::tunnel::Tunnel;
 use crate::base::spawn;
@@ -41,7 +42,7 @@ const STALL_TIME: Duration = PING_INTERVAL.saturating_mul(3);
 /// What the agent's threads share.
 struct Agent {
     worker: Pid,
-    started: Instant,
+    clock: Mutex<SessionClock>,
     lease: Mutex<Lease>,
     tunnel: Mutex<Tunnel>,
     upstream: Arc<Upstream>,
@@ -70,10 +71,8 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
         Ok(started) => started,
         Err(error) => return Ok(Frame::Refused(format!("{error:#}")).write(&mut launcher)?),
     };
-    let machine = rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned();
+    // The launcher's clock starts with this frame, and must not be ahead.
+    let (machine, clock) = (predecessor::machine(), SessionClock::start());
     Frame::Started {
         pid: worker.id(),
         machine,
@@ -84,7 +83,7 @@ pub(in crate::launch) fn serve_launcher() -> Result<()> {
     let emit = move |packet| sender.send(Some(&Frame::Tunnel(packet)));
     let agent = Arc::new(Agent {
         worker: Pid::from_child(&worker),
-        started: Instant::now(),
+        clock: Mutex::new(clock),
         lease: Mutex::new(Lease::new(assignment.lease)),
         tunnel: Mutex::new(Tunnel::new(Arc::new(emit))),
         upstream,
@@ -153,30 +152,28 @@ impl Agent {
     fn serve_requests(&self, requests: &Receiver<Request>) {
         let mut stops = 0;
         loop {
-            let deadline = self.started + lock(&self.lease).deadline();
-            let request = match requests.recv_deadline(deadline.min(Instant::now() + STALL_TIME)) {
+            let remaining = lock(&self.lease).remaining(self.now());
+            let request = match requests.recv_timeout(remaining.min(STALL_TIME)) {
                 Err(RecvTimeoutError::Disconnected) => break,
                 request => request.ok(),
             };
             if matches!(request, None | Some(Request::Stalled)) {
                 let _ = kill_process(self.worker, Signal::URG);
             }
-            let decision = lock(&self.lease).on_time(self.started.elapsed());
+            if let Some(Request::Renew(time)) = request {
+                lock(&self.clock).observe(time);
+                lock(&self.lease).renew(time);
+            }
+            let decision = lock(&self.lease).decide(self.now());
             match decision {
                 Some(Decision::Suspend) => self.signal(Signal::TSTP),
-                Some(_) => break,
+                Some(Decision::Continue) => {
+                    // The worker first learns whether the broker has closed its connection meanwhile.
+                    thread::sleep(SIGNAL_GAP);
+                    self.signal(Signal::CONT);
+                }
+                Some(Decision::Abandon) => break,
                 None => {}
-            }
-            let reply = match request {
-                None => continue,
-                Some(Request::Continue(suspension)) => Some(suspension),
-                Some(_) => None,
-            };
-            let decision = lock(&self.lease).on_request(reply, self.started.elapsed());
-            if decision == Some(Decision::Continue) {
-                // The worker first learns whether the broker has closed its connection meanwhile.
-                thread::sleep(SIGNAL_GAP);
-                self.signal(Signal::CONT);
             }
             match request {
                 Some(Request::AddSlot) => self.signal(Signal::USR1),
@@ -195,7 +192,7 @@ impl Agent {
     fn abandon(&self, stops: u32) {
         self.is_abandoned.store(true, Ordering::SeqCst);
         // Suspended commands may be running elsewhere by now, so they get no time to write anything.
-        if lock(&self.lease).suspension(Duration::ZERO).is_some() || self.is_worker_frozen() {
+        if lock(&self.lease).outage(self.now()).is_some() || self.is_worker_frozen() {
             self.signal(Signal::KILL);
         } else {
             lock(&self.tunnel).close_all();
@@ -206,6 +203,10 @@ impl Agent {
         // The worker's watchdog does the rest. The main thread may be blocked on a dead connection.
         let _ = kill_process(self.worker, Signal::KILL);
         process::exit(1);
+    }
+
+    fn now(&self) -> Duration {
+        lock(&self.clock).now()
     }
 
     fn is_worker_frozen(&self) -> bool {
@@ -232,8 +233,9 @@ impl Agent {
                     return Ok(status);
                 }
                 next_ping = Instant::now() + PING_INTERVAL;
-                let suspension = lock(&self.lease).suspension(self.started.elapsed());
-                ping = Some(suspension.map_or(Frame::Ping, Frame::Suspended));
+                let now = self.now();
+                let outage = lock(&self.lease).outage(now);
+                ping = Some(Frame::Heartbeat { now, outage });
                 // A tunnelled connection has no heartbeat that would give a frozen worker away.
                 ping.take_if(|_| self.is_worker_frozen());
             }

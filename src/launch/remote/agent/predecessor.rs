@@ -1,9 +1,9 @@
 //! Ends the job's previous worker on this host. After a reset that only the launcher has seen, its suspended
-//! commands would keep their locks and memory beside the new ones.
+//! commands would keep their locks and memory beside the new ones, and its tasks would wait for its lease.
 
 use super::KILL_TIMEOUT;
 use crate::launch::remote::protocol::{Assignment, Frame, PING_INTERVAL};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::thread;
@@ -12,10 +12,40 @@ use std::time::{Duration, Instant};
 /// How long the watchdog of a killed worker may take to kill the commands.
 const WATCHDOG_TIME: Duration = Duration::from_secs(1);
 
-/// Leaves the worker the time that its own agent would, in case that is terminating the commands.
+/// The name of this machine.
+pub(super) fn machine() -> String {
+    let names = rustix::system::uname();
+    names.nodename().to_string_lossy().into_owned()
+}
+
+/// Tells the launcher if the predecessor is then certainly gone.
 pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
+    let predecessor = assignment.predecessor.as_ref();
+    let Some(pid) = predecessor
+        .filter(|it| it.machine == machine())
+        .map(|it| it.pid)
+    else {
+        return;
+    };
+    kill(pid, &assignment.arguments, launcher);
+    if is_gone(pid, &assignment.arguments) {
+        let _ = Frame::PredecessorGone.write(launcher);
+        // The broker requeues the tasks meanwhile, so that the new worker does not find the queue empty.
+        thread::sleep(PING_INTERVAL);
+    }
+}
+
+/// Without a readable `/proc`, a process with this ID may be the predecessor.
+fn is_gone(pid: u32, arguments: &[OsString]) -> bool {
+    let id = pid.try_into().ok().and_then(Pid::from_raw);
+    let exists = id.is_some_and(|id| test_kill_process(id).is_ok());
+    !exists || (fs::read(format!("/proc/{pid}/cmdline")).is_ok() && find(pid, arguments).is_none())
+}
+
+/// Leaves the worker the time that its own agent would, in case that is terminating the commands.
+fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     let deadline = Instant::now() + KILL_TIMEOUT;
-    let find = || find(assignment.predecessor?, &assignment.arguments);
+    let find = || find(pid, arguments);
     if find().is_none() {
         return;
     }

@@ -4,7 +4,7 @@ use super::{
     Action, Change, EXIT_TIMEOUT, Exit, Failure, GivenUp, MIN_BACKOFF, Phase, REQUEUE_TIME, Reason,
     Supervisor, Trouble,
 };
-use crate::base::ExitCode;
+use crate::base::{ExitCode, rounded};
 use crate::launch::remote::protocol::Request;
 use std::mem;
 use std::time::Duration;
@@ -24,6 +24,9 @@ impl Supervisor {
                 has_retry: false,
             });
             return;
+        }
+        if let Some(until) = self.held_until(index).filter(|_| reason == Reason::NoTasks) {
+            return self.restart_at(index, until);
         }
         self.was_asked_to_stop |= reason == Reason::Requested;
         self.hosts[index].trouble = None;
@@ -52,8 +55,31 @@ impl Supervisor {
         }
     }
 
+    /// Until when a lost worker keeps tasks that only the worker on host `index` is left to wait for.
+    fn held_until(&self, index: usize) -> Option<Duration> {
+        let troubles =
+            self.hosts.iter().enumerate().filter_map(|(other, host)| {
+                host.trouble.filter(|it| other == index || !it.has_retry)
+            });
+        let until = troubles.map(|trouble| trouble.requeued_at).max()?;
+        let may_wait = !self.settings.until_done && !self.was_signalled();
+        (may_wait && until > self.now).then_some(until)
+    }
+
+    /// Starts a worker again that has exited for lack of tasks, when those of a lost host are requeued.
+    pub(super) fn restart_at(&mut self, index: usize, requeued_at: Duration) {
+        let host = &mut self.hosts[index];
+        (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
+        host.trouble = Some(Trouble {
+            code: None,
+            requeued_at,
+            has_retry: true,
+        });
+    }
+
     pub(super) fn on_broken_session(&mut self, index: usize, failure: &Failure) {
-        if self.hosts[index].phase == Phase::Running {
+        let was_running = self.hosts[index].phase == Phase::Running;
+        if was_running {
             self.given_up = self.given_up.max(GivenUp::Unknown);
             self.act(index, Action::Abandon);
         }
@@ -64,6 +90,29 @@ impl Supervisor {
             REQUEUE_TIME
         };
         self.on_failure(index, failure, requeue_time);
+        if was_running && !self.is_finished() {
+            self.await_lease(index);
+        }
+    }
+
+    /// The host may not know that its session has ended, so its tasks stay its own for the rest of its lease.
+    fn await_lease(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        let requeued_at = self.now.max(host.heard_at + self.link.lease) + REQUEUE_TIME;
+        host.absence.on_lost(requeued_at);
+        if let Some(trouble) = host.trouble.as_mut().filter(|_| !self.settings.until_done) {
+            trouble.requeued_at = requeued_at;
+        }
+        if host.absence.is_suspended() {
+            let text = "its suspended commands keep their locks until its link returns, for an hour at most";
+            self.act(index, Action::Warn(text.to_owned()));
+        } else if self.link.is_tunnelled {
+            let text = format!(
+                "its commands may still run, so its tasks wait for up to {}",
+                rounded(requeued_at.saturating_sub(self.now))
+            );
+            self.act(index, Action::Note(text));
+        }
     }
 
     /// If the host had a worker, its tasks are in the queue again after `requeue_time`.
@@ -85,8 +134,12 @@ impl Supervisor {
         }
         if !is_ending && (host.was_lost || failure.may_pass) {
             // A worker that started sooner might find the queue empty, and exit.
-            let earliest = host.trouble.map_or(self.now, |trouble| trouble.requeued_at);
-            let until = earliest.max(self.now + host.backoff.step());
+            let earliest = if was_running {
+                requeue_time
+            } else {
+                Duration::ZERO
+            };
+            let until = self.now + earliest.max(host.backoff.step());
             host.phase = Phase::Waiting { until };
         }
         if !mem::replace(&mut host.is_named, true) {

@@ -21,6 +21,17 @@ pub struct Settings {
     pub retry_for: RetryFor,
 }
 
+/// The times that apply when a host is not heard.
+#[derive(Clone, Copy, Debug)]
+pub struct Link {
+    /// How long it may be silent before another takes over.
+    pub silence_timeout: Duration,
+    /// How long its commands keep running.
+    pub lease: Duration,
+    /// It reaches the broker only through the launcher.
+    pub is_tunnelled: bool,
+}
+
 /// Why a host has no worker.
 #[derive(Debug)]
 pub struct Failure {
@@ -30,6 +41,11 @@ pub struct Failure {
 }
 
 impl Failure {
+    pub fn with_advice(mut self, advice: Option<&str>) -> Self {
+        self.reason.extend(advice.map(|text| format!("; {text}")));
+        self
+    }
+
     pub fn transient(reason: String) -> Self {
         Self {
             reason,
@@ -94,6 +110,8 @@ pub enum Event {
     Connecting(Duration),
     /// The host is heard again, after it has heard nothing for this long.
     Suspended(Duration),
+    /// The host's lost worker and its commands have ended, and their tasks are requeued.
+    PredecessorGone,
     Started,
     Output,
     Exited(Exit, Reason),
@@ -117,6 +135,8 @@ pub enum Action {
     CountFree,
     Announce(Change, String),
     Warn(String),
+    /// A worker's own warning, which `--quiet` suppresses.
+    Relay(String),
     Note(String),
 }
 

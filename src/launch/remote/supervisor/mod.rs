@@ -19,9 +19,10 @@
 mod endings;
 mod interface;
 mod silence;
+mod suspension;
 mod verdict;
 
-pub use interface::{Action, Change, Event, Exit, Failure, Reason, Settings};
+pub use interface::{Action, Change, Event, Exit, Failure, Link, Reason, Settings};
 
 use super::protocol::Request;
 use crate::amqp::connector::RetryFor;
@@ -30,6 +31,7 @@ use silence::Takeover;
 use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;
+use suspension::{Absence, ConsumerReport};
 
 pub(super) const TICK: Duration = Duration::from_millis(250);
 
@@ -48,7 +50,7 @@ const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A host is back once its worker has run this long. One that fails sooner keeps its backoff.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
-/// How long a worker that has lost its launcher may take to end its commands and requeue their tasks.
+/// How long a worker that has learnt of the loss of its launcher may take to end its commands and requeue their tasks.
 pub(super) const REQUEUE_TIME: Duration = Duration::from_secs(7);
 
 pub(super) const LOGIN_HINT: &str =
@@ -97,12 +99,12 @@ struct HostState {
     has_left_idle: bool,
     is_dismissed: bool,
     trouble: Option<Trouble>,
+    absence: Absence,
 }
 
 pub(super) struct Supervisor {
     settings: Settings,
-    silence_timeout: Duration,
-    is_tunnelled: bool,
+    link: Link,
     takeover: Takeover,
     hosts: Vec<HostState>,
     now: Duration,
@@ -118,16 +120,12 @@ pub(super) struct Supervisor {
     /// A worker has exited on request.
     was_asked_to_stop: bool,
     given_up: GivenUp,
+    consumer_reports: Vec<ConsumerReport>,
     actions: VecDeque<(usize, Action)>,
 }
 
 impl Supervisor {
-    pub fn new(
-        hosts: usize,
-        settings: Settings,
-        silence_timeout: Duration,
-        is_tunnelled: bool,
-    ) -> Self {
+    pub fn new(hosts: usize, settings: Settings, link: Link) -> Self {
         let host = |_| HostState {
             phase: Phase::Connecting,
             started_at: Duration::ZERO,
@@ -140,11 +138,11 @@ impl Supervisor {
             has_left_idle: false,
             is_dismissed: false,
             trouble: None,
+            absence: Absence::default(),
         };
         Self {
             settings,
-            silence_timeout,
-            is_tunnelled,
+            link,
             takeover: Takeover::default(),
             hosts: (0..hosts).map(host).collect(),
             now: Duration::ZERO,
@@ -155,6 +153,7 @@ impl Supervisor {
             result: None,
             was_asked_to_stop: false,
             given_up: GivenUp::No,
+            consumer_reports: Vec::new(),
             actions: (0..hosts).map(|host| (host, Action::Connect)).collect(),
         }
     }
@@ -167,6 +166,11 @@ impl Supervisor {
         self.signals > 0
     }
 
+    /// Whether a worker has found the job finished.
+    pub fn is_finished(&self) -> bool {
+        self.finished_at.is_some()
+    }
+
     pub fn on_event(&mut self, index: usize, event: Event) {
         if !matches!(event, Event::Failed(_)) {
             self.on_heard(index);
@@ -176,6 +180,13 @@ impl Supervisor {
             Event::Ping => {}
             Event::Connecting(allowance) => host.heard_at += allowance,
             Event::Suspended(outage) => self.on_return(outage),
+            Event::PredecessorGone => {
+                host.absence.end();
+                host.absence.on_lost(self.now);
+                if let Some(trouble) = &mut host.trouble {
+                    trouble.requeued_at = trouble.requeued_at.min(self.now);
+                }
+            }
             Event::Output => host.printed_at = self.now,
             Event::Started => (host.phase, host.started_at) = (Phase::Running, self.now),
             Event::NotStarted(failure) => {
@@ -217,11 +228,12 @@ impl Supervisor {
 
     pub fn on_tick(&mut self) {
         self.now += TICK;
+        self.check_consumer_reports();
         let ending = match self.finished_at {
             Some(_) => Some(EXIT_TIMEOUT),
             None => self.was_signalled().then_some(DRAIN_TIMEOUT),
         };
-        let timeout = ending.unwrap_or(self.silence_timeout.max(MIN_LOGIN_TIMEOUT));
+        let timeout = ending.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
         for index in 0..self.hosts.len() {
             let host = &mut self.hosts[index];
             let is_late = self.now > host.heard_at + timeout;
@@ -266,6 +278,7 @@ impl Supervisor {
             return None;
         }
         self.skip_idle_hosts();
+        self.recall_suspensions();
         Some(self.verdict())
     }
 

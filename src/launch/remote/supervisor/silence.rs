@@ -1,14 +1,17 @@
 //! Decides when a silent host is lost. Its commands are suspended, not dead, so that is worth doing only when
 //! another worker would otherwise be idle.
 
-use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor, Trouble};
+use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
 use crate::amqp::connector::RetryFor;
 use crate::base::rounded;
-use crate::launch::remote::protocol::{LEASE, MAX_SUSPENSION};
+use crate::launch::remote::protocol::MAX_SUSPENSION;
 use std::time::Duration;
 
-/// After this long the host has suspended its commands, and the user is told.
-const NOTICE_TIME: Duration = LEASE.saturating_add(Duration::from_secs(1));
+/// After this long the user is told.
+const NOTICE_TIME: Duration = Duration::from_secs(6);
+
+/// How long a host may take to be heard once TCP has resent its data.
+const RETURN_TIME: Duration = Duration::from_secs(5);
 
 /// How often the free workers are counted while a host is overdue.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
@@ -32,11 +35,21 @@ impl Supervisor {
             let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
             self.act(index, Action::Announce(Change::Silent, text));
         }
+        if silence
+            > self
+                .link
+                .lease
+                .max(NOTICE_TIME.min(self.link.silence_timeout))
+        {
+            self.on_suspension(index);
+        }
         // The others were heard to stop during this silence, so nobody will be free, and our link is not at fault.
         let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
         let limit = match self.settings.retry_for {
-            _ if is_left_over => self.silence_timeout,
-            RetryFor::AtMost(limit) if !self.hears_any_host() => limit.max(self.silence_timeout),
+            _ if is_left_over => self.link.silence_timeout,
+            RetryFor::AtMost(limit) if !self.hears_any_host() => {
+                limit.max(self.link.silence_timeout)
+            }
             _ => MAX_SUSPENSION,
         };
         if silence > limit.min(MAX_SUSPENSION) {
@@ -72,7 +85,7 @@ impl Supervisor {
 
     /// Gives the other hosts time to follow one that is back after `outage`, which may have been theirs too.
     pub(super) fn on_return(&mut self, outage: Duration) {
-        let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + LEASE;
+        let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + RETURN_TIME;
         self.takeover.not_before = self.takeover.not_before.max(until);
     }
 
@@ -81,6 +94,9 @@ impl Supervisor {
         let silence = self.silence(index);
         let host = &mut self.hosts[index];
         host.heard_at = self.now;
+        if host.phase == Phase::Running {
+            host.absence.end();
+        }
         if std::mem::take(&mut host.is_silent) {
             self.on_return(silence);
             let text = format!("back after {}", rounded(silence));
@@ -91,14 +107,7 @@ impl Supervisor {
     /// Starts a worker again that has exited for lack of tasks.
     fn hand_over(&mut self, silent: usize, idle: usize) {
         self.give_up(silent);
-        let requeued_at = self.now + REQUEUE_TIME;
-        let host = &mut self.hosts[idle];
-        (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
-        host.trouble = Some(Trouble {
-            code: None,
-            requeued_at,
-            has_retry: true,
-        });
+        self.restart_at(idle, self.now + REQUEUE_TIME);
     }
 
     fn give_up(&mut self, index: usize) {
@@ -112,7 +121,7 @@ impl Supervisor {
 
     fn is_overdue(&self, index: usize) -> bool {
         self.hosts[index].phase == Phase::Running
-            && self.silence(index) > self.silence_timeout
+            && self.silence(index) > self.link.silence_timeout
             && self.now >= self.takeover.not_before
     }
 
@@ -124,15 +133,12 @@ impl Supervisor {
 
     /// What will become of a silent host's tasks.
     fn outlook(&self) -> String {
-        let timeout = rounded(self.silence_timeout);
-        if self.is_tunnelled {
-            format!(
-                "its tasks are suspended until it returns, or until another worker is free after {timeout}"
-            )
+        let (lease, timeout) = (rounded(self.link.lease), rounded(self.link.silence_timeout));
+        let takeover = if self.link.is_tunnelled {
+            format!("go to a free worker after {timeout}")
         } else {
-            format!(
-                "its tasks are suspended until it returns, or requeued if it cannot reach the broker for {timeout}"
-            )
-        }
+            "are requeued if it cannot reach the broker either".to_owned()
+        };
+        format!("its tasks are suspended after {lease}, and {takeover}")
     }
 }

@@ -1,8 +1,13 @@
 mod silence;
+mod suspension;
 
 use super::*;
 
-const SILENCE: Duration = Duration::from_secs(40);
+const LINK: Link = Link {
+    silence_timeout: Duration::from_secs(40),
+    lease: Duration::from_secs(35),
+    is_tunnelled: true,
+};
 
 const UNTIL_DONE: Settings = Settings {
     until_done: true,
@@ -20,7 +25,7 @@ const PLAIN: Settings = Settings {
 impl Supervisor {
     /// Two hosts, of which the first `running` have a worker.
     fn with(settings: Settings, running: usize) -> Self {
-        let mut supervisor = Self::new(2, settings, SILENCE, true);
+        let mut supervisor = Self::new(2, settings, LINK);
         (0..running).for_each(|index| supervisor.on_event(index, Event::Started));
         supervisor.taken();
         supervisor
@@ -205,10 +210,10 @@ fn a_loss_after_the_others_have_left_gets_one_try() {
 #[test]
 fn only_a_worker_that_could_have_taken_its_tasks_makes_up_for_a_loss() {
     for (seconds, reason, code) in [
-        (7, Reason::NoTasks, Some(0)),
+        (42, Reason::NoTasks, Some(0)),
         (6, Reason::NoTasks, None),
-        (7, Reason::MaxTasks, None),
-        (7, Reason::Requested, Some(0)),
+        (42, Reason::MaxTasks, None),
+        (42, Reason::Requested, Some(0)),
         // A job that is told to stop starts no worker.
         (6, Reason::Requested, Some(75)),
     ] {
@@ -219,6 +224,7 @@ fn only_a_worker_that_could_have_taken_its_tasks_makes_up_for_a_loss() {
         assert_eq!(job.code(), code, "{seconds} {reason:?}");
         if code.is_none() {
             job.pass(1, &[]);
+            job.on_event(1, Event::PredecessorGone);
             job.on_event(1, Event::Started);
             job.succeed(1, reason);
             assert_eq!(job.code(), Some(0));
@@ -253,7 +259,7 @@ fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
         );
         (0..failures).for_each(|_| job.on_given_up());
         lose(&mut job, 1);
-        job.pass(7, &[0]);
+        job.pass(42, &[0]);
         job.exit(0, 0, None);
         assert_eq!(job.code(), Some(code));
     }

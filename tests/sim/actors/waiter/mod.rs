@@ -162,7 +162,9 @@ impl Waiter {
                     self.sleeps_until = Some(until);
                     return world.notify(until, self.port, ActorEvent::Wake);
                 }
-                Step::Warn(text) => world.trace.note(world.now, || text),
+                Step::Warn(text) | Step::WarnOfSilentConsumer(text) => {
+                    world.trace.note(world.now, || text);
+                }
                 Step::WarnAlways(text) => {
                     self.has_warned_of_hold |= text.contains(HOLD_REASON);
                     world.trace.note(world.now, || text);

@@ -1,0 +1,36 @@
+//! The clock in which the launcher and an agent express a lease.
+//!
+//! Each end advances its own copy to any time that it receives. So the copies stay together although their
+//! machines drift or sleep, and a message that was delayed shows its age.
+
+use std::time::{Duration, Instant};
+
+/// Counts from the start of a session's worker.
+#[derive(Clone, Copy)]
+pub(super) struct SessionClock {
+    started: Instant,
+    advance: Duration,
+}
+
+impl SessionClock {
+    pub fn start() -> Self {
+        Self {
+            started: Instant::now(),
+            advance: Duration::ZERO,
+        }
+    }
+
+    pub fn at(&self, instant: Instant) -> Duration {
+        let elapsed = instant.saturating_duration_since(self.started);
+        elapsed.saturating_add(self.advance)
+    }
+
+    pub fn now(&self) -> Duration {
+        self.at(Instant::now())
+    }
+
+    /// Catches up with a `time` of the other end.
+    pub fn observe(&mut self, time: Duration) {
+        self.advance = self.advance.saturating_add(time.saturating_sub(self.now()));
+    }
+}
