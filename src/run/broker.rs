@@ -7,7 +7,9 @@ use crate::admin;
 use crate::amqp::Connection;
 use crate::amqp::connector::{Connector, RetryFor};
 use crate::base::ownership::check_state_owner;
-use crate::base::{Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, split_urls, state_home};
+use crate::base::{
+    Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
+};
 use crate::cli::{Common, GivenOption, parse_options, without_password};
 use crate::launch::broker as private;
 use crate::observe::JobQueues;
@@ -17,6 +19,8 @@ use crate::queues::{Declare, QueueName, WorkQueue};
 pub(super) struct Broker {
     pub store: Store,
     pub is_private: bool,
+    /// Looks after the private broker, while a job runs on it.
+    pub watch: Option<private::Watch>,
     /// The options of this call, with the broker's URL.
     pub options: Vec<GivenOption>,
     /// What a suggested command needs to reach this broker.
@@ -28,9 +32,34 @@ pub(super) struct Broker {
 }
 
 impl Broker {
+    /// Like [`Self::for_job`], but fails at once if the private broker would accept no task.
+    pub fn for_new_job(
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        if chooses_private(common, report) {
+            private::check_space(report)?;
+        }
+        Self::for_job(common, given, report)
+    }
+
+    /// Like [`Self::open`], and keeps the private broker running. If that is lost, the run ends as after a signal.
+    pub fn for_job(
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        let mut broker = Self::open(common, given, report)?;
+        if broker.is_private {
+            broker.watch = Some(private::Watch::start(report, request_stop)?);
+        }
+        Ok(broker)
+    }
+
     /// Chooses the broker, and starts it if it is the private one.
     pub fn open(common: &Common, given: &[GivenOption], report: &Report) -> anyhow::Result<Self> {
-        let is_private = !common.has_url() || is_private(&common.url(), report);
+        let is_private = chooses_private(common, report);
         let url = if is_private {
             private::running_url(report)?
         } else {
@@ -45,6 +74,7 @@ impl Broker {
         Ok(Self {
             store: store(&url, report)?,
             is_private,
+            watch: None,
             options,
             access_options: access_options(given),
             common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
@@ -144,6 +174,10 @@ fn store_name(url: &str) -> Result<String, Fault> {
     // The order of a cluster's URLs does not matter.
     let first = nodes.collect::<Result<Vec<_>, _>>()?.into_iter().min();
     Ok(file_name(&first.unwrap_or_default()))
+}
+
+fn chooses_private(common: &Common, report: &Report) -> bool {
+    !common.has_url() || is_private(&common.url(), report)
 }
 
 fn is_private(url: &str, report: &Report) -> bool {

@@ -83,6 +83,9 @@ impl Conclusion<'_> {
         if let Some(fault) = failure {
             self.errors.insert(0, fault.into());
         }
+        if let Some(watch) = &self.broker.watch {
+            watch.explain(&mut self.errors);
+        }
         let code = match &halted {
             Some(halted) if self.errors.is_empty() => halted.code,
             _ => self.exit_code(figures.as_ref()),

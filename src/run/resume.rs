@@ -26,7 +26,7 @@ pub fn resume(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    let broker = Broker::open(common, &args.given, report)?;
+    let broker = Broker::for_job(common, &args.given, report)?;
     let (_handle, never) = interrupt_handle();
     let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
     let Choice {

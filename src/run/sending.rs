@@ -5,6 +5,7 @@ use super::sink::{LedgerSink, SIGNAL_DELAY};
 use super::store::Job;
 use crate::amqp::connector::RetryFor;
 use crate::base::{Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn};
+use crate::launch::broker::Watch;
 use crate::new_task::List;
 use crate::output::{Report, Verbosity};
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
@@ -26,7 +27,8 @@ impl Sending {
     /// Records in the job when the whole list has been sent.
     ///
     /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
-    /// unless there is a second signal, because only a whole list lets the job succeed later.
+    /// unless there is a second signal or the private broker refuses it, because only a whole list lets the job
+    /// succeed later.
     pub fn start(
         list: List,
         job: &Job,
@@ -41,8 +43,16 @@ impl Sending {
             let _ = stop.send(());
         })?;
         let (handle, interrupt) = interrupt_handle();
+        let watch = broker.watch.clone();
         spawn("list stop", move || {
-            let _ = requests.iter().nth(usize::from(!may_stall));
+            let _ = requests.recv();
+            let is_hopeless = || watch.as_ref().is_some_and(Watch::refuses_tasks);
+            let has_waited = || {
+                requests
+                    .recv_timeout(SIGNAL_DELAY)
+                    .is_err_and(|it| it.is_timeout())
+            };
+            while !may_stall && !is_hopeless() && has_waited() {}
             drop(handle);
         })?;
         let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;

@@ -62,7 +62,7 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
         ..Record::default()
     };
     record.set_work(plan.work);
-    let broker = Broker::open(common, &args.given, report)?;
+    let broker = Broker::for_new_job(common, &args.given, report)?;
     if runs_inputs && !broker.is_private {
         report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
     }

@@ -40,14 +40,19 @@ spawn(fun() ->
     filelib:is_file("may-stop.flag") andalso Count([], 0)
 end).
 
-% Ends the short confirm timeout of the start. New delay queues read the setting. The forwarders of the others have
-% copied it into their state, and keep it until they have moved what the start has held back.
+% Ends the short confirm timeout of the start. New delay queues read the setting, but the forwarder of an existing one
+% has copied it into its state. One that is older than the listeners keeps it until it has moved what was held back.
 RaisesTimeout andalso spawn(fun() ->
-    application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, LongTimeout),
-    [Second() || _ <- lists:seq(1, 3 * ShortTimeout div 1000)],
     Raise = fun(State) ->
         list_to_tuple([case Field of ShortTimeout -> LongTimeout; _ -> Field end || Field <- tuple_to_list(State)])
     end,
-    [catch sys:replace_state(Process, Raise)
-     || Process <- processes(), {rabbit_fifo_dlx_worker, _, _} <- [proc_lib:initial_call(Process)]]
+    RaiseAfter = fun(Oldest) ->
+        [catch sys:replace_state(Process, Raise)
+         || Process <- processes(), Process > Oldest, {rabbit_fifo_dlx_worker, _, _} <- [proc_lib:initial_call(Process)]]
+    end,
+    application:set_env(rabbit, dead_letter_worker_publisher_confirm_timeout, LongTimeout),
+    catch RaiseAfter(lists:min([maps:get(pid, Listener) || Listener <- maps:values(ranch:info())])),
+    % Single seconds let a stall count as one.
+    [Second() || _ <- lists:seq(1, 3 * ShortTimeout div 1000)],
+    RaiseAfter(whereis(init))
 end).

@@ -60,21 +60,19 @@ impl Watch {
         Ok(watch)
     }
 
-    /// Whether the broker will not come back during this run.
-    pub fn is_lost(&self) -> bool {
-        self.loss.get().is_some()
-    }
-
     /// Whether sending would wait for the user.
     pub fn refuses_tasks(&self) -> bool {
-        self.is_lost() || ALARMS.iter().any(|alarm| alarm.is_set(&self.directory))
+        self.loss.get().is_some() || ALARMS.iter().any(|alarm| alarm.is_set(&self.directory))
     }
 
-    /// Why the broker could not be started again.
-    pub fn failure(&self) -> Option<Fault> {
-        match self.loss.get()? {
-            Loss::Stopped => None,
-            Loss::Failed(fault) => Some(fault.clone()),
+    /// Replaces the `errors` that follow from the loss of the broker with its cause. A stop is no error.
+    pub fn explain(&self, errors: &mut Vec<anyhow::Error>) {
+        let Some(loss) = self.loss.get() else {
+            return;
+        };
+        errors.retain(|error| !error.downcast_ref().is_some_and(Fault::is_transient));
+        if let Loss::Failed(fault) = loss {
+            errors.push(fault.clone().into());
         }
     }
 }

@@ -70,6 +70,15 @@ pub fn may_unshare(arguments: &[&str]) -> bool {
     may
 }
 
+/// Whether the tests run as root, and so can act as other users.
+pub fn is_root() -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        tell("left out on this machine: it needs root");
+    }
+    is_root
+}
+
 fn tell(what: &str) {
     let test = std::thread::current();
     let line = format!("{}: {what}\n", test.name().unwrap_or("a test"));

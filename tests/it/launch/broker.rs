@@ -1,5 +1,6 @@
 //! `worker broker`, with the installed RabbitMQ.
 
+use super::owner::START_DEADLINE;
 use super::require_rabbitmq;
 use crate::env::{self, Ended, Running};
 use rustix::fs::{FlockOperation, flock};
@@ -10,11 +11,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
 use tempfile::TempDir;
-
-/// Longer than the command waits for RabbitMQ.
-const START_DEADLINE: Duration = Duration::from_secs(180);
 
 /// A state directory, whose broker is stopped on drop.
 struct Home(TempDir);
@@ -175,6 +172,10 @@ fn check_running_broker(home: &Home, url: &str) {
     if let Some(ended) = home.run_in("--uts", renamed) {
         assert_eq!(ended.expect(0).stdout, url);
     }
+    // A container has no network card that would vouch for it.
+    let before_new_id = r#"{"host": "box", "id": "earlier", "hardware": null}"#;
+    fs::write(home.directory().join("machine.json"), before_new_id).unwrap();
+    assert_eq!(home.run(&[]).expect(0).stdout, url);
     let without_url = r#"ip link set lo up; exec "$0" --retry-for=0s"#;
     if let Some(ended) = home.run_in("--net", without_url) {
         ended.expect(69).says("private broker is running");

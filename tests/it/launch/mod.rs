@@ -3,8 +3,14 @@
 /// `worker broker`, with the installed RabbitMQ.
 mod broker;
 
+/// A private broker that dies, is stopped or idles, and homes in which it cannot work.
+mod broker_care;
+
 /// The directory and the failed starts of `worker broker`, with a fake RabbitMQ.
 mod broker_directory;
+
+/// The effective settings of the private broker, on each series.
+mod broker_settings;
 
 /// What `-S` accepts and refuses before it connects.
 mod command_line;
@@ -20,6 +26,9 @@ mod hosts;
 
 /// What runs on the hosts, and how its output arrives.
 mod jobs;
+
+/// The fixture: a user with a private broker.
+mod owner;
 
 /// Links that fall silent, and a launcher that is suspended.
 mod silence;

@@ -1,0 +1,131 @@
+//! A user who has no broker but the private one.
+
+use super::require_rabbitmq;
+use crate::env::{self, Ended, Running};
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// Longer than a command waits for RabbitMQ.
+pub const START_DEADLINE: Duration = Duration::from_secs(180);
+
+/// Runs the program of its own name in the tree of `scripts/broker-tree`.
+const IN_TREE: &str = r#"#!/bin/sh
+exec unshare --map-root-user --mount sh -ec '
+    for directory in /proc /dev /tmp; do mount --rbind $directory "$0$directory"; done
+    exec chroot "$0" env -C "$PWD" "$@"' 'TREE' "/usr/lib/rabbitmq/bin/${0##*/}" "$@"
+"#;
+
+/// A home and working directory, whose broker is stopped on drop. That is of the series in `BROKER_SERIES`.
+pub struct Owner(TempDir);
+
+impl Owner {
+    pub fn new() -> Self {
+        require_rabbitmq();
+        let owner = Self(tempfile::tempdir_in("/tmp").unwrap());
+        if let Ok(series) = std::env::var("BROKER_SERIES") {
+            owner.install(&series);
+        }
+        owner
+    }
+
+    fn install(&self, series: &str) {
+        let tree = env::root().join("target/series").join(series);
+        let prefix = self.path(".local/rabbitmq/lib/rabbitmq");
+        for directory in ["sbin", &format!("plugins/rabbit-{series}.0")] {
+            fs::create_dir_all(prefix.join(directory)).unwrap();
+        }
+        for name in ["sbin/rabbitmq-server", "sbin/rabbitmqctl"] {
+            let script = IN_TREE.replace("TREE", tree.to_str().unwrap());
+            fs::write(prefix.join(name), script).unwrap();
+            fs::set_permissions(prefix.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+        }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// A file in the broker's directory.
+    pub fn file(&self, name: &str) -> PathBuf {
+        let host = rustix::system::uname();
+        let directory = self.path("state/work-queue/broker");
+        directory.join(host.nodename().to_str().unwrap()).join(name)
+    }
+
+    /// `worker` with these space-separated arguments.
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = env::command("worker");
+        command.args(arguments.split_whitespace());
+        self.adopt(command)
+    }
+
+    /// Runs `command` as this user.
+    pub fn adopt(&self, mut command: Command) -> Command {
+        command.current_dir(self.0.path()).env_remove("AMQP_URL");
+        command.env("HOME", self.0.path());
+        command.env("XDG_STATE_HOME", self.path("state"));
+        command
+    }
+
+    pub fn start(&self, arguments: &str) -> Running {
+        env::spawn(self.command(arguments))
+    }
+
+    pub fn worker(&self, arguments: &str) -> Ended {
+        self.start(arguments).ended_within(START_DEADLINE)
+    }
+
+    /// Runs `worker` after the shell has run `setup` with mounts of its own, if the user may have such.
+    pub fn with_mounts(&self, setup: &str, arguments: &str) -> Option<Ended> {
+        const NAMESPACES: [&str; 2] = ["--map-root-user", "--mount"];
+        let script = format!(r#"{setup}; exec "$0" {arguments}"#);
+        let mut command = Command::new("unshare");
+        command.args(NAMESPACES);
+        command.args(["sh", "-ec", &script, env!("CARGO_BIN_EXE_worker")]);
+        let run = || env::spawn(self.adopt(command)).ended_within(START_DEADLINE);
+        env::may_unshare(&NAMESPACES).then(run)
+    }
+
+    pub fn state(&self) -> Value {
+        serde_json::from_slice(&fs::read(self.file("state.json")).unwrap()).unwrap()
+    }
+
+    pub fn group(&self) -> Pid {
+        let id = fs::read_to_string(self.file("broker.pid")).unwrap();
+        Pid::from_raw(id.trim().parse().unwrap()).unwrap()
+    }
+
+    pub fn signal_broker(&self, signal: Signal) {
+        kill_process_group(self.group(), signal).unwrap();
+    }
+
+    /// The value of an Erlang expression in the broker, without white space.
+    pub fn eval(&self, expression: &str) -> String {
+        let installation = &self.state()["installation"];
+        let [script, prefix] = ["script", "prefix"].map(|it| installation[it].as_str().unwrap());
+        let mut command = Command::new(Path::new(script).with_file_name("rabbitmqctl"));
+        let port = fs::read_to_string(self.file("epmd.port")).unwrap();
+        command
+            .args(["eval", &format!("{expression}.")])
+            .current_dir(self.file(""))
+            .env("HOME", self.file(""))
+            .env("PATH", format!("{prefix}/bin:/usr/sbin:/usr/bin:/bin"))
+            .env("LC_ALL", "C.UTF-8")
+            .env("ERL_EPMD_PORT", port)
+            .env("RABBITMQ_NODENAME", "work-queue@localhost");
+        let ended = env::spawn(command).ended_within(START_DEADLINE).expect(0);
+        ended.stdout.split_whitespace().collect()
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.worker("broker stop");
+    }
+}
