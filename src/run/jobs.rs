@@ -5,7 +5,7 @@ use super::broker::{Broker, admin_config, with_connection};
 use super::delete::delete_jobs;
 use super::figures::{Figures, Progress, State};
 use super::others::Others;
-use super::prune::KEPT_JOBS;
+use super::prune::{KEPT_JOBS, is_pruned};
 use super::record::display;
 use super::store::Job;
 use crate::admin::columns::{self, Column, compact};
@@ -127,31 +127,50 @@ fn with_figures(
 ) -> Result<Vec<(Job, Figures)>, Fault> {
     let mut jobs = Vec::new();
     for job in recorded.into_iter().rev() {
-        let is_running = job.is_running();
-        let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-            // On another machine with the same home, `localhost` is another broker.
-            if !is_running && job.record.host == report.host() {
-                job.try_lock()?
-                    .into_iter()
-                    .for_each(|lock| job.remove(lock));
-            }
-            continue;
-        };
-        let mut ledger = job.read_ledger()?;
-        if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
-            let config = admin_config(connector, &job.name)?;
-            let others = Others::read(&job.record, &config, report).unwrap_or_default();
-            others.enter(&mut ledger, &mut |_| {});
+        match figures(&job, connector, connection, report) {
+            Ok(figures) => jobs.extend(figures.map(|figures| (job, figures))),
+            Err(_) if connection.is_alive() && is_pruned(&job) => {}
+            Err(fault) => return Err(fault),
         }
-        let progress = match leftovers {
-            _ if is_running => Progress::Running,
-            _ if leftovers.has_no_tasks() => Progress::Exhausted,
-            _ => Progress::Stopped,
-        };
-        let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
-        jobs.push((job, figures));
     }
     Ok(jobs)
+}
+
+/// Returns `None` if the job's queue is gone.
+fn figures(
+    job: &Job,
+    connector: &Connector,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<Option<Figures>, Fault> {
+    // A run also holds the lock of an old job that it deletes.
+    let is_running = !job.record.has_succeeded() && job.is_running();
+    let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
+        // On another machine with the same home, `localhost` is another broker.
+        if !is_running && job.record.host == report.host() {
+            if let Some(lock) = job.try_lock()? {
+                job.remove(lock);
+            }
+        }
+        return Ok(None);
+    };
+    let mut ledger = job.read_ledger()?;
+    if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
+        let config = admin_config(connector, &job.name)?;
+        let others = Others::read(&job.record, &config, report).unwrap_or_default();
+        others.enter(&mut ledger, &mut |_| {});
+    }
+    let progress = match leftovers {
+        _ if is_running => Progress::Running,
+        _ if leftovers.has_no_tasks() => Progress::Exhausted,
+        _ => Progress::Stopped,
+    };
+    Ok(Some(Figures::new(
+        &job.record,
+        ledger.totals(),
+        leftovers,
+        progress,
+    )))
 }
 
 /// The queues that are neither a job's nor an auxiliary queue, as far as the user may count them.

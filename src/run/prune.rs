@@ -37,6 +37,11 @@ fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), F
     Ok(())
 }
 
+/// Whether another process has deleted `job` since it was read, or is doing so.
+pub(super) fn is_pruned(job: &Job) -> bool {
+    (job.record.has_succeeded() && job.is_running()) || matches!(job.reload(), Ok(None))
+}
+
 /// Removes the record of the job, if any, whose queue `worker delete` has just deleted.
 pub fn forget(common: &Common, report: &Report) {
     let name = common.work_queue().name;

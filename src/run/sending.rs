@@ -8,7 +8,7 @@ use crate::base::{Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sl
 use crate::launch::broker::Watch;
 use crate::new_task::List;
 use crate::output::{Report, Verbosity};
-use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::time::{Duration, Instant};
 
 /// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
@@ -46,13 +46,9 @@ impl Sending {
         let watch = broker.watch.clone();
         spawn("list stop", move || {
             let _ = requests.recv();
-            let is_hopeless = || watch.as_ref().is_some_and(Watch::refuses_tasks);
-            let has_waited = || {
-                requests
-                    .recv_timeout(SIGNAL_DELAY)
-                    .is_err_and(|it| it.is_timeout())
-            };
-            while !may_stall && !is_hopeless() && has_waited() {}
+            if !may_stall {
+                await_second_request(&requests, watch.as_ref());
+            }
             drop(handle);
         })?;
         let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
@@ -92,5 +88,14 @@ impl Sending {
             0,
             Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
         ))
+    }
+}
+
+/// Returns at the next request, or as soon as the list would wait for a broker that needs the user.
+fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
+    while !watch.is_some_and(Watch::refuses_tasks) {
+        if requests.recv_timeout(SIGNAL_DELAY) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
     }
 }

@@ -1,6 +1,9 @@
 use super::User;
 use crate::env::{self, Admin};
 use crate::launch::require_rabbitmq;
+use std::fs;
+use std::io::Write as _;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -56,6 +59,33 @@ fn jobs_are_deleted_by_age_after_a_confirmation() {
     user.worker(&format!("history -q {failed}")).expect(73);
     user.write("go", "");
     running.ended().expect(0);
+}
+
+#[test]
+fn a_job_that_is_deleted_during_the_listing_is_left_out() {
+    let user = User::new();
+    let name = env::unique("old");
+    user.worker(&format!("run -q {name} true ::: a")).expect(0);
+    let only_entry = |path: PathBuf| fs::read_dir(path).unwrap().next().unwrap().unwrap().path();
+    let directory = only_entry(only_entry(user.path("../state/work-queue/jobs")));
+    // A named pipe holds `worker jobs` at the moment when it reads the record.
+    let path = directory.join("record.json");
+    let record = fs::read(&path).unwrap();
+    fs::remove_file(&path).unwrap();
+    assert!(
+        Command::new("mkfifo")
+            .arg(&path)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let listing = env::spawn(user.command("jobs"));
+    let mut pipe = fs::File::options().write(true).open(&path).unwrap();
+    fs::remove_dir_all(directory).unwrap();
+    user.worker(&format!("delete --yes -q {name}")).expect(0);
+    pipe.write_all(&record).unwrap();
+    drop(pipe);
+    listing.ended().expect(0).says("there are no jobs");
 }
 
 #[test]
