@@ -15,6 +15,10 @@ use crate::launch::broker as private;
 use crate::observe::JobQueues;
 use crate::output::Report;
 use crate::queues::{Declare, QueueName, WorkQueue};
+use std::time::Duration;
+
+/// How long a request waits at least for a private broker that is being started again.
+const RESTART_TIME: Duration = Duration::from_secs(60);
 
 pub(super) struct Broker {
     pub store: Store,
@@ -90,6 +94,12 @@ impl Broker {
         interrupt: &WhenInterrupted,
         management: Option<Scheme>,
     ) -> Result<Connector, Fault> {
+        let retry_for = match retry_for {
+            RetryFor::AtMost(limit) if self.watch.is_some() => {
+                RetryFor::AtMost(limit.max(RESTART_TIME))
+            }
+            other => other,
+        };
         let (name, retry_for) = (
             self.connection_name.clone(),
             self.retry_for.unwrap_or(retry_for),

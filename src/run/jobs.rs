@@ -53,11 +53,12 @@ pub fn list_jobs(
         &interrupt,
         api.as_ref().map(Address::scheme),
     )?;
-    let names = match (only, args.delete_older_than) {
-        (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
-        _ => Ok(Vec::new()),
-    };
-    let (jobs, queues) = with_connection(&connector, report, |connection| {
+    let (jobs, queues, names) = with_connection(&connector, report, |connection| {
+        // This takes seconds, during which the connection keeps a private broker from its idle stop.
+        let names = match (only, args.delete_older_than) {
+            (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
+            _ => Ok(Vec::new()),
+        };
         let mut jobs = broker.store.jobs();
         jobs.retain(|job| only.is_none_or(|name| job.name == *name));
         if let Some(age) = args.delete_older_than {
@@ -65,7 +66,7 @@ pub fn list_jobs(
         }
         let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
-        Ok((jobs, queues))
+        Ok((jobs, queues, names))
     })?;
     print(&jobs, &queues, report);
     report.result()?;

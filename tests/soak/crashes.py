@@ -8,6 +8,7 @@ import itertools
 import os
 import pty
 import select
+import shutil
 import signal
 import subprocess
 import time
@@ -45,6 +46,8 @@ def small_disk(folder: Path) -> Iterator[Path | None]:
 
 
 class CrashingRun(Run):
+    records = "work-queue/jobs/*/*/record.json"
+
     def __init__(self, soak, site, number):
         super().__init__(soak, f"-crash{number}")
         self.site, self.disaster = site, DISASTERS[number % len(DISASTERS)]
@@ -111,7 +114,7 @@ class CrashingRun(Run):
 
         def is_sent():
             with suppress(FileNotFoundError):
-                records = [path.read_text() for path in state.glob("work-queue/jobs/*/*/record.json")]
+                records = [path.read_text() for path in state.glob(self.records)]
                 return any(f'"{self.name}"' in text and '"sent": null' not in text for text in records)
 
         deadline = time.monotonic() + STUCK
@@ -156,6 +159,39 @@ class CrashingRun(Run):
             self.wrong(f"a closed terminal has started these twice: {repeated[:3]}")
 
 
+class RunOnPrivateBroker(CrashingRun):
+    """A run whose own broker is killed. Nobody helps it, and it must finish without being resumed."""
+
+    records = "work-queue/broker/*/jobs/*/record.json"
+
+    def __init__(self, soak, site, number):
+        super().__init__(soak, site, number)
+        self.disaster, self.place = "private broker killed", self.random.choice(["here", "tunnelled"])
+        self.state = soak.folder / "private"
+        self.environment["XDG_STATE_HOME"] = str(self.state)
+        del self.environment["AMQP_URL"]
+
+    def run(self):
+        try:
+            return super().run()
+        finally:
+            subprocess.run([BIN / "worker", "broker", "stop"], env=self.environment, capture_output=True)
+
+    def first_session(self, disk):
+        result = super().first_session(disk)
+        if missing := set(self.inputs) - set(self.lines("out")):
+            self.wrong(f"it has ended without {len(missing)} outputs: {self.lines('errors')[-5:]}")
+        return result
+
+    def strike(self, process, terminal, disk):
+        for path in self.state.glob("work-queue/broker/*/broker.pid"):
+            os.killpg(int(path.read_text()), signal.SIGKILL)
+
+    def delete(self):
+        """The job goes with the broker's directory, at the end of the soak."""
+        shutil.rmtree(self.folder)
+
+
 def run_until_ended(soak):
     """Runs each disaster at least once."""
     site = Site(1, soak.folder, "crashes")
@@ -164,5 +200,7 @@ def run_until_ended(soak):
             if soak.ended.is_set() and number >= len(DISASTERS):
                 break
             soak.figures.append(CrashingRun(soak, site, number).run())
+            if number % (4 * len(DISASTERS)) == 0:
+                soak.figures.append(RunOnPrivateBroker(soak, site, number).run())
     finally:
         site.broker("stop")

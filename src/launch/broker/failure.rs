@@ -84,7 +84,13 @@ fn first_error(output: &str) -> Option<String> {
         None => line.trim(),
     });
     let mut texts = texts.filter(|it| it.contains(char::is_alphabetic) && *it != "BOOT FAILED");
-    let first = texts.next()?;
-    let detail = texts.next().filter(|_| first.ends_with(':'));
-    Some(detail.map_or_else(|| first.to_owned(), |detail| format!("{first} {detail}")))
+    let mut error = texts.next()?.to_owned();
+    // An introduction or an Erlang term continues on the next line.
+    while error.ends_with([':', ',']) && error.len() < MAX_CHARS {
+        let Some(next) = texts.next() else {
+            break;
+        };
+        error = format!("{error} {next}");
+    }
+    Some(error)
 }

@@ -121,6 +121,10 @@ fn a_failed_start_quotes_the_cause() {
             ": Cannot set ***",
         ),
         (
+            "BOOT FAILED\nError during startup: {error,\n  timeout}\nKernel pid terminated",
+            ": Error during startup: {error, timeout};",
+        ),
+        (
             "banner\nBOOT FAILED\n====\nException during startup:\n\nerror:enospc\nCrash dump",
             ": Exception during startup: error:enospc",
         ),
