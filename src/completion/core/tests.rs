@@ -47,7 +47,7 @@ impl Script {
                     return names;
                 }
                 Step::Warn(text) | Step::WarnAlways(text) | Step::WarnOfSilentConsumer(text) => {
-                    names.push(text)
+                    names.push(text);
                 }
                 Step::Mark => names.push("mark".to_owned()),
                 Step::Notify(_) => names.push("verdict".to_owned()),

@@ -11,6 +11,7 @@ use super::notice::Notice;
 use super::outcomes::Outcomes;
 use super::output::{Output, Transcript};
 use super::protocol::{Predecessor, Request};
+use super::renewal::revoke_on_suspend;
 use super::session::Session;
 use super::supervisor::{Action, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
 use super::tunnel::Tunnel;
@@ -83,6 +84,7 @@ pub fn run(
     // No frames are queued, so a slow reader of stdout holds back the hosts.
     let (outbox, inbox) = bounded(0);
     let interrupt = forward_signals(&outbox)?;
+    revoke_on_suspend()?;
     let name = format!("worker {} (-S)", report.worker_id());
     let mut launcher = Launcher {
         supervisor: Supervisor::new(

@@ -81,6 +81,8 @@ pub(super) enum Request {
     Notice(Notice),
     /// The launcher gives the tasks to nobody else for a lease from this time of the session's clock.
     Renew(Duration),
+    /// Ends the lease now, because the launcher is being suspended.
+    Revoke,
     Tunnel(Packet),
 }
 

@@ -3,7 +3,24 @@
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
+use crate::base::{Fault, on_suspend, stop_process};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 use std::time::Instant;
+
+/// Ctrl+Z concerns all sessions, and must work while the launcher's loop is blocked.
+static IS_SUSPENDING: AtomicBool = AtomicBool::new(false);
+
+/// Makes Ctrl+Z suspend the hosts' commands at once, instead of when their leases end.
+pub(super) fn revoke_on_suspend() -> Result<(), Fault> {
+    on_suspend(|| {
+        IS_SUSPENDING.store(true, Ordering::SeqCst);
+        // Each session sends its next request meanwhile.
+        thread::sleep(PING_INTERVAL * 3 / 2);
+        stop_process();
+        IS_SUSPENDING.store(false, Ordering::SeqCst);
+    })
+}
 
 pub(super) struct Renewals {
     /// `None` until the worker has started.
@@ -49,6 +66,9 @@ impl Renewals {
     /// The next renewal. A host counts as heard until its next heartbeat is due.
     pub fn renew(&mut self) -> Option<Request> {
         let (clock, now) = (self.clock.filter(|_| !self.is_closed)?, Instant::now());
+        if IS_SUSPENDING.load(Ordering::SeqCst) {
+            return Some(Request::Revoke);
+        }
         self.renewed_at = self.heard_at.map_or(now, |at| now.min(at + PING_INTERVAL));
         Some(Request::Renew(clock.at(self.renewed_at)))
     }

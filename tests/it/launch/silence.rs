@@ -89,15 +89,25 @@ fn a_silent_host_keeps_its_tasks_while_the_others_are_busy() {
 
 #[test]
 fn a_suspended_launcher_suspends_the_commands() {
-    let Some((hosts, launcher)) = busy(&["a"], &["1"], QUICK) else {
-        return;
-    };
-    launcher.signal(Signal::STOP);
-    hosts.wait_until_stopped("a", "sh");
-    hosts.write("work/go", "");
-    launcher.signal(Signal::CONT);
-    launcher.ended().expect(0).says("stopped: 1 done\n");
-    assert_eq!(starts(&hosts), "1");
+    // Ctrl+Z does not wait for the end of the lease.
+    for (signal, options) in [
+        (Signal::STOP, QUICK),
+        (Signal::TSTP, "--until-done --heartbeat 10m"),
+    ] {
+        let Some((hosts, launcher)) = busy(&["a"], &["1"], options) else {
+            return;
+        };
+        launcher.signal(signal);
+        hosts.wait_until_stopped("a", "sh");
+        env::wait_for("the launcher to stop", || {
+            let stat = fs::read_to_string(format!("/proc/{}/stat", launcher.id()));
+            stat.unwrap().contains(") T ").then_some(())
+        });
+        hosts.write("work/go", "");
+        launcher.signal(Signal::CONT);
+        launcher.ended().expect(0).says("stopped: 1 done\n");
+        assert_eq!(starts(&hosts), "1");
+    }
 }
 
 #[test]

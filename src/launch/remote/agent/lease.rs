@@ -17,6 +17,7 @@ pub(super) enum Decision {
 pub(super) struct Lease {
     duration: Duration,
     renewed_at: Duration,
+    is_revoked: bool,
     is_suspended: bool,
 }
 
@@ -25,6 +26,7 @@ impl Lease {
         Self {
             duration,
             renewed_at: Duration::ZERO,
+            is_revoked: false,
             is_suspended: false,
         }
     }
@@ -41,10 +43,16 @@ impl Lease {
 
     pub fn renew(&mut self, time: Duration) {
         self.renewed_at = self.renewed_at.max(time);
+        self.is_revoked = false;
+    }
+
+    /// Ends the lease until the next renewal.
+    pub fn revoke(&mut self) {
+        self.is_revoked = true;
     }
 
     pub fn decide(&mut self, now: Duration) -> Option<Decision> {
-        let has_expired = self.age(now) >= self.duration;
+        let has_expired = self.is_revoked || self.age(now) >= self.duration;
         match (
             std::mem::replace(&mut self.is_suspended, has_expired),
             has_expired,

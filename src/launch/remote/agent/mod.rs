@@ -160,9 +160,13 @@ impl Agent {
             if matches!(request, None | Some(Request::Stalled)) {
                 let _ = kill_process(self.worker, Signal::URG);
             }
-            if let Some(Request::Renew(time)) = request {
-                lock(&self.clock).observe(time);
-                lock(&self.lease).renew(time);
+            match request {
+                Some(Request::Renew(time)) => {
+                    lock(&self.clock).observe(time);
+                    lock(&self.lease).renew(time);
+                }
+                Some(Request::Revoke) => lock(&self.lease).revoke(),
+                _ => {}
             }
             let decision = lock(&self.lease).decide(self.now());
             match decision {
