@@ -100,8 +100,15 @@ fn check_alarms(owner: &Owner) {
         ),
     ] {
         owner.eval(raise);
+        let sessions = || {
+            let jobs = fs::read_dir(owner.file("jobs")).unwrap().flatten();
+            jobs.filter(|job| job.path().join("ledger").exists())
+                .count()
+        };
+        let earlier = sessions();
         let mut run = owner.start("run echo ::: b");
         run.message(remedy);
+        env::wait_for("the job", || (sessions() > earlier).then_some(()));
         run.stopped().expect(75);
     }
     owner.eval("rabbit_disk_monitor:set_disk_free_limit(0)");
