@@ -1,7 +1,8 @@
 //! The command lines of `worker run` and `worker jobs`.
 
 use super::options::RunOptions;
-use super::{habits, joblog, spellings};
+use super::scope::LIST_OPTIONS;
+use super::{habits, spellings};
 use crate::base::duration;
 use crate::cli::GivenOption;
 use crate::new_task::NewTaskArgs;
@@ -13,19 +14,6 @@ use clap::{Arg, ArgAction, Args, Command, ValueHint};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// The sender's options for reading a list.
-pub(super) const LIST_OPTIONS: [&str; 9] = [
-    "file",
-    "csv",
-    "csv-separator",
-    "csv-header",
-    "csv-columns",
-    "csv-no-quotes",
-    "group",
-    "keep-empty",
-    "null",
-];
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
@@ -101,7 +89,7 @@ pub struct RunArgs {
     options: RunOptions,
 
     /// Write a line for each finished input to FILE, in GNU parallel's format
-    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog::file_name), value_hint = ValueHint::FilePath)]
+    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog_name), value_hint = ValueHint::FilePath)]
     pub(super) joblog: Option<PathBuf>,
 
     /// Read a list from FILE, as after `::::`
@@ -188,5 +176,13 @@ fn adapted(arg: Arg) -> Arg {
         ("queue", Some(help)) => arg.help(help).default_value(None).env(None),
         (_, Some(help)) => arg.help(help).default_value(None),
         (_, None) => arg,
+    }
+}
+
+/// Parses the value of `--joblog`. GNU parallel reads `-` as stdout, and `+FILE` as a file to append to.
+fn joblog_name(path: PathBuf) -> Result<PathBuf, &'static str> {
+    match path.as_os_str().as_encoded_bytes() {
+        b"-" | [b'+', ..] => Err("it must name a file; only --resume appends to the log"),
+        _ => Ok(path),
     }
 }

@@ -1,6 +1,6 @@
 //! The broker of a call: how to reach it, and where its jobs are recorded.
 
-use super::plan::find;
+use super::scope::find;
 use super::scope::{Scope, within};
 use super::store::{Store, file_name};
 use crate::admin;

@@ -3,7 +3,8 @@
 //! A command runs directly whenever it can, and `{1}` stays plain text wherever it can. Scripts rely on both.
 
 use super::habits::PERL_TIP;
-use super::plan::{Work, find};
+use super::plan::Work;
+use super::scope::find;
 use super::scope::{Scope, within};
 use crate::cli::{GivenOption, parse_options};
 use crate::worker::{CommandArgs, exported_function, find_program};

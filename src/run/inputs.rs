@@ -1,7 +1,7 @@
 //! Separates the command from its lists, and writes the sender's command line.
 
 use super::args::RunArgs;
-use super::plan::find;
+use super::scope::find;
 use super::scope::{Scope, within};
 use crate::cli::{GivenOption, parse_options};
 use crate::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};

@@ -17,14 +17,6 @@ pub(super) struct JobLog {
     command: CommandDisplay,
 }
 
-/// Parses the option's value. GNU parallel reads `-` as stdout, and `+FILE` as a file to append to.
-pub(super) fn file_name(path: PathBuf) -> Result<PathBuf, &'static str> {
-    match path.as_os_str().as_encoded_bytes() {
-        b"-" | [b'+', ..] => Err("it must name a file; only --resume appends to the log"),
-        _ => Ok(path),
-    }
-}
-
 /// The path for the job's record. Fails if it cannot be written, but leaves its content alone.
 pub(super) fn checked(path: &Path) -> Result<Word, Fault> {
     let check = || -> io::Result<PathBuf> {

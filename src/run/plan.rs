@@ -2,7 +2,7 @@
 
 use super::args::RunArgs;
 use super::options::RunOptions;
-use super::scope::{Scope, within};
+use super::scope::{IMPLIED_OPTIONS, Scope, find, within};
 use super::{doubts, habits, inputs, spellings};
 use crate::cli::{GivenOption, parse_options};
 use crate::launch::remote::HOST_LIST_TIP;
@@ -12,9 +12,6 @@ use crate::worker::WorkerArgs;
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
 use std::path::{self, Path};
-
-/// The worker's options that always apply.
-pub(super) const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 /// The options with which the command gets a body as a whole, or by names.
 const BODY_OPTIONS: [&str; 5] = ["stdin", "lines", "json-lines", "fields", "csv"];
@@ -218,8 +215,4 @@ impl Work {
         args.keep_options(|| options);
         args.mistake().map_or(Ok(args), Err)
     }
-}
-
-pub(super) fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOption> {
-    options.iter().find(|option| option.name == name)
 }

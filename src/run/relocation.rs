@@ -1,6 +1,6 @@
 //! `--resume --workdir DIR` for a job whose directory has moved.
 
-use super::plan::find;
+use super::scope::find;
 use super::scope::{Scope, within};
 use super::store::Job;
 use crate::base::{Fault, Kind, working_directory};

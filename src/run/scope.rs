@@ -1,13 +1,27 @@
 //! What each option of `worker run` applies to, which follows from where the option is declared.
 
-use super::args::LIST_OPTIONS;
 use super::options::RunOptions;
-use super::plan::IMPLIED_OPTIONS;
 use crate::cli::{Common, GivenOption};
 use crate::worker::WorkerArgs;
 use clap::{Arg, Args as _, Command, ValueHint};
 use std::collections::HashMap;
 use std::sync::LazyLock;
+
+/// The sender's options for reading a list.
+pub(super) const LIST_OPTIONS: [&str; 9] = [
+    "file",
+    "csv",
+    "csv-separator",
+    "csv-header",
+    "csv-columns",
+    "csv-no-quotes",
+    "group",
+    "keep-empty",
+    "null",
+];
+
+/// The worker's options that always apply.
+pub(super) const IMPLIED_OPTIONS: [&str; 3] = ["until-done", "fail", "history"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
@@ -64,6 +78,10 @@ pub(super) fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOpti
         .iter()
         .filter(|option| scopes.contains(&Scope::of(&option.name)));
     chosen.cloned().collect()
+}
+
+pub(super) fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOption> {
+    options.iter().find(|option| option.name == name)
 }
 
 fn declared_scopes() -> HashMap<String, Scope> {

@@ -1,7 +1,7 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::habits;
-use super::plan::find;
+use super::scope::find;
 use crate::cli::GivenOption;
 use crate::worker::{concurrency, exported_function, find_program};
 use clap::{Arg, value_parser};

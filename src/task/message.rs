@@ -1,7 +1,7 @@
 //! A task, and what its properties say about its origin.
 
 use super::display::line;
-use super::template::{MAX_POSITION_OF_ID, position_of_id};
+use super::position::{MAX_POSITION_OF_ID, position_of_id};
 use crate::amqp::{Delivery, Properties};
 use bytes::Bytes;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

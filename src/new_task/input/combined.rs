@@ -1,10 +1,9 @@
 //! Loads several lists, and yields their combinations as records.
 
 use super::combinations::{Combinations, Link, MAX_COMBINATIONS, Values};
-use super::file::read_error;
+use super::file::{open_list_file, read_error};
 use super::lines::LineReader;
-use super::list::{Reader, open_list_file};
-use super::record::{Chunk, EmptyRecords, READ_SIZE, Record};
+use super::record::{Chunk, EmptyRecords, READ_SIZE, Reader, Record};
 use crate::base::{Fault, Kind};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -19,6 +19,15 @@ pub fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
+/// Opens a file that must not be a directory.
+pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
+    let file = open(path)?;
+    if file.metadata()?.is_dir() {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    Ok(file)
+}
+
 /// Reads a whole file as one body. Fails with [`Kind::NotAccepted`] if it is too large.
 pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     let mut body = Vec::new();

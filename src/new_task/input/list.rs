@@ -2,10 +2,10 @@
 
 use super::combined::{self, CombinedList};
 use super::csv::{self, CsvOptions, CsvReader};
-use super::file::{self, read_error};
+use super::file::{self, open_list_file, read_error};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords};
+use super::record::{Chunk, EmptyRecords, Reader};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::history::pipe_name;
 use crate::new_task::joblog::{LoggedTasks, list_mismatch};
@@ -24,8 +24,6 @@ const READ_AHEAD: usize = 2;
 
 /// The chunks of a list. The channel closes at the end of the list or after an error.
 pub type Chunks = Receiver<Result<Chunk, Fault>>;
-
-pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
 
 /// Where a list comes from.
 #[derive(Clone, Debug)]
@@ -240,14 +238,6 @@ fn open_reader(source: &ListSource, empty: EmptyRecords) -> io::Result<(Reader, 
             Ok((csv_reader(file, options.clone(), empty), size))
         }
     }
-}
-
-pub(super) fn open_list_file(path: &Path) -> io::Result<File> {
-    let file = file::open(path)?;
-    if file.metadata()?.is_dir() {
-        return Err(io::ErrorKind::IsADirectory.into());
-    }
-    Ok(file)
 }
 
 fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRecords) -> Reader {

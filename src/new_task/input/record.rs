@@ -2,9 +2,12 @@
 
 use crate::base::{Fault, Kind};
 use std::collections::VecDeque;
+use std::io;
 
 /// Bytes per read: enough for few system calls, while the records read ahead stay within a megabyte.
 pub const READ_SIZE: usize = 32 * 1024;
+
+pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
 
 /// One entry of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@
 //! are the shell's arguments. `scanner` and `words` follow the line's syntax, to find the `hole` in which
 //! each placeholder stands. `usage` finds the commands that would evaluate a value once more.
 
+mod findings;
 mod hole;
 mod scanner;
 mod usage;

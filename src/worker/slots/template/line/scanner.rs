@@ -4,37 +4,15 @@
 //! placeholder, and which words form a command.
 
 use super::MARK;
-use super::hole::{Hole, Quoting};
-use super::usage::{self, Evaluator};
-use super::words::Word;
-use std::collections::HashMap;
+use super::findings::{Evaluator, Findings, Word};
+use super::hole::Quoting;
+use super::usage;
 
 /// How deep substitutions and quotes may nest. Each level takes stack.
 const MAX_DEPTH: usize = 32;
 
 /// Why a line cannot be followed.
 pub(super) type Scan<T = ()> = Result<T, &'static str>;
-
-/// What is known about the line so far.
-#[derive(Default)]
-pub(super) struct Findings {
-    pub holes: Vec<Hole>,
-    /// The first command that would evaluate a value.
-    pub evaluator: Option<Evaluator>,
-    /// For each placeholder, whether it has a part of the task, and not just a number of ours.
-    pub are_inputs: Vec<bool>,
-    /// The variables that the line has assigned.
-    pub variables: HashMap<Vec<u8>, Word>,
-    /// How often a word has received a part of the task.
-    pub uses: usize,
-    /// Whether `[[` is open.
-    pub is_in_test: bool,
-    /// Whether the command before a `|` prints a part of the task.
-    pub is_input_piped: bool,
-    /// How many pairs of backquotes are open.
-    pub backquotes: usize,
-    depth: usize,
-}
 
 pub(super) struct Scanner<'a> {
     pub rest: &'a [u8],

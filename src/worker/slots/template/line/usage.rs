@@ -1,9 +1,8 @@
 //! Examines what a command does with the values in its words.
 
 use super::MARK;
+use super::findings::{Evaluator, Findings, Word, is_name};
 use super::hole::Place;
-use super::scanner::Findings;
-use super::words::{Word, is_name};
 use crate::worker::slots::template::Syntax;
 use crate::worker::slots::template::shell::{is_shell, runs_task_anywhere};
 use std::ffi::OsString;
@@ -14,36 +13,6 @@ const KEYWORDS: &str = "! { if then elif else while until do time command builti
 
 /// The operators of `[[ … ]]` that evaluate their operands.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
-
-/// What would evaluate a value.
-#[derive(Clone, Copy)]
-pub(super) enum Evaluator {
-    /// `eval` or `trap`.
-    Eval,
-    /// An inner shell.
-    Shell,
-    /// The name of a variable, whose subscript bash evaluates.
-    Name,
-}
-
-impl Evaluator {
-    pub fn refusal(self) -> &'static str {
-        match self {
-            Self::Eval => {
-                "a placeholder after `eval` or `trap` would run the input as code; put it in a variable, \
-                 as in: f={}; eval 'wc \"$f\"' (or allow it with --body-as-code)"
-            }
-            Self::Shell => {
-                "a placeholder in the script of an inner shell would run the input as code; pass it as \
-                 an argument, as in: sh -c 'wc \"$1\"' sh {} (or allow it with --body-as-code)"
-            }
-            Self::Name => {
-                "a placeholder as the name of a variable could run the input as code; allow it with \
-                 --body-as-code"
-            }
-        }
-    }
-}
 
 /// Adds to `found` what follows from one simple command.
 pub(super) fn examine(words: &[Word], found: &mut Findings) {

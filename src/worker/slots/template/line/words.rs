@@ -1,8 +1,9 @@
 //! Follows the quotes, backslashes and substitutions within a word.
 
 use super::MARK;
+use super::findings::{Word, is_name};
 use super::hole::{Hole, Place, Quoting};
-use super::scanner::{End, Findings, Scan, Scanner};
+use super::scanner::{End, Scan, Scanner};
 
 const AFTER_BACKSLASH: &str = "a placeholder follows a backslash; remove it, or write two";
 const AFTER_DOLLAR: &str =
@@ -10,44 +11,6 @@ const AFTER_DOLLAR: &str =
 const IN_RANGE: &str =
     "the shell expands a range such as {1..9} before it has the input; write $(seq 1 {})";
 const UNCLOSED_BRACE: &str = "a `${` is not closed";
-
-/// A word without its quotes.
-#[derive(Clone, Default)]
-pub(super) struct Word {
-    /// [`MARK`] stands for text that may contain a part of the task, and `$` for other substitutions.
-    pub text: Vec<u8>,
-    /// The holes whose values are in the word unchanged.
-    pub holes: Vec<usize>,
-    /// The hole with which the word begins.
-    pub leading: Option<usize>,
-}
-
-impl Word {
-    pub fn has_input(&self) -> bool {
-        self.text.contains(&MARK)
-    }
-
-    /// Records that the shell evaluates this word as arithmetic.
-    pub fn require_numbers(&self, found: &mut Findings) {
-        let names = self.text.split(|byte| !is_name(*byte));
-        let variables = names.filter_map(|name| found.variables.get(name));
-        for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
-            found.holes[*index].is_number = true;
-        }
-    }
-
-    fn add_holes(&mut self, holes: &[usize]) {
-        self.holes.extend(holes);
-        // Without this, each `a=$a$a` would double the list.
-        self.holes.sort_unstable();
-        self.holes.dedup();
-    }
-}
-
-/// Whether `byte` can be part of a variable's name.
-pub(super) fn is_name(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_'
-}
 
 impl Scanner<'_> {
     /// Scans up to the next unquoted blank or operator.

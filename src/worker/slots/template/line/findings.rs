@@ -1,0 +1,94 @@
+//! What the scan of a line finds out.
+
+use super::MARK;
+use super::hole::Hole;
+use std::collections::HashMap;
+
+/// What is known about the line so far.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub holes: Vec<Hole>,
+    /// The first command that would evaluate a value.
+    pub evaluator: Option<Evaluator>,
+    /// For each placeholder, whether it has a part of the task, and not just a number of ours.
+    pub are_inputs: Vec<bool>,
+    /// The variables that the line has assigned.
+    pub variables: HashMap<Vec<u8>, Word>,
+    /// How often a word has received a part of the task.
+    pub uses: usize,
+    /// Whether `[[` is open.
+    pub is_in_test: bool,
+    /// Whether the command before a `|` prints a part of the task.
+    pub is_input_piped: bool,
+    /// How many pairs of backquotes are open.
+    pub backquotes: usize,
+    pub depth: usize,
+}
+
+/// A word without its quotes.
+#[derive(Clone, Default)]
+pub(super) struct Word {
+    /// [`MARK`] stands for text that may contain a part of the task, and `$` for other substitutions.
+    pub text: Vec<u8>,
+    /// The holes whose values are in the word unchanged.
+    pub holes: Vec<usize>,
+    /// The hole with which the word begins.
+    pub leading: Option<usize>,
+}
+
+impl Word {
+    pub fn has_input(&self) -> bool {
+        self.text.contains(&MARK)
+    }
+
+    /// Records that the shell evaluates this word as arithmetic.
+    pub fn require_numbers(&self, found: &mut Findings) {
+        let names = self.text.split(|byte| !is_name(*byte));
+        let variables = names.filter_map(|name| found.variables.get(name));
+        for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
+            found.holes[*index].is_number = true;
+        }
+    }
+
+    pub fn add_holes(&mut self, holes: &[usize]) {
+        self.holes.extend(holes);
+        // Without this, each `a=$a$a` would double the list.
+        self.holes.sort_unstable();
+        self.holes.dedup();
+    }
+}
+
+/// Whether `byte` can be part of a variable's name.
+pub(super) fn is_name(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_'
+}
+
+/// What would evaluate a value.
+#[derive(Clone, Copy)]
+pub(super) enum Evaluator {
+    /// `eval` or `trap`.
+    Eval,
+    /// An inner shell.
+    Shell,
+    /// The name of a variable, whose subscript bash evaluates.
+    Name,
+}
+
+impl Evaluator {
+    pub fn refusal(self) -> &'static str {
+        match self {
+            Self::Eval => {
+                "a placeholder after `eval` or `trap` would run the input as code; put it in a variable, \
+                 as in: f={}; eval 'wc \"$f\"' (or allow it with --body-as-code)"
+            }
+            Self::Shell => {
+                "a placeholder in the script of an inner shell would run the input as code; pass it as \
+                 an argument, as in: sh -c 'wc \"$1\"' sh {} (or allow it with --body-as-code)"
+            }
+            Self::Name => {
+                "a placeholder as the name of a variable could run the input as code; allow it with \
+                 --body-as-code"
+            }
+        }
+    }
+}
