@@ -256,7 +256,7 @@ impl State {
             Step::Print if self.print(lines) => {}
             // Only reading the temporary file can fail, which would also have kept them from stdout.
             Step::Print | Step::Hold => {
-                drop(lines.copy_to(self.unprinted.entry(input).or_default()))
+                drop(lines.copy_to(self.unprinted.entry(input).or_default()));
             }
         }
     }

@@ -219,7 +219,7 @@ impl Worker {
                 self.exit.on_verdict(watcher, dead, self.situation());
             }
             Input::FinishedInputs(batch, positions) => {
-                self.finished_inputs.extend(batch, positions)
+                self.finished_inputs.extend(batch, positions);
             }
             Input::Complete => self.exit.on_complete(),
             Input::Halt(halt) => self.on_halt(halt),

@@ -139,9 +139,13 @@ impl Admin {
 
     /// Waits until the test's queue has `count` consumers.
     pub fn wait_for_consumers(&self, count: u32) {
-        wait_for(&format!("{count} consumers of {}", self.queue), || {
+        self.wait_for_consumers_of(&self.queue, count);
+    }
+
+    pub fn wait_for_consumers_of(&self, queue: &str, count: u32) {
+        wait_for(&format!("{count} consumers of {queue}"), || {
             let channel = self.channel();
-            let declared = channel.queue_declare_passive(&self.queue).unwrap();
+            let declared = channel.queue_declare_passive(queue).ok()?;
             (declared.declared_consumer_count() == Some(count)).then_some(())
         });
     }

@@ -280,7 +280,7 @@ fn a_run_on_hosts_keeps_the_order_and_is_resumed_on_others() {
     let first = first
         .expect(1)
         .says("3 done, 1 failed")
-        .says(": 3 failed (attempt 1");
+        .says("input `3` failed (attempt 1");
     assert_eq!(first.stdout.trim_end(), "1\x002\x004\x00");
     hosts.write("work/fixed", "");
     assert_eq!(run("run --resume -S b", &[]).expect(0).stdout, "b\n");

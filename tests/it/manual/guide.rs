@@ -65,7 +65,7 @@ fn the_first_job_compresses_and_counts() {
 fn a_failed_task_is_resumed() {
     let output = run(&mut Shell::new(), FAILURES);
     let texts = [
-        "warning: b.txt failed (attempt 1: exit code 1; retry in 1s)\n",
+        "warning: input `b.txt` failed (attempt 1: exit code 1; retry in 1s)\n",
         ": 1 done, 1 failed, after ",
         "1 task: exit code 1: wc: b.txt: No such file or directory\n",
     ];

@@ -288,6 +288,8 @@ fn a_draining_worker_with_an_added_task_keeps_the_run_going() {
     let mut other = env::spawn(other);
     env::new_task(env::shared(), &name, &["added"]).expect(0);
     user.wait_until_ran("added slow");
+    Admin::new(env::shared(), "roster")
+        .wait_for_consumers_of(&format!("{name}.control.workers"), 2);
     other.signal(Signal::TERM);
     other.message("stopping");
     user.write("go", "");

@@ -25,22 +25,22 @@ fn start(user: &User, options: &str, script: &str, inputs: &[&str]) -> env::Runn
 fn whole_lines_are_printed_while_the_task_runs() {
     here_and_on_a_host(|user, options| {
         let script =
-            "printf 'one\\ntw'; echo note >&2; until [ -e go ]; do sleep 0.02; done; printf o";
+            "printf 'one\\ntw'; echo note >&2; until [ -e go ]; do sleep 0.02; done; echo o";
         let mut run = start(user, &format!("--lb {options}"), script, &["a"]);
         assert_eq!(run.line(), "one");
         run.message("note");
         user.write("go", "");
-        assert_eq!(run.ended().expect(0).stdout, "one\ntwo");
+        assert_eq!(run.ended().expect(0).stdout, "one\ntwo\n");
     });
 }
 
 #[test]
 fn live_output_includes_failed_attempts() {
     here_and_on_a_host(|user, options| {
-        let script = "printf \"try $TASK_ATTEMPT\"; [ $TASK_ATTEMPT = 2 ]";
+        let script = "printf \"try $TASK_ATTEMPT\"; [ $TASK_ATTEMPT = 2 ] && echo";
         let ended = start(user, &format!("--ungroup {options}"), script, &["a"]).ended();
         let ended = ended.expect(0).says("1 input succeeded only after a retry");
-        assert_eq!(ended.stdout, "try 1\ntry 2");
+        assert_eq!(ended.stdout, "try 1\ntry 2\n");
     });
 }
 
@@ -118,20 +118,27 @@ fn only_the_open_line_of_a_failed_task_is_completed() {
             user,
             &format!("-k --retries 0 {options}"),
             script,
-            &["bad", "a", "b"],
+            &["bad", "a", "b\\n"],
         );
-        assert_eq!(run.ended().expect(1).stdout, "bad\nab");
+        assert_eq!(run.ended().expect(1).stdout, "bad\nab\n");
     });
 }
 
 #[test]
 fn a_reader_that_has_seen_enough_gets_one_line() {
     here_and_on_a_host(|user, options| {
-        user.write("list", env::numbered(1000));
-        let mut command = user.command(&format!("run --file list {options} echo"));
+        let mut command = user.command(&format!("run {options} sh -c"));
+        command.args([
+            "until [ -e go ]; do sleep 0.02; done; echo $0",
+            ":::",
+            "a",
+            "b",
+        ]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut run = command.spawn().unwrap();
         drop(run.stdout.take());
+        env::wait_for("the list", || user.jobs().pop()?["sent"].as_u64());
+        user.write("go", "");
         let ended = run.wait_with_output().unwrap();
         let line = format!(
             "note: stdout was closed; to continue: worker run --resume {}\n",

@@ -3,6 +3,7 @@
 use super::{Arguments, Input, Syntax};
 use crate::output::sink::Tag;
 use crate::task::line;
+use std::ffi::CString;
 
 pub struct TagTemplate(Option<Arguments>);
 
@@ -29,7 +30,7 @@ impl TagTemplate {
         let Some(Ok(words)) = self.0.as_ref().map(|template| template.expand(input)) else {
             return line(input.body);
         };
-        let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        let words: Vec<_> = words.iter().map(CString::as_bytes).collect();
         line(&words.join(&b' '))
     }
 }
