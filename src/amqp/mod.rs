@@ -31,8 +31,6 @@ mod consuming;
 mod count;
 mod delivery;
 mod errors;
-#[cfg(test)]
-pub(crate) mod fuzz;
 mod kill_switch;
 mod name;
 mod open;

@@ -23,7 +23,8 @@ impl Properties {
         Self(AmqpProperties::default().with_delivery_mode(PERSISTENT))
     }
 
-    pub(super) fn new(inner: AmqpProperties) -> Self {
+    /// Outside this module, only property tests call this.
+    pub fn new(inner: AmqpProperties) -> Self {
         Self(inner)
     }
 

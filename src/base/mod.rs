@@ -27,7 +27,7 @@ pub use job_control::{on_suspend, stop_process};
 pub use password::Password;
 pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, request_stop, signal_flag};
 pub use table::Table;
-pub(crate) use text::is_terminal_control;
+pub use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{
     InterruptHandle, WhenInterrupted, concurrently, interrupt_handle, interruptible,

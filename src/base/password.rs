@@ -61,7 +61,7 @@ impl Password {
     }
 
     /// The plain text. Use it only for authentication.
-    pub(crate) fn reveal(&self) -> &str {
+    pub fn reveal(&self) -> &str {
         &self.0
     }
 }

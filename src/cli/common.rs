@@ -348,7 +348,7 @@ fn history_variable() -> Option<bool> {
 }
 
 /// Parses a non-zero unsigned integer type of up to 64 bits.
-pub(crate) fn positive<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, String> {
+pub fn positive<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, String> {
     text.parse::<T>().map_err(|error| match error.kind() {
         IntErrorKind::Zero => "it must be at least 1".to_owned(),
         IntErrorKind::PosOverflow => {

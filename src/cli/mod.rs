@@ -17,7 +17,7 @@ mod queue_type;
 pub use arguments::{CONCEALED, disable_process_inspection, without_password};
 pub use artifact::Generate;
 pub use common::Common;
-pub(crate) use common::positive;
+pub use common::positive;
 pub use definition::CommandLine;
 pub use given::{GivenOption, parse_options};
 

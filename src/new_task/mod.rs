@@ -19,7 +19,7 @@ mod halt;
 mod hints;
 mod history;
 mod input;
-pub(crate) mod joblog;
+pub mod joblog;
 mod metrics_file;
 mod option_files;
 mod preview;

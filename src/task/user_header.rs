@@ -8,7 +8,7 @@ pub const SHORT_STRING_MAX: usize = 255;
 
 /// A non-empty AMQP short string: 1 to 255 bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ShortString(pub(crate) String);
+pub struct ShortString(pub String);
 
 impl FromStr for ShortString {
     type Err = String;

@@ -1,14 +1,14 @@
 //! Schedules with one bad host, which may run several workers, among healthy workers that stay, and without any other fault.
 
-use crate::actors::{Kind, PlannedTask, WorkerPlan};
-use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, Origin};
-use crate::random::Random;
-use crate::scenario::{Scenario, ScheduleKind, task};
+use crate::sim::actors::{Kind, PlannedTask, WorkerPlan};
+use crate::sim::fleet::FleetPlan;
+use crate::sim::ledger::{Ledger, Origin};
+use crate::sim::random::Random;
+use crate::sim::scenario::{Scenario, ScheduleKind, task};
+use crate::worker::core::{BreakerMode, OnFailure};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::publisher::core::Destination;
-use work_queue::worker::core::{BreakerMode, OnFailure};
 
 /// With more bad tasks, a healthy worker can fail so often that it counts as broken.
 const MAX_BAD_TASKS: u64 = 4;

@@ -1,7 +1,7 @@
 //! Faults that make a host busy, which pauses its worker.
 
-use crate::fault::Fault;
-use crate::random::Random;
+use crate::sim::fault::Fault;
+use crate::sim::random::Random;
 use std::time::Duration;
 
 /// Adds busy periods to some schedules. Clones the generator to leave other draws unchanged.

@@ -1,8 +1,8 @@
 //! Faults in which users cancel tasks.
 
-use crate::fault::Fault;
-use crate::random::Random;
-use crate::steering::Steering;
+use crate::sim::fault::Fault;
+use crate::sim::random::Random;
+use crate::sim::steering::Steering;
 use std::time::Duration;
 
 /// Adds cancellations to some schedules. Clones the generator to leave other draws unchanged.

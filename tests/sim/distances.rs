@@ -1,8 +1,8 @@
 //! Draws how far each process is from the broker.
 
-use crate::random::Random;
-use crate::scenario::Scenario;
-use crate::world::ActorId;
+use crate::sim::random::Random;
+use crate::sim::scenario::Scenario;
+use crate::sim::world::ActorId;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! A fault in which large bodies make the broker close the connection.
 
-use crate::fault::{Fault, SAFE_BODY_SIZE};
-use crate::random::Random;
-use crate::scenario::ScheduleKind;
+use crate::sim::fault::{Fault, SAFE_BODY_SIZE};
+use crate::sim::random::Random;
+use crate::sim::scenario::ScheduleKind;
 use std::time::Duration;
 
 /// Adds the fault to some schedules. Clones the generator to leave other draws unchanged.

@@ -1,10 +1,10 @@
 //! Injected faults and their repairs.
 
-use crate::broker::{QueueState, Settings};
-use crate::ledger::Ledger;
-use crate::random::Random;
-use crate::steering::Steering;
-use crate::world::{ActorId, Role, World};
+use crate::sim::broker::{QueueState, Settings};
+use crate::sim::ledger::Ledger;
+use crate::sim::random::Random;
+use crate::sim::steering::Steering;
+use crate::sim::world::{ActorId, Role, World};
 use std::time::Duration;
 
 /// The body size, in bytes, that the broker accepts under every fault.

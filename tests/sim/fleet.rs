@@ -1,11 +1,11 @@
 //! Schedules with broken hosts, outages, circuit breakers, rate limits and concurrency changes.
 
-use crate::random::Random;
-use crate::scenario::{Scenario, ScheduleKind};
+use crate::sim::random::Random;
+use crate::sim::scenario::{Scenario, ScheduleKind};
+use crate::worker::core::BreakerMode;
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;
-use work_queue::worker::core::BreakerMode;
 
 /// How one worker is steered, and when its host is broken.
 #[derive(Clone, Debug)]

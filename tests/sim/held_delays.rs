@@ -1,9 +1,9 @@
 //! Schedules whose only fault is a restart, after which the broker holds back the tasks that are due.
 
-use crate::distances;
-use crate::fault::Fault;
-use crate::random::Random;
-use crate::scenario::{Scenario, ScheduleKind};
+use crate::sim::distances;
+use crate::sim::fault::Fault;
+use crate::sim::random::Random;
+use crate::sim::scenario::{Scenario, ScheduleKind};
 use std::time::Duration;
 
 /// Replaces the faults of some seeds, chosen so that older regression seeds keep their schedules.

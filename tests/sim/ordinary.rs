@@ -1,15 +1,15 @@
 //! Schedules in which the job must end promptly at any distance: nothing goes wrong, except that one of
 //! several workers may lose its link for a moment.
 
-use crate::actors::Kind;
-use crate::fault::Fault;
-use crate::fleet::FleetPlan;
-use crate::ledger::Ledger;
-use crate::random::Random;
-use crate::scenario::{Scenario, ScheduleKind};
-use crate::{bad_hosts, distances};
+use crate::sim::actors::Kind;
+use crate::sim::fault::Fault;
+use crate::sim::fleet::FleetPlan;
+use crate::sim::ledger::Ledger;
+use crate::sim::random::Random;
+use crate::sim::scenario::{Scenario, ScheduleKind};
+use crate::sim::{bad_hosts, distances};
+use crate::worker::core::{BreakerMode, OnFailure};
 use std::time::Duration;
-use work_queue::worker::core::{BreakerMode, OnFailure};
 
 /// Replaces the job of some seeds.
 pub fn replace(scenario: &mut Scenario, ledger: &mut Ledger, seed: u64) {

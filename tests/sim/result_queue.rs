@@ -1,8 +1,8 @@
 //! Tasks whose results go to a result queue.
 
-use crate::actors::SenderPlan;
-use crate::fault::{Fault, Queue, RESULTS};
-use crate::random::Random;
+use crate::sim::actors::SenderPlan;
+use crate::sim::fault::{Fault, Queue, RESULTS};
+use crate::sim::random::Random;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -1,14 +1,15 @@
 //! Generates a scenario from a seed.
 
-use crate::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
-use crate::broker::declaration::Kind as QueueKind;
-use crate::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
-use crate::fault::{Fault, Queue, RESULTS};
-use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, Origin, body};
-use crate::random::Random;
-use crate::world::ActorId;
-use crate::{busy_hosts, cancelling, fatal_bodies, result_queue};
+use crate::sim::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
+use crate::sim::broker::declaration::Kind as QueueKind;
+use crate::sim::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
+use crate::sim::fault::{Fault, Queue, RESULTS};
+use crate::sim::fleet::FleetPlan;
+use crate::sim::ledger::{Ledger, Origin, body};
+use crate::sim::random::Random;
+use crate::sim::world::ActorId;
+use crate::sim::{busy_hosts, cancelling, fatal_bodies, result_queue};
+use crate::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,7 +17,6 @@ use work_queue::amqp::Properties;
 use work_queue::publisher::core::Destination;
 use work_queue::queues::{QueueType, Thoroughness};
 use work_queue::task::Task;
-use work_queue::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 
 /// The broker settings, actors and faults of one run.
 #[derive(Clone, Debug)]

@@ -1,9 +1,9 @@
 //! Schedules in which an operator pauses, resumes, cancels and stops, and waits for the job.
 
-use crate::fault::Fault;
-use crate::random::Random;
-use crate::scenario::{Scenario, ScheduleKind};
-use crate::world::ActorId;
+use crate::sim::fault::Fault;
+use crate::sim::random::Random;
+use crate::sim::scenario::{Scenario, ScheduleKind};
+use crate::sim::world::ActorId;
 use std::time::Duration;
 
 /// A command of an operator, or a fault of the control plane.

@@ -9,7 +9,7 @@ mod interop;
 /// The tutorial's lessons, numbered as in docs/tutorial.md.
 mod lessons;
 
-/// The map of the modules in `src/lib.rs`.
+/// The maps of the modules, and the order of their imports.
 mod module_map;
 
 /// Every recipe in docs/recipes.md, run as it is printed.

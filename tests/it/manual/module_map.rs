@@ -1,64 +1,100 @@
-//! The map of the modules at the top of `src/lib.rs`.
+//! The maps of the modules at the top of `src/lib.rs` and `src/bin/worker/main.rs`.
 
 use crate::env;
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-const LIB: &str = include_str!("../../../src/lib.rs");
+const CRATE_ROOTS: [&str; 2] = ["src/lib.rs", "src/bin/worker/main.rs"];
+
+/// The only file outside `amqp` that may use the client library: it generates foreign messages for tests.
+const GENERATOR: &str = "src/bin/worker/worker/core/fuzz/properties.rs";
+
+/// The text and the folder of each crate root.
+fn crate_roots() -> [(String, PathBuf); 2] {
+    CRATE_ROOTS.map(|name| {
+        let path = env::root().join(name);
+        let folder = path.parent().unwrap().to_owned();
+        (fs::read_to_string(path).unwrap(), folder)
+    })
+}
 
 /// The modules in the order of the map.
-fn mapped() -> Vec<&'static str> {
-    let entries = LIB.lines().filter_map(|line| line.strip_prefix("//! - [`"));
+fn mapped(root: &str) -> Vec<&str> {
+    let entries = root
+        .lines()
+        .filter_map(|line| line.strip_prefix("//! - [`"));
     entries
         .filter_map(|entry| entry.split('`').next())
         .collect()
 }
 
-/// The code of all files below `folder`, without comments.
-fn code(folder: &Path) -> String {
-    let mut all = String::new();
+/// Each file below `folder`, with its code but without comments.
+fn files(folder: &Path) -> Vec<(PathBuf, String)> {
+    let mut all = Vec::new();
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            all += &code(&path);
+            all.extend(files(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = fs::read_to_string(path).unwrap();
-            all.extend(
-                text.lines()
-                    .filter(|line| !line.trim_start().starts_with("//")),
-            );
+            let text = fs::read_to_string(&path).unwrap();
+            let is_code = |line: &&str| !line.trim_start().starts_with("//");
+            all.push((path, text.lines().filter(is_code).collect()));
         }
     }
     all
 }
 
+/// The modules that `code` names after `crate::`, also within braces.
+fn imported(code: &str) -> Vec<&str> {
+    let paths = code.split("crate::").skip(1).flat_map(|rest| {
+        let group = rest.strip_prefix('{').and_then(|it| it.split(';').next());
+        group.map_or_else(|| vec![rest], |it| it.split(',').collect())
+    });
+    let ends_name = |c: char| !c.is_alphanumeric() && c != '_';
+    paths
+        .filter_map(|path| path.trim().split(ends_name).next())
+        .collect()
+}
+
 #[test]
-fn the_map_names_all_modules_and_only_those() {
-    let declared = LIB
-        .lines()
-        .filter_map(|line| line.strip_prefix("pub mod ")?.strip_suffix(';'));
-    assert_eq!(BTreeSet::from_iter(mapped()), declared.collect());
-    let quoted = LIB.split('`').skip(1).step_by(2);
-    for name in quoted.filter(|name| name.contains("::")) {
-        let path = env::root().join("src").join(name.replace("::", "/"));
-        assert!(
-            path.is_dir() || path.with_extension("rs").is_file(),
-            "there is no module {name}"
-        );
+fn each_map_names_all_modules_and_only_those() {
+    for (root, folder) in crate_roots() {
+        let entries = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path());
+        let modules = entries.filter(|path| path.join("mod.rs").is_file());
+        let mapped = mapped(&root).into_iter().map(|name| folder.join(name));
+        assert_eq!(mapped.collect::<BTreeSet<_>>(), modules.collect());
+        let quoted = root.split('`').skip(1).step_by(2);
+        for name in quoted.filter(|name| name.contains("::")) {
+            let path = folder.join(name.replace("::", "/"));
+            assert!(
+                path.is_dir() || path.with_extension("rs").is_file(),
+                "there is no module {name}"
+            );
+        }
     }
 }
 
 #[test]
 fn each_module_imports_only_those_below_it() {
-    let modules = mapped();
-    for (position, module) in modules.iter().enumerate() {
-        let code = code(&env::root().join("src").join(module));
-        for above in &modules[..position] {
-            assert!(
-                !code.contains(&format!("crate::{above}")),
-                "{module} imports {above}"
-            );
+    for (root, folder) in crate_roots() {
+        let modules = mapped(&root);
+        for (position, module) in modules.iter().enumerate() {
+            for (path, code) in files(&folder.join(module)) {
+                let mut names = imported(&code).into_iter();
+                let above = names.find(|name| modules[..position].contains(name));
+                assert_eq!(above, None, "{} imports upwards", path.display());
+            }
         }
+    }
+}
+
+#[test]
+fn only_amqp_uses_the_client_library() {
+    let root = env::root();
+    for (path, code) in files(&root.join("src")) {
+        let may_use = path.starts_with(root.join("src/amqp")) || path == root.join(GENERATOR);
+        let uses = code.contains("amiquip::") || code.contains("amq_protocol::");
+        assert!(may_use || !uses, "{}", path.display());
     }
 }

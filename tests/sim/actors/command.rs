@@ -1,8 +1,8 @@
 //! Simulated commands.
 
-use crate::random::Random;
+use crate::sim::random::Random;
+use crate::worker::core::{ExitStatus, Outcome};
 use std::time::Duration;
-use work_queue::worker::core::{ExitStatus, Outcome};
 
 /// How a task's command behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ pub use side::typed;
 pub use waiter::Waiter;
 pub use worker::{Host, ProcessState, WorkerActor, WorkerPlan};
 
-use crate::broker::method::Reply as BrokerReply;
+use crate::sim::broker::method::Reply as BrokerReply;
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::Declared;

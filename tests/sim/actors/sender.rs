@@ -1,10 +1,10 @@
 //! A simulated `new_task` that publishes a list of tasks in order.
 
 use super::publishing::{Output, Publishing, Results};
-use crate::fault::{RESULTS, SAFE_BODY_SIZE};
-use crate::ledger::{Ledger, Origin, Sent};
-use crate::sabotage::Sabotage;
-use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
+use crate::sim::fault::{RESULTS, SAFE_BODY_SIZE};
+use crate::sim::ledger::{Ledger, Origin, Sent};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, ActorId, InFlight, Port, Role, Wakes, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;

@@ -2,10 +2,10 @@
 //! publishing.
 
 use super::channel_fault;
-use crate::broker::Time;
-use crate::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode, Value};
-use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::world::World;
+use crate::sim::broker::Time;
+use crate::sim::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode, Value};
+use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
+use crate::sim::world::World;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use work_queue::amqp::{Argument, QueueArguments};

@@ -3,20 +3,20 @@
 
 mod tests;
 
-use crate::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
-use crate::broker::{Broker, Series, Settings};
-use crate::fault::WORK;
-use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, Origin, body};
-use crate::random::Random;
-use crate::world::{DispatchEvent, Trace, Turn, World};
+use crate::sim::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
+use crate::sim::broker::{Broker, Series, Settings};
+use crate::sim::fault::WORK;
+use crate::sim::fleet::FleetPlan;
+use crate::sim::ledger::{Ledger, Origin, body};
+use crate::sim::random::Random;
+use crate::sim::world::{DispatchEvent, Trace, Turn, World};
+use crate::worker::core::{OnFailure, PrefetchMode};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use work_queue::queues::{Destination, QueueType, Thoroughness};
 use work_queue::task::{TaskOptions, Template};
-use work_queue::worker::core::{OnFailure, PrefetchMode};
 
 const MS: Duration = Duration::from_millis(1);
 

@@ -1,7 +1,7 @@
 //! The invariants that are checked at the end of a run.
 
 use super::{Ledger, Origin, key};
-use crate::actors::Kind;
+use crate::sim::actors::Kind;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use work_queue::task::{Task, headers};

@@ -4,12 +4,12 @@ mod finished;
 mod invariants;
 mod rate;
 
-use crate::actors::Kind;
-use crate::broker::Time;
-use crate::world::ActorId;
+use crate::sim::actors::Kind;
+use crate::sim::broker::Time;
+use crate::sim::world::ActorId;
+use crate::worker::core::{ExitStatus, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use work_queue::task::{Task, headers};
-use work_queue::worker::core::{ExitStatus, Outcome};
 
 /// Fewer failures are no evidence against a host.
 const FAILURES_TO_BACK_OFF: u64 = 5;

@@ -1,7 +1,7 @@
 //! The rule that starts never exceed the rate.
 
 use super::Ledger;
-use crate::broker::Time;
+use crate::sim::broker::Time;
 use std::time::Duration;
 
 impl Ledger {

@@ -2,11 +2,11 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::actors::{ProcessState, WorkerActor};
-use crate::sabotage::Sabotage;
+use crate::sim::actors::{ProcessState, WorkerActor};
+use crate::sim::sabotage::Sabotage;
+use crate::worker::core::{Action, Input, PeerSurvey};
 use std::time::Duration;
 use work_queue::control::WorkerStatus;
-use work_queue::worker::core::{Action, Input, PeerSurvey};
 
 impl Run {
     /// Schedules the replies to all pending peer checks and permit requests.

@@ -2,9 +2,9 @@
 
 use super::Run;
 use super::plan::Plan;
-use crate::sabotage::Sabotage;
-use crate::steering::Steering;
-use crate::world::{ActorId, CONTROL_LATENCY, ControlEvent};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::steering::Steering;
+use crate::sim::world::{ActorId, CONTROL_LATENCY, ControlEvent};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Record};
 use work_queue::control::{Request, Target};

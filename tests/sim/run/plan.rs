@@ -1,15 +1,15 @@
 //! Scheduled faults, repairs and worker restarts.
 
 use super::{HEARTBEAT_TIMEOUT, Run};
-use crate::actors::{Host, ProcessState, WorkerActor};
-use crate::broker::Power;
-use crate::broker::method::ConnectionId;
-use crate::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
-use crate::scenario::ScheduleKind;
-use crate::world::{ActorId, InFlight};
+use crate::sim::actors::{Host, ProcessState, WorkerActor};
+use crate::sim::broker::Power;
+use crate::sim::broker::method::ConnectionId;
+use crate::sim::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
+use crate::sim::scenario::ScheduleKind;
+use crate::sim::world::{ActorId, InFlight};
+use crate::worker::core::Input;
 use std::time::Duration;
 use work_queue::control::Request;
-use work_queue::worker::core::Input;
 
 /// A scheduled step of a run.
 pub enum Plan {

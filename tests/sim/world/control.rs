@@ -4,16 +4,16 @@
 //! connections instead.
 
 use super::{ActorEvent, Port, World};
-use crate::broker::Time;
-use crate::broker::method::ConnectionId;
-use crate::fault::WORK;
-use crate::random::Random;
+use crate::sim::broker::Time;
+use crate::sim::broker::method::ConnectionId;
+use crate::sim::fault::WORK;
+use crate::sim::random::Random;
+use crate::worker::fleet::core::{Notice, ReplyAddress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Pause, Record};
 use work_queue::control::{Request, WorkerStatus};
 use work_queue::queues::{Auxiliary, Cancelled};
-use work_queue::worker::fleet::core::{Notice, ReplyAddress};
 
 /// An event of the control plane for an actor.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! The simulation's event queue.
 
 use super::port::{ActorEvent, Port};
-use crate::broker::method::{ChannelId, ConnectionId, Reply};
-use crate::broker::{Input, Time};
+use crate::sim::broker::method::{ChannelId, ConnectionId, Reply};
+use crate::sim::broker::{Input, Time};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 

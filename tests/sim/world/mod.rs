@@ -10,10 +10,10 @@ pub use control::{CONTROL_LATENCY, Control, ControlEvent};
 pub use port::{ActorEvent, ActorId, Port, Role, Wakes};
 pub use trace::{DispatchEvent, Trace};
 
-use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::broker::{Broker, Input, Power, Time};
-use crate::random::Random;
-use crate::sabotage::Sabotage;
+use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
+use crate::sim::broker::{Broker, Input, Power, Time};
+use crate::sim::random::Random;
+use crate::sim::sabotage::Sabotage;
 use event_queue::{Event, EventQueue};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};

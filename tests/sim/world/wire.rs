@@ -1,9 +1,9 @@
 //! A simulated TCP connection, with limited bandwidth and in-order delivery.
 
 use super::Port;
-use crate::broker::Time;
-use crate::broker::method::{Publish, Request};
-use crate::random::Random;
+use crate::sim::broker::Time;
+use crate::sim::broker::method::{Publish, Request};
+use crate::sim::random::Random;
 use std::collections::VecDeque;
 use std::time::Duration;
 

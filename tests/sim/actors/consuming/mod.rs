@@ -5,15 +5,15 @@ mod requests;
 mod settling;
 
 use super::connection_fault;
-use crate::broker::Time;
-use crate::broker::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
-use crate::world::{ActorEvent, InFlight, Port, World};
+use crate::sim::broker::Time;
+use crate::sim::broker::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
+use crate::sim::world::{ActorEvent, InFlight, Port, World};
+use crate::worker::core::Input;
 use requests::Counting;
 use settling::Channels;
 use std::sync::Arc;
 use std::time::Duration;
 use work_queue::task::Task;
-use work_queue::worker::core::Input;
 
 /// A worker's connection to the work queue.
 pub struct Consuming {

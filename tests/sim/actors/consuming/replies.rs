@@ -2,14 +2,14 @@
 
 use super::super::{channel_fault, may_be_false};
 use super::{Consuming, Step};
-use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::sabotage::Sabotage;
-use crate::world::{InFlight, World};
+use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{InFlight, World};
+use crate::worker::core::{Counts, Input, Job};
 use std::sync::Arc;
 use work_queue::amqp::AckToken;
 use work_queue::base::refusal::Mismatch;
 use work_queue::task::Task;
-use work_queue::worker::core::{Counts, Input, Job};
 
 impl Consuming {
     pub(super) fn on_reply(

@@ -2,10 +2,10 @@
 
 use super::super::side::{RPC_TIMEOUT, typed};
 use super::{Consumer, Consuming, Step};
-use crate::broker::Time;
-use crate::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
-use crate::broker::method::{AckMode, ChannelId, ConnectionId, Request};
-use crate::world::World;
+use crate::sim::broker::Time;
+use crate::sim::broker::declaration::{Arguments, Declaration, DeclareKind, ReplyMode};
+use crate::sim::broker::method::{AckMode, ChannelId, ConnectionId, Request};
+use crate::sim::world::World;
 use std::collections::VecDeque;
 use work_queue::amqp::Prefetch;
 

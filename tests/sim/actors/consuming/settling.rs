@@ -1,8 +1,8 @@
 //! Channels and their unsettled deliveries.
 
 use super::Consuming;
-use crate::broker::method::{ChannelId, Request, Settle};
-use crate::world::World;
+use crate::sim::broker::method::{ChannelId, Request, Settle};
+use crate::sim::world::World;
 use std::collections::{BTreeMap, BTreeSet};
 use work_queue::amqp::AckToken;
 

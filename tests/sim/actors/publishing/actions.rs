@@ -3,9 +3,9 @@
 use super::super::side::{RPC_TIMEOUT, declare_kind};
 use super::connection::Connection;
 use super::{Output, Publishing};
-use crate::broker::Time;
-use crate::sabotage::Sabotage;
-use crate::world::{InFlight, Port, World};
+use crate::sim::broker::Time;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{InFlight, Port, World};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::publisher::core::{self, Action, Notice};

@@ -1,10 +1,10 @@
 //! The publisher's connection.
 
 use super::Results;
-use crate::broker::Time;
-use crate::broker::declaration::{Declaration, DeclareKind, ReplyMode};
-use crate::broker::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Publish, Request};
-use crate::world::World;
+use crate::sim::broker::Time;
+use crate::sim::broker::declaration::{Declaration, DeclareKind, ReplyMode};
+use crate::sim::broker::method::{AckMode, ChannelId, ConnectionId, ConsumerTag, Publish, Request};
+use crate::sim::world::World;
 use std::rc::Rc;
 use work_queue::task::Task;
 

@@ -5,9 +5,9 @@ mod connection;
 
 use super::side::{RPC_TIMEOUT, SideChannels};
 use super::{Payload, channel_fault, connection_fault};
-use crate::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply};
-use crate::sabotage::Sabotage;
-use crate::world::{ActorEvent, InFlight, Port, Wakes, World};
+use crate::sim::broker::method::{ChannelId, ConfirmKind, ConnectionId, Reply};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, InFlight, Port, Wakes, World};
 use connection::Connection;
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,17 +1,17 @@
 //! Counts the queues in the order, and with the round trips, of the real counter.
 
 use super::super::may_be_false;
-use crate::broker::Time;
-use crate::broker::declaration::{Declaration, DeclareKind, ReplyMode};
-use crate::broker::method::{ChannelId, ConnectionId, Reply, Request};
-use crate::fault::WORK;
-use crate::sabotage::Sabotage;
-use crate::world::{Port, World};
+use crate::observe::{Count, Scope, Snapshot};
+use crate::sim::broker::Time;
+use crate::sim::broker::declaration::{Declaration, DeclareKind, ReplyMode};
+use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
+use crate::sim::fault::WORK;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{Port, World};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use work_queue::amqp::Declared;
 use work_queue::base::{Fault, Kind, milliseconds};
-use work_queue::observe::{Count, Scope, Snapshot};
 use work_queue::queues::{Auxiliary, GUESSED_DELAYS};
 
 pub struct Counting {

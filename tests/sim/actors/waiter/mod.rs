@@ -4,19 +4,19 @@
 mod counting;
 mod survey;
 
-use crate::broker::method::{ConnectionId, Reply};
-use crate::broker::{FalseZeros, Time};
-use crate::fault::WORK;
-use crate::sabotage::Sabotage;
-use crate::world::{ActorEvent, ActorId, InFlight, Port, Role, World};
+use crate::completion::core::{self, Answer, Completion, Question, Step};
+use crate::observe::HOLD_REASON;
+use crate::observe::{Disruption, Scope, Senders, Snapshot, Workers};
+use crate::sim::broker::method::{ConnectionId, Reply};
+use crate::sim::broker::{FalseZeros, Time};
+use crate::sim::fault::WORK;
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, ActorId, InFlight, Port, Role, World};
 use counting::Counting;
 use std::time::Duration;
 use survey::Surveying;
 use work_queue::base::{Fault, milliseconds};
-use work_queue::completion::core::{self, Answer, Completion, Question, Step};
 use work_queue::control::{self, Survey};
-use work_queue::observe::HOLD_REASON;
-use work_queue::observe::{Disruption, Scope, Senders, Snapshot, Workers};
 
 /// The causes of false zeros, and how long each lasts at most.
 const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [

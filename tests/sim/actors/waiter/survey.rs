@@ -1,8 +1,8 @@
 //! Sends a request to the workers and collects their replies, with the real timeouts.
 
-use crate::broker::Time;
-use crate::fault::WORK;
-use crate::world::{ActorEvent, ControlEvent, Port, World};
+use crate::sim::broker::Time;
+use crate::sim::fault::WORK;
+use crate::sim::world::{ActorEvent, ControlEvent, Port, World};
 use std::time::Duration;
 use work_queue::control::{Awaited, Distance, Reply, Request, Survey};
 

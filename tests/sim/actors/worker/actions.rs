@@ -2,19 +2,19 @@
 
 use super::super::command::Kind;
 use super::{Host, ProcessState, Run, WorkerActor};
-use crate::ledger::{Ledger, Origin};
-use crate::sabotage::Sabotage;
-use crate::world::{ActorEvent, DispatchEvent, InFlight, World};
+use crate::sim::ledger::{Ledger, Origin};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, DispatchEvent, InFlight, World};
+use crate::worker::core::{
+    Action, CannotRun, ConsumeOn, Event, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
+    TaskEvent,
+};
+use crate::worker::fleet::core::Notice;
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;
 use work_queue::queues::Destination;
 use work_queue::task::headers;
-use work_queue::worker::core::{
-    Action, CannotRun, ConsumeOn, Event, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
-    TaskEvent,
-};
-use work_queue::worker::fleet::core::Notice;
 
 impl WorkerActor {
     pub(super) fn act(&mut self, world: &mut World, ledger: &mut Ledger, action: Action) {
@@ -134,7 +134,7 @@ impl WorkerActor {
             self.feed(world, Input::NotStarted(slot, why));
             return;
         }
-        let key = crate::ledger::key(task);
+        let key = crate::sim::ledger::key(task);
         self.check_start(world, ledger, task);
         let attempt = headers::attempt(task);
         let kind = key.map_or(Kind::Succeeds, |key| ledger.kind(key));
@@ -193,7 +193,7 @@ impl WorkerActor {
         if to == Destination::Work {
             world.mark(
                 self.port,
-                crate::ledger::key(&task).map(DispatchEvent::Released),
+                crate::sim::ledger::key(&task).map(DispatchEvent::Released),
             );
         }
         if sabotage == Some(Sabotage::CountsRetryTwice) && matches!(to, Destination::Delay(_)) {

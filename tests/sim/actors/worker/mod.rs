@@ -8,10 +8,15 @@ mod threads;
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
-use crate::fleet::FleetPlan;
-use crate::ledger::{Ledger, key};
-use crate::sabotage::Sabotage;
-use crate::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
+use crate::sim::fleet::FleetPlan;
+use crate::sim::ledger::{Ledger, key};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
+use crate::worker::core::{
+    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
+    PublishOutcome, Worker, watcher_id,
+};
+use crate::worker::fleet::core::{Fleet, Notice};
 use settings::{config, fleet_settings, settings};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,11 +26,6 @@ use work_queue::base::milliseconds;
 use work_queue::control::Distance;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::QueueType;
-use work_queue::worker::core::{
-    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
-    PublishOutcome, Worker, watcher_id,
-};
-use work_queue::worker::fleet::core::{Fleet, Notice};
 
 /// A worker's settings.
 #[derive(Clone, Debug)]

@@ -3,14 +3,14 @@
 use super::super::command::FATAL;
 use super::super::sender::work_queue;
 use super::WorkerPlan;
-use crate::world::ActorId;
+use crate::sim::world::ActorId;
+use crate::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
+use crate::worker::fleet;
 use std::num::NonZeroU16;
 use std::time::Duration;
 use work_queue::amqp::Prefetch;
 use work_queue::publisher::core::{Config, DeclaredBy, Size};
 use work_queue::queues::{Declare, QueueType, ReplyPolicy};
-use work_queue::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
-use work_queue::worker::fleet;
 
 pub fn settings(
     plan: &WorkerPlan,

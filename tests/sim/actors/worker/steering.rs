@@ -2,16 +2,16 @@
 
 use super::WorkerActor;
 use super::settings::policy;
-use crate::broker::Time;
-use crate::ledger::{Ledger, key};
-use crate::sabotage::Sabotage;
-use crate::world::{ControlEvent, DispatchEvent, World};
+use crate::sim::broker::Time;
+use crate::sim::ledger::{Ledger, key};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ControlEvent, DispatchEvent, World};
+use crate::worker::core::Input;
+use crate::worker::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
 use std::time::Duration;
 use work_queue::base::milliseconds;
 use work_queue::control::WorkerStatus;
 use work_queue::task::Task;
-use work_queue::worker::core::Input;
-use work_queue::worker::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
 
 /// The manual lets a worker continue without the stream after this time, at the earliest.
 const FALLBACK_AFTER: Duration = Duration::from_secs(10);

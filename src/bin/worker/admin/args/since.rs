@@ -1,0 +1,106 @@
+//! Parses `--since`: a duration before now, or a time.
+
+use jiff::civil::{DateTime, Time};
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
+use work_queue::base::duration;
+
+const SYNTAX_HINT: &str = "write a duration of at most a year, such as `2h`, or a time such as \
+    `2026-01-31`, `22:00`, `2026-01-31 22:00` or `2026-01-31T22:00:00+01:00`";
+
+#[derive(Clone, Debug)]
+pub struct Since {
+    /// In milliseconds since 1970.
+    pub time_ms: u64,
+    /// Says that a time without a zone is UTC, if the local zone differs.
+    pub note: Option<String>,
+}
+
+pub(super) fn since(text: &str) -> Result<Since, String> {
+    parse(text.trim(), Timestamp::now(), &TimeZone::system()).ok_or_else(|| SYNTAX_HINT.to_owned())
+}
+
+fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Option<Since> {
+    let at = |time: Timestamp, note| Since {
+        time_ms: u64::try_from(time.as_millisecond()).unwrap_or(0),
+        note,
+    };
+    if let Ok(ago) = duration(text) {
+        return Some(at(now.checked_sub(ago).ok()?, None));
+    }
+    if let Ok(time) = text.parse() {
+        return Some(at(time, None));
+    }
+    let civil = without_zone(text, now)?;
+    let time = TimeZone::UTC.to_timestamp(civil).ok()?;
+    let note = (local.to_offset(time).seconds() != 0).then(|| {
+        let local = ZonedDateTime::new(time, local.clone());
+        format!(
+            "--since {text} is UTC, which is {} here; for local time, write {civil}{}",
+            local.strftime("%F %R"),
+            local.strftime("%:z")
+        )
+    });
+    Some(at(time, note))
+}
+
+/// A date with an optional time, or the latest moment at which UTC had a time of day.
+fn without_zone(text: &str, now: Timestamp) -> Option<DateTime> {
+    // The library would ignore a zone in these places.
+    if text.contains(['[', '+']) {
+        return None;
+    }
+    if text.contains('-') {
+        return text.parse().ok();
+    }
+    let time: Time = text.parse().ok().filter(|_| text.contains(':'))?;
+    let now = TimeZone::UTC.to_datetime(now);
+    let today = now.date().to_datetime(time);
+    let days_ago = i64::from(today > now);
+    today
+        .checked_sub(SignedDuration::from_hours(24 * days_ago))
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(text: &str, hours_east: i8) -> Option<(String, Option<String>)> {
+        let now = "2026-02-01T12:00:00Z".parse().unwrap();
+        let since = parse(text, now, &TimeZone::fixed(jiff::tz::offset(hours_east)))?;
+        let time = Timestamp::from_millisecond(since.time_ms.try_into().unwrap());
+        Some((time.unwrap().to_string(), since.note))
+    }
+
+    #[test]
+    fn a_time_without_a_zone_is_utc_with_a_note_where_that_matters() {
+        for (text, time, lacks_zone) in [
+            ("90", "2026-02-01T11:58:30Z", false),
+            ("2026-01-31T22:00:00Z", "2026-01-31T22:00:00Z", false),
+            ("2026-01-31T22:00:00+01:00", "2026-01-31T21:00:00Z", false),
+            ("2026-01-31T22:00-05:00", "2026-02-01T03:00:00Z", false),
+            ("1969-01-01T00:00Z", "1970-01-01T00:00:00Z", false),
+            ("2026-01-31 22:00:01.5", "2026-01-31T22:00:01.5Z", true),
+            ("2026-01-31 22:00", "2026-01-31T22:00:00Z", true),
+            ("2026-01-31", "2026-01-31T00:00:00Z", true),
+            ("22:00", "2026-01-31T22:00:00Z", true),
+            ("09:30", "2026-02-01T09:30:00Z", true),
+        ] {
+            assert_eq!(read(text, 0), Some((time.to_owned(), None)), "{text}");
+            let (east, note) = read(text, 1).unwrap();
+            assert_eq!((&*east, note.is_some()), (time, lacks_zone), "{text}");
+        }
+        for text in [
+            "",
+            "2026-02-30",
+            "22:00+01:00",
+            "22:00-05:00",
+            "25:00",
+            "400d",
+            "today",
+        ] {
+            assert_eq!(read(text, 0), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,288 @@
+//! The subcommands of `worker`.
+
+use super::batch::batch_id;
+use super::history::{HistoryCommand, PeriodArgs};
+use crate::admin::{
+    Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
+    Terminator,
+};
+use clap::{Args, Subcommand, ValueHint};
+use std::ffi::OsString;
+use std::num::NonZeroU16;
+use work_queue::cli::positive;
+use work_queue::control::Target;
+use work_queue::task::ShortString;
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum AdminCommand {
+    /// Show progress, the latest errors, workers and running tasks
+    ///
+    /// A number that is unknown is shown as `?`, and a lower bound as `5+`.
+    Status {
+        /// Refresh every second, with a progress bar, until Ctrl+C
+        #[arg(short, long)]
+        watch: bool,
+
+        #[command(flatten)]
+        api: ManagementArgs,
+    },
+
+    /// Wait until no task is waiting, running or delayed
+    ///
+    /// Exits with 0, or with 1 if there are dead letters. A consumer that does not reply may hold
+    /// tasks, so the wait lasts until it replies or disconnects.
+    Wait {
+        /// Do not wait for consumers that do not reply, or for queues that cannot be read
+        #[arg(long)]
+        ignore_unknown: bool,
+
+        #[command(flatten)]
+        api: ManagementArgs,
+    },
+
+    /// Let running tasks finish, and start no others
+    ///
+    /// Tasks can still be sent. The pause also holds for workers that start later, and across a
+    /// restart of the broker, until `worker resume`.
+    Pause,
+
+    /// Start tasks again after a pause
+    Resume,
+
+    /// Change the number of slots of running workers
+    ///
+    /// Removing slots terminates no task. Workers that start later use their own --concurrency.
+    Concurrency {
+        /// Number of tasks that each worker runs at once
+        #[arg(value_name = "N", value_parser = positive::<NonZeroU16>)]
+        slots: NonZeroU16,
+
+        #[command(flatten)]
+        target: TargetArgs,
+    },
+
+    /// Make workers finish their running tasks and exit
+    Stop(TargetArgs),
+
+    /// Cancel tasks by ID, batch or body
+    ///
+    /// Workers terminate matching tasks that are running, and skip those that are waiting or
+    /// delayed. Tasks that are sent afterwards are not affected.
+    Cancel(CancelArgs),
+
+    /// Group dead letters by cause; list, replay or drop them
+    ///
+    /// If the workers use --dead-letter-queue, give the same option here.
+    #[command(
+        subcommand_value_name = "SUBCOMMAND",
+        subcommand_help_heading = "Subcommands"
+    )]
+    Dead {
+        #[command(subcommand)]
+        command: Option<DeadCommand>,
+
+        #[command(flatten)]
+        selection: SelectionArgs,
+    },
+
+    /// Summarize a job that ran with --history, or list its attempts
+    ///
+    /// Shows what was sent and what became of it, the times of tasks, and the work of each host. A
+    /// task is unaccounted for if it has no recorded outcome and is not in the queue. Reading
+    /// changes nothing.
+    #[command(
+        subcommand_value_name = "SUBCOMMAND",
+        subcommand_help_heading = "Subcommands"
+    )]
+    History {
+        #[command(subcommand)]
+        command: Option<HistoryCommand>,
+
+        #[command(flatten)]
+        period: PeriodArgs,
+    },
+
+    /// Print the log file of a task's last attempt
+    ///
+    /// The job needs --history. Without --log-dir, only the end of stderr is printed. If several tasks
+    /// match, they are listed. If the file cannot be read here, its host and path are named.
+    Logs {
+        /// The task's ID, its body, or a part of its body
+        #[arg(value_name = "TEXT")]
+        text: OsString,
+    },
+
+    /// Discard the waiting tasks
+    ///
+    /// Running, prefetched and delayed tasks are not affected.
+    Purge(ConsentArgs),
+
+    /// Delete the queue and everything that belongs to it
+    ///
+    /// That includes delayed tasks, dead letters, named results, the history, cancellations and a
+    /// pause. Refuses while workers are connected.
+    Delete(ConsentArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ManagementArgs {
+    /// Also count unacknowledged and delayed tasks with RabbitMQ's management API
+    ///
+    /// URL is like `http://HOST:15672`. Without USER:PASSWORD@, the credentials of --url are used.
+    /// The user needs the tag `management`. These counts lag by a few seconds.
+    #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
+    management: Option<String>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum DeadCommand {
+    /// List each dead letter with its cause
+    ///
+    /// A terminal shows the last lines of each letter's stderr, or all of it for a single letter.
+    List {
+        /// Print only the bodies, one per line, as `new_task --file` reads them
+        #[arg(long)]
+        bodies: bool,
+
+        /// With --bodies: end each with NUL, so that it may contain newlines
+        #[arg(short = '0', long, requires = "bodies")]
+        null: bool,
+    },
+    /// Send dead letters to the work queue again
+    Replay,
+    /// Discard dead letters
+    Drop(ConsentArgs),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct TargetArgs {
+    /// Only the workers on HOST, or the one with this PID; may be repeated
+    #[arg(long = "worker", value_name = "HOST[:PID]")]
+    workers: Vec<Target>,
+}
+
+#[derive(Args, Clone, Debug)]
+#[group(required = true, multiple = false)]
+pub struct CancelArgs {
+    /// IDs of tasks; `-` reads IDs from stdin, one per line
+    #[arg(value_name = "ID", value_parser = task_id)]
+    ids: Vec<String>,
+
+    /// Cancel a batch, using the ID that `new_task` printed
+    #[arg(long, value_name = "BATCH", value_parser = batch_id)]
+    batch: Option<String>,
+
+    /// Cancel the tasks whose body is exactly TEXT; may be repeated
+    #[arg(long = "body", value_name = "TEXT")]
+    bodies: Vec<OsString>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct SelectionArgs {
+    /// Only tasks that last failed on HOST; may be repeated
+    #[arg(long = "host", value_name = "HOST", global = true)]
+    hosts: Vec<String>,
+
+    /// Only tasks that failed with these exit codes, separated by commas
+    #[arg(
+        long = "exit-code",
+        value_name = "CODE",
+        value_delimiter = ',',
+        global = true
+    )]
+    exit_codes: Vec<u8>,
+
+    /// Only the task with this ID; may be repeated
+    #[arg(long = "id", value_name = "ID", global = true)]
+    ids: Vec<String>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ConsentArgs {
+    /// Confirm; without this option, only show what would be removed
+    #[arg(long)]
+    yes: bool,
+}
+
+impl AdminCommand {
+    /// The value of `--management`.
+    pub fn management(&self) -> Option<String> {
+        match self {
+            Self::Status { api, .. } | Self::Wait { api, .. } => api.management.clone(),
+            _ => None,
+        }
+    }
+
+    pub fn into_action(self) -> Action {
+        match self {
+            Self::Status { watch, .. } => Action::Status(refresh(watch)),
+            Self::Wait { ignore_unknown, .. } if ignore_unknown => Action::Wait(OnUnknown::Ignore),
+            Self::Wait { .. } => Action::Wait(OnUnknown::KeepWaiting),
+            Self::Pause => Action::Steer(Steering::Pause),
+            Self::Resume => Action::Steer(Steering::Resume),
+            Self::Concurrency { slots, target } => Action::Steer(Steering::Concurrency {
+                slots,
+                workers: target.workers,
+            }),
+            Self::Stop(TargetArgs { workers }) => Action::Steer(Steering::Stop { workers }),
+            Self::Cancel(args) => Action::Cancel(args.into_target(), CancelSyntax::Subcommand),
+            Self::Dead { command, selection } => {
+                let selection = Selection {
+                    ids: selection.ids,
+                    hosts: selection.hosts,
+                    exit_codes: selection.exit_codes,
+                };
+                match command {
+                    None => Action::SummarizeDead(selection),
+                    Some(DeadCommand::List { bodies: false, .. }) => Action::ListDead(selection),
+                    Some(DeadCommand::List { null: false, .. }) => {
+                        Action::ListDeadBodies(selection, Terminator::Newline)
+                    }
+                    Some(DeadCommand::List { .. }) => {
+                        Action::ListDeadBodies(selection, Terminator::Nul)
+                    }
+                    Some(DeadCommand::Replay) => Action::ReplayDead(selection),
+                    Some(DeadCommand::Drop(args)) => Action::DropDead(selection, consent(args.yes)),
+                }
+            }
+            Self::History { command, period } => match command {
+                None => Action::SummarizeHistory(period.into()),
+                Some(command) => command.into_action(period.into()),
+            },
+            Self::Logs { text } => Action::PrintLog(text.into_encoded_bytes()),
+            Self::Purge(args) => Action::Purge(consent(args.yes)),
+            Self::Delete(args) => Action::Delete(consent(args.yes)),
+        }
+    }
+}
+
+impl CancelArgs {
+    fn into_target(self) -> CancelTarget {
+        match self.batch {
+            Some(batch) => CancelTarget::Batch(batch),
+            None if self.bodies.is_empty() => CancelTarget::Ids(self.ids),
+            None => CancelTarget::Bodies(
+                self.bodies
+                    .into_iter()
+                    .map(OsString::into_encoded_bytes)
+                    .collect(),
+            ),
+        }
+    }
+}
+
+pub(super) fn consent(yes: bool) -> Consent {
+    if yes {
+        Consent::Given
+    } else {
+        Consent::Missing
+    }
+}
+
+pub(super) fn refresh(watch: bool) -> Refresh {
+    if watch { Refresh::Watch } else { Refresh::Once }
+}
+
+pub(super) fn task_id(text: &str) -> Result<String, String> {
+    text.parse().map(|ShortString(id)| id)
+}

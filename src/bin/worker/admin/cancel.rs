@@ -1,0 +1,200 @@
+//! `worker cancel`, and the flags `--cancel` and `--cancel-batch`.
+
+mod id_list;
+
+use super::config::Config;
+use super::recording::{record, unconfirmed, worker_name};
+use id_list::IdList;
+use serde_json::json;
+use std::io;
+use std::thread;
+use std::time::{Duration, UNIX_EPOCH};
+use work_queue::base::{Fault, Kind, counted, escape, interruptible};
+use work_queue::control::Survey;
+use work_queue::control::stream::Change;
+use work_queue::output::Report;
+use work_queue::queues::Cancelled;
+use work_queue::task;
+
+/// The tasks that the user wants to cancel.
+#[derive(Clone, Debug)]
+pub enum CancelTarget {
+    /// `-` stands for the lines of stdin.
+    Ids(Vec<String>),
+    Batch(String),
+    Bodies(Vec<Vec<u8>>),
+}
+
+/// How the user has asked for the cancellation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CancelSyntax {
+    Subcommand,
+    /// Scripts rely on the flags' stdout, so terminated tasks are listed on stderr.
+    Flag,
+}
+
+/// Whether `text` has the form of a batch ID.
+pub fn is_batch_id(text: &str) -> bool {
+    text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Records the cancellation, and reports the running tasks that it has terminated.
+pub(super) fn run(
+    config: &Config,
+    target: CancelTarget,
+    syntax: CancelSyntax,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let (subject, fields, tasks) = match target {
+        CancelTarget::Ids(arguments) => {
+            let ids = collect_ids(config, arguments)?;
+            warn_of_batch_id(&ids, syntax, report);
+            if let Some(entry) = ids.embedded_id() {
+                report.warn_always(&format!(
+                    "`{}` is taken as one ID; give each ID alone, as a line or an argument",
+                    task::line(entry.as_bytes())
+                ));
+            }
+            let subject = counted(ids.count as u64, "task ID");
+            (
+                subject,
+                json!({ "tasks": ids.count }),
+                Cancelled::Ids(ids.spellings),
+            )
+        }
+        CancelTarget::Batch(batch) => (
+            format!("batch {batch}"),
+            json!({ "batch": batch }),
+            Cancelled::Batch(batch),
+        ),
+        CancelTarget::Bodies(bodies) => {
+            let subject = match bodies.as_slice() {
+                [body] => format!("body `{}`", task::line(body)),
+                _ => format!("{} bodies", bodies.len()),
+            };
+            (
+                subject,
+                json!({ "bodies": bodies.len() }),
+                Cancelled::Bodies(bodies),
+            )
+        }
+    };
+    let may_be_a_body = |id: &String| uuid::Uuid::try_parse(id).is_err();
+    let needs_hint = matches!(&tasks, Cancelled::Ids(ids) if ids.iter().all(may_be_a_body));
+    if tasks == Cancelled::Ids(Vec::new()) {
+        config.connect(report, |connection| config.existing_queue(&connection))?;
+        report.json_event("cancel", || fields);
+        report.note("no IDs were given, so nothing was cancelled");
+        return Ok(());
+    }
+    let bodies = match &tasks {
+        Cancelled::Bodies(bodies) => bodies.clone(),
+        _ => Vec::new(),
+    };
+    let survey = record(config, &Change::Cancel(tasks), report).inspect_err(|fault| {
+        if fault.kind == Kind::Interrupted {
+            sleep_until_next_second();
+        }
+    })?;
+    report.json_event("cancel", || fields);
+    report.flush();
+    report.note(&format!(
+        "recorded the cancellation of {subject} in queue `{}`; workers skip tasks that match",
+        config.queue.name
+    ));
+    let terminated = survey
+        .as_ref()
+        .map_or(0, |survey| report_replies(survey, syntax, report));
+    if let Some(survey) = survey.filter(|_| terminated == 0) {
+        suggest_partial_matches(&survey, &bodies, report);
+    }
+    if needs_hint && terminated == 0 {
+        let hint = config.queue.name.hint("worker", "cancel --body TEXT");
+        report.note(&format!(
+            "this matches task IDs only; to match a body, use `{hint}`"
+        ));
+    }
+    Ok(())
+}
+
+/// An interrupted cancellation may have been stored. It would match a task that is sent in the same
+/// second, because timestamps count whole seconds.
+fn sleep_until_next_second() {
+    let elapsed = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+    thread::sleep(Duration::from_secs(1).saturating_sub(Duration::from_nanos(elapsed.into())));
+}
+
+/// Names running tasks that only contain one of `bodies`, as a CSV row contains a file name.
+fn suggest_partial_matches(survey: &Survey, bodies: &[Vec<u8>], report: &Report) {
+    const MAX_SUGGESTIONS: usize = 3;
+    let running = survey.workers().flat_map(|worker| &worker.tasks);
+    let similar = running.filter(|task| {
+        let contains = |text: &Vec<u8>| memchr::memmem::find(task.body.as_bytes(), text).is_some();
+        !task.cancelled && !task.id.is_empty() && bodies.iter().any(contains)
+    });
+    for task in similar.take(MAX_SUGGESTIONS) {
+        report.warn(&format!(
+            "--body matches only a whole body; `{}` is still running, and has the ID {}",
+            task::line(task.body.as_bytes()),
+            escape(task.id.as_bytes())
+        ));
+    }
+}
+
+/// The IDs among `arguments`, and those on stdin if one argument is `-`.
+fn collect_ids(config: &Config, mut arguments: Vec<String>) -> Result<IdList, Fault> {
+    let mut ids = IdList::default();
+    if arguments.iter().any(|argument| argument == "-") {
+        arguments.retain(|argument| argument != "-");
+        ids = interruptible(config.interrupt(), || id_list::read(io::stdin().lock()))?;
+    }
+    for id in &arguments {
+        ids.add_argument(id);
+    }
+    Ok(ids)
+}
+
+fn warn_of_batch_id(ids: &IdList, syntax: CancelSyntax, report: &Report) {
+    let option = match syntax {
+        CancelSyntax::Subcommand => "--batch",
+        CancelSyntax::Flag => "--cancel-batch",
+    };
+    if let Some(batch) = ids.spellings.iter().find(|id| is_batch_id(id)) {
+        report.warn(&format!(
+            "`{batch}` looks like a batch; {option} cancels all of its tasks"
+        ));
+    }
+}
+
+/// Lists the terminated tasks, and returns their number.
+fn report_replies(survey: &Survey, syntax: CancelSyntax, report: &mut Report) -> usize {
+    let mut count = 0;
+    for reply in &survey.replies {
+        let worker = &reply.status;
+        for task in &reply.terminated {
+            let line = format!(
+                "terminated on {}: {} ({})",
+                worker_name(worker),
+                task::line(task.body.as_bytes()),
+                escape(task.id.as_bytes())
+            );
+            let fields =
+                json!({ "id": task.id, "body": task.body, "host": worker.host, "pid": worker.pid });
+            match syntax {
+                CancelSyntax::Subcommand => report.event("terminated", || Some(line), || fields),
+                CancelSyntax::Flag => report.note(&line),
+            }
+            count += 1;
+        }
+    }
+    report.flush();
+    match unconfirmed(survey) {
+        0 if count == 0 => report.note("no running task was terminated"),
+        0 => {}
+        consumers => report.warn(&format!(
+            "{} did not confirm the cancellation and may still run these tasks",
+            counted(consumers, "consumer")
+        )),
+    }
+    count
+}

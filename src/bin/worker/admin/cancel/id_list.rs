@@ -1,0 +1,150 @@
+//! Reads task IDs from stdin, as editors and other programs write them.
+
+use std::io::{BufRead, Read as _};
+use uuid::Uuid;
+use work_queue::base::{Fault, Kind, strip_bom};
+
+/// Every worker keeps all cancelled IDs in memory; whole batches are cancelled by one ID.
+const MAX_LINES: usize = 2_000_000;
+const MAX_TOTAL_BYTES: usize = 128 << 20;
+
+/// Fits an ID of 255 bytes even if JSON escapes each of them.
+const MAX_LINE_BYTES: usize = 4096;
+
+#[derive(Debug, Default)]
+pub struct IdList {
+    /// How many IDs the user gave.
+    pub count: usize,
+    /// An ID may really contain spaces or quotes, so a line is listed both cleaned and as written.
+    pub spellings: Vec<String>,
+}
+
+/// Reads one ID per line.
+pub fn read(input: impl BufRead) -> Result<IdList, Fault> {
+    read_lines(input).map_err(|why| {
+        let text = format!("cannot read IDs from stdin: {why}; nothing was cancelled");
+        Fault::new(Kind::InputOutput, text)
+    })
+}
+
+fn read_lines(mut input: impl BufRead) -> Result<IdList, String> {
+    let mut list = IdList::default();
+    let mut line = Vec::new();
+    let mut total_bytes = 0;
+    for number in 1..=MAX_LINES + 1 {
+        line.clear();
+        let mut bounded = input.by_ref().take(MAX_LINE_BYTES as u64 + 1);
+        total_bytes += bounded
+            .read_until(b'\n', &mut line)
+            .map_err(|error| error.to_string())?;
+        if line.is_empty() {
+            return Ok(list);
+        }
+        if line.trim_ascii().contains(&b'\r') && !line.contains(&0) {
+            return Err(format!(
+                "line {number} contains a carriage return; if the lines end with CR only, use \
+                 `tr '\\r' '\\n'`"
+            ));
+        }
+        if line.len() > MAX_LINE_BYTES {
+            return Err(format!(
+                "line {number} is longer than {MAX_LINE_BYTES} bytes"
+            ));
+        }
+        if total_bytes > MAX_TOTAL_BYTES {
+            break;
+        }
+        let text = std::str::from_utf8(strip_bom(&line)?)
+            .map_err(|_| format!("line {number} is not UTF-8"))?;
+        list.add(text.trim_end_matches(['\r', '\n']));
+    }
+    Err(format!(
+        "the limit is {MAX_LINES} lines and {} MiB",
+        MAX_TOTAL_BYTES >> 20
+    ))
+}
+
+impl IdList {
+    /// Adds an argument. `$(cat FILE)` and `xargs` leave the CR of a CRLF at its end.
+    pub fn add_argument(&mut self, id: &str) {
+        self.count += 1;
+        self.spellings.push(id.to_owned());
+        let cleaned = id.strip_suffix('\r').filter(|id| !id.is_empty());
+        self.spellings.extend(cleaned.map(str::to_owned));
+    }
+
+    /// An entry in which a generated ID is only one of several words, as in a row of a table.
+    pub fn embedded_id(&self) -> Option<&str> {
+        self.spellings.iter().map(String::as_str).find(|entry| {
+            let words = entry.split([' ', '\t', ',', ';', '"', '\r']);
+            let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+            words.len() > 1 && words.iter().any(|word| Uuid::try_parse(word).is_ok())
+        })
+    }
+
+    fn add(&mut self, line: &str) {
+        if line.is_empty() {
+            return;
+        }
+        let trimmed = line.trim();
+        let cleaned = serde_json::from_str(trimmed).unwrap_or_else(|_| trimmed.to_owned());
+        self.count += 1;
+        self.spellings.push(line.to_owned());
+        // An empty ID would match every task that has none.
+        if cleaned != line && !cleaned.is_empty() {
+            self.spellings.push(cleaned);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufReader, repeat};
+
+    #[test]
+    fn lines_count_both_as_written_and_cleaned() {
+        let list = read("\u{feff}a\r\n\nb \n\"c\"\n\"\"\n7".as_bytes()).unwrap();
+        assert_eq!(list.spellings, ["a", "b ", "b", "\"c\"", "c", "\"\"", "7"]);
+        assert_eq!(list.count, 5);
+    }
+
+    #[test]
+    fn lines_that_end_with_cr_are_refused_however_long_the_list() {
+        for count in [2, 5000] {
+            let error = read("id\r".repeat(count).as_bytes()).unwrap_err();
+            assert!(error.to_string().contains("carriage return"), "{error}");
+        }
+        assert_eq!(read(&b"a\r\r\nb\r"[..]).unwrap().spellings, ["a", "b"]);
+    }
+
+    #[test]
+    fn an_argument_may_end_with_cr() {
+        let mut list = IdList::default();
+        list.add_argument("a\r");
+        assert_eq!(list.spellings, ["a\r", "a"]);
+    }
+
+    #[test]
+    fn an_id_among_other_words_is_noticed() {
+        for (line, is_embedded) in [
+            ("ID ID", true),
+            ("a.mov,ID", true),
+            (r#"{"id":"ID"}"#, true),
+            (r#" "ID" "#, false),
+            ("job-ID", false),
+            ("nightly report", false),
+        ] {
+            let text = line.replace("ID", &Uuid::now_v7().to_string());
+            let list = read(text.as_bytes()).unwrap();
+            assert_eq!(list.embedded_id().is_some(), is_embedded, "{line}");
+        }
+    }
+
+    #[test]
+    fn endless_input_is_refused() {
+        let error = |byte| read(BufReader::new(repeat(byte))).unwrap_err().to_string();
+        assert!(error(0).contains("line 1 is longer than 4096 bytes"));
+        assert!(error(b'\n').contains("the limit is 2000000 lines"));
+    }
+}

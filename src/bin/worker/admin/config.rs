@@ -1,0 +1,155 @@
+//! The settings that all administrative commands share.
+
+use crate::admin::management::{Address, Management};
+use crate::observe::JobQueues;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::amqp::{Connection, Declared};
+use work_queue::base::{
+    Fault, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until, spawn,
+};
+use work_queue::output::Report;
+use work_queue::queues::{QueueName, WorkQueue, inspect_briefly};
+
+/// The default of `--retry-for` in administrative commands, for which a person is usually waiting.
+pub const RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
+
+/// The queue to administer, and how to reach its broker.
+pub struct Config {
+    pub queue: WorkQueue,
+    pub dead_letters: QueueName,
+    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    pub retry_delays: Vec<Duration>,
+    pub connector: Connector,
+    pub management: Option<Management>,
+}
+
+impl Config {
+    /// `management` is the address of the management API, if that is to be used.
+    pub fn new(
+        queue: WorkQueue,
+        queues: JobQueues,
+        connector: Connector,
+        management: Option<&Address>,
+    ) -> Result<Self, Fault> {
+        let management = management.zip(connector.endpoints.first());
+        let management =
+            management.map(|(address, node)| Management::new(address, node, &connector.options));
+        Ok(Self {
+            queue,
+            dead_letters: queues.dead_letters,
+            retry_delays: queues.retry_delays,
+            management: management.transpose()?,
+            connector,
+        })
+    }
+
+    pub(super) fn job_queues(&self) -> JobQueues {
+        JobQueues {
+            work: self.queue.name.clone(),
+            dead_letters: self.dead_letters.clone(),
+            retry_delays: self.retry_delays.clone(),
+        }
+    }
+
+    /// Connects and calls `first_step`. Transient errors of both are retried for `--retry-for`.
+    pub fn connect<T>(
+        &self,
+        report: &Report,
+        mut first_step: impl FnMut(Connection) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
+        let first_step = |connection: Connection| {
+            connection.hide_latency();
+            first_step(connection)
+        };
+        self.connector.connect_with(None, first_step, retrying)
+    }
+
+    /// A connector whose connections stay usable for `grace` after a signal. The first login is
+    /// interrupted at once.
+    pub(super) fn connector_with_grace(&self, grace: Duration) -> Result<Connector, Fault> {
+        let signal = self.interrupt().clone();
+        let (handle, when_interrupted) = interrupt_handle();
+        let has_connected = Arc::clone(&self.connector.has_connected);
+        spawn("grace", move || {
+            let _ = signal.recv();
+            if has_connected.load(Ordering::Relaxed) {
+                thread::sleep(grace);
+            }
+            drop(handle);
+        })?;
+        let mut connector = self.connector.clone();
+        connector.options.when_interrupted = when_interrupted;
+        Ok(connector)
+    }
+
+    /// The counts of the work queue.
+    ///
+    /// # Errors
+    /// [`Kind::Queue`] if the queue does not exist, which usually means a mistyped name.
+    pub(super) fn existing_queue(&self, connection: &Connection) -> Result<Declared, Fault> {
+        let name = &self.queue.name;
+        let found = inspect_briefly(connection, name.as_str())?;
+        found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
+    }
+
+    /// A channel that disconnects at the first INT, TERM or HUP.
+    pub(super) fn interrupt(&self) -> &WhenInterrupted {
+        &self.connector.options.when_interrupted
+    }
+
+    /// Sleeps until `deadline`, or fails with [`Kind::Interrupted`] at a signal.
+    pub(super) fn sleep_until(&self, deadline: Instant) -> Result<(), Fault> {
+        sleep_until(deadline, self.interrupt())
+    }
+}
+
+/// Whether the user has confirmed a destructive command with `--yes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    Given,
+    Missing,
+}
+
+impl Consent {
+    /// Fails without consent, naming `what` would be discarded, unless its `count` is 0.
+    pub(super) fn require(self, count: u32, what: &str, queue: &QueueName) -> Result<(), Fault> {
+        if self == Self::Given || count == 0 {
+            return Ok(());
+        }
+        let text = format!("{what} in queue `{queue}`; to discard, add --yes");
+        Err(Fault::new(Kind::Other, text))
+    }
+}
+
+/// Whether a status is printed once or until a signal arrives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refresh {
+    Once,
+    Watch,
+}
+
+impl Refresh {
+    /// Calls `show` once, or every second. After the first call, a signal ends the loop without error.
+    pub(super) fn repeat(
+        self,
+        config: &Config,
+        mut show: impl FnMut() -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        const INTERVAL: Duration = Duration::from_secs(1);
+        let mut started = Instant::now();
+        show()?;
+        while self == Self::Watch && config.sleep_until(started + INTERVAL).is_ok() {
+            started = Instant::now();
+            match show() {
+                Err(_) if is_interrupted(config.interrupt()) => break,
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,61 @@
+//! How old the dead letters are, which tells those of an earlier run from those of this one.
+
+use super::letter::{Selection, failed_at};
+use super::letters::Purpose;
+use super::session::Session;
+use crate::admin::config::Config;
+use crate::admin::status::columns::compact;
+use std::time::{Duration, Instant};
+use work_queue::base::Fault;
+use work_queue::output::Report;
+
+/// After this time, no further batch of letters is read.
+const READ_TIME: Duration = Duration::from_secs(1);
+
+/// The ages in words, such as `5m02s to 7d00h old`. Returns `None` unless the queue holds `count`
+/// letters, and they can be read at once and without harm.
+pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<String> {
+    let config = Config {
+        queue: config.queue.clone(),
+        dead_letters: config.dead_letters.clone(),
+        retry_delays: Vec::new(),
+        connector: config.connector.without_retries(),
+        management: None,
+    };
+    let ages = read_ages(&config, count, report);
+    let unknown = |fault: &Fault| report.detail(&format!("cannot read the dead letters: {fault}"));
+    ages.inspect_err(unknown).ok()?
+}
+
+fn read_ages(config: &Config, count: u64, report: &Report) -> Result<Option<String>, Fault> {
+    let all = Selection::default();
+    let session = Session::open(config, &config.dead_letters, report)?;
+    if !session.can_look_harmlessly() {
+        return Ok(None);
+    }
+    let mut letters = session.letters(&all, Purpose::Look, report)?;
+    if u64::from(letters.total()) != count {
+        return Ok(None);
+    }
+    let deadline = Instant::now() + READ_TIME;
+    let mut ages = Vec::new();
+    while let Some(batch) = letters.next_batch()? {
+        let times = batch.iter().filter_map(|letter| failed_at(&letter.task));
+        ages.extend(times.map(|at| at.elapsed().unwrap_or_default()));
+        if Instant::now() >= deadline {
+            break;
+        }
+    }
+    letters.requeue()?;
+    let ends = ages.iter().min().zip(ages.iter().max());
+    Ok(ends.map(|(newest, oldest)| {
+        let [newest, oldest] = [*newest, *oldest].map(compact);
+        if (ages.len() as u64) < count {
+            format!("the first {oldest} old")
+        } else if newest == oldest {
+            format!("{oldest} old")
+        } else {
+            format!("{newest} to {oldest} old")
+        }
+    }))
+}

@@ -1,0 +1,98 @@
+//! `worker dead list --bodies`: the failed inputs, as `new_task --file` reads them.
+
+use super::letter::{Copies, Letter, Selection};
+use super::letters::Purpose;
+use super::session::Session;
+use crate::admin::config::Config;
+use std::io::{self, Write as _};
+use work_queue::base::{BOM, Fault, Kind, counted, escape};
+use work_queue::output::{Report, stdout_fault};
+use work_queue::task::{TRACE_CONTEXT, Task, headers};
+
+/// What ends each body in a list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Terminator {
+    Newline,
+    Nul,
+}
+
+impl Terminator {
+    fn byte(self) -> u8 {
+        match self {
+            Self::Newline => b'\n',
+            Self::Nul => 0,
+        }
+    }
+
+    /// Whether `new_task --file` would read `body` back unchanged.
+    fn can_end(self, body: &[u8]) -> bool {
+        let is_cleaned = self == Self::Newline && (body.ends_with(b"\r") || body.starts_with(BOM));
+        !is_cleaned && !body.contains(&self.byte())
+    }
+}
+
+/// Prints the bodies of the selected dead letters, and of a group each item.
+///
+/// # Errors
+/// [`Kind::Other`], after printing the rest, if a body would be read back as something else.
+pub fn list_bodies(
+    config: &Config,
+    selection: &Selection,
+    terminator: Terminator,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let session = Session::open(config, &config.dead_letters, report)?;
+    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let mut copies = Copies::default();
+    let (mut empty, mut unfit, mut incomplete) = (0, 0, 0);
+    while let Some(mut batch) = letters.next_batch()? {
+        batch.retain(|Letter { task, .. }| !copies.record(task).is_repeat);
+        incomplete += batch
+            .iter()
+            .filter(|letter| has_options(&letter.task))
+            .count() as u64;
+        let mut list = Vec::new();
+        for item in batch.iter().flat_map(|letter| letter.task.items()) {
+            if report.is_terminal() {
+                list.extend((escape(item) + "\n").as_bytes());
+            } else if terminator.can_end(item) {
+                list.extend(item);
+                list.push(terminator.byte());
+                empty += u64::from(item.is_empty());
+            } else {
+                unfit += 1;
+            }
+        }
+        let mut stdout = io::stdout();
+        let written = letters.print(|| stdout.write_all(&list).and_then(|()| stdout.flush()));
+        written.map_err(|error| stdout_fault(&error))?;
+    }
+    letters.finish(report)?;
+    if incomplete > 0 && !report.is_terminal() {
+        report.warn_always(&format!(
+            "the list lacks the headers or priority of {}; `dead replay` keeps them",
+            counted(incomplete, "dead letter")
+        ));
+    }
+    if empty > 0 {
+        report.warn_always(&format!(
+            "the list has {}, which new_task sends only with --keep-empty",
+            counted(empty, "empty task")
+        ));
+    }
+    let remedy = match terminator {
+        _ if unfit == 0 => return Ok(()),
+        Terminator::Newline => "a line break or byte order mark; add -0, here and to new_task",
+        Terminator::Nul => "a NUL byte; use `dead replay`, or --log-format json without --bodies",
+    };
+    let text = format!("left out {} with {remedy}", counted(unfit, "task"));
+    Err(Fault::new(Kind::Other, text))
+}
+
+/// Whether the sender gave `task` a header or a priority. A trace context comes from its environment.
+fn has_options(task: &Task) -> bool {
+    let is_trace = |name| TRACE_CONTEXT.iter().any(|(header, _)| *header == name);
+    let mut names = task.properties.headers().map(|(name, _)| name);
+    task.properties.priority() > Some(0)
+        || names.any(|name| !headers::is_ours(name) && !is_trace(name))
+}

@@ -1,0 +1,271 @@
+//! Why a task failed, in a form that is equal for tasks that failed alike.
+
+use work_queue::task::stderr::error_line;
+use work_queue::task::{Task, headers};
+
+/// Stands for text that varies from task to task.
+const PLACEHOLDER: &str = "{}";
+
+/// Only this many bytes of a body or a message are compared, which bounds the work per letter.
+const MAX_TEXT: usize = 2048;
+
+/// Only this many columns or words of a body are searched for in a message.
+const MAX_FIELDS: usize = 32;
+
+/// Errors that start like this describe an exit status, and never quote the task.
+const STATUS_PREFIXES: [&str; 3] = ["exit code ", "ended by signal ", "took longer than "];
+
+/// The cause of one task's failure.
+#[derive(Clone)]
+pub(super) struct Cause {
+    /// The exit status; empty if the task failed in another way.
+    status: Box<str>,
+    /// The error message, which may quote the task.
+    message: Box<str>,
+    /// The start of the task's body.
+    body: Box<str>,
+    id: Box<str>,
+}
+
+impl Cause {
+    pub(super) fn of(task: &Task) -> Self {
+        let header = |name| task.properties.header(name);
+        let by_broker =
+            header("x-first-death-reason").map(|why| format!("dead-lettered by the broker: {why}"));
+        let error = header(headers::ERROR).or(by_broker);
+        let error = error.as_deref().unwrap_or("no reason given");
+        let stderr = header(headers::STDERR).unwrap_or_default();
+        Self::new(error, &stderr, &task.body, task.id())
+    }
+
+    fn new(error: &str, stderr: &str, body: &[u8], id: &str) -> Self {
+        let mut message = bounded(error.as_bytes());
+        let mut status = String::new();
+        if STATUS_PREFIXES
+            .iter()
+            .any(|prefix| error.starts_with(prefix))
+        {
+            status = std::mem::take(&mut message);
+        }
+        // A command that was killed has printed progress, not an error message.
+        let was_killed = !status.is_empty() && !status.starts_with(STATUS_PREFIXES[0]);
+        let line = error_line(stderr.as_bytes());
+        let line = line.as_deref().map(String::from_utf8_lossy);
+        if let Some(line) = line.filter(|line| !was_killed && !error.contains(&**line)) {
+            message = format!("{message}: {}", bounded(line.as_bytes()));
+        }
+        Self {
+            status: status.into(),
+            message: message.into(),
+            body: bounded(body).into(),
+            id: id.into(),
+        }
+    }
+
+    pub(super) fn task_id(&self) -> &str {
+        &self.id
+    }
+
+    /// The cause as it was recorded.
+    pub(super) fn text(&self) -> String {
+        format!("{}{}", self.status, self.message)
+    }
+
+    /// The cause with `{}` in place of the task's text, memory addresses and timestamps.
+    pub(super) fn pattern(&self) -> String {
+        self.replace_variables(|_| PLACEHOLDER)
+    }
+
+    /// For each `{}` of the pattern, the text that it replaces if that could be an ordinary word of
+    /// the message, such as the folder `in`.
+    pub(super) fn words(&self) -> Vec<Option<Box<str>>> {
+        let mut words = Vec::new();
+        self.replace_variables(|text| {
+            let is_word = text.chars().all(char::is_alphabetic) && text != self.body.trim();
+            words.push(is_word.then(|| text.into()));
+            ""
+        });
+        words
+    }
+
+    /// The pattern with the given [`Self::words`] put back.
+    pub(super) fn pattern_with(&self, words: &[Option<Box<str>>]) -> String {
+        let mut words = words.iter().map(Option::as_deref);
+        self.replace_variables(|_| words.next().flatten().unwrap_or(PLACEHOLDER))
+    }
+
+    fn replace_variables<'a>(&self, mut replacement: impl FnMut(&str) -> &'a str) -> String {
+        let fragments = fragments(&self.body, &self.id);
+        let mut pattern = self.status.to_string();
+        let mut rest = &*self.message;
+        while let Some(next) = rest.chars().next() {
+            let before = &self.message[..self.message.len() - rest.len()];
+            let is_inside_word = next.is_alphanumeric() && before.ends_with(char::is_alphanumeric);
+            let after_variable = if is_inside_word {
+                None
+            } else {
+                skip_variable(rest, &fragments)
+            };
+            if let Some(after) = after_variable {
+                pattern.push_str(replacement(&rest[..rest.len() - after.len()]));
+                rest = after;
+            } else {
+                pattern.push(next);
+                rest = &rest[next.len_utf8()..];
+            }
+        }
+        pattern
+    }
+
+    /// The position of the first of other tasks' `patterns` that describes this cause too. Patterns
+    /// can differ by coincidence: the task `2` also finds itself in `[Errno 2]`.
+    pub(super) fn first_fit<'a>(
+        &self,
+        mut patterns: impl Iterator<Item = &'a str>,
+    ) -> Option<usize> {
+        let fragments = fragments(&self.body, &self.id);
+        patterns.position(|pattern| {
+            let Some(pattern) = pattern.strip_prefix(&*self.status) else {
+                return false;
+            };
+            let mut literals = pattern.split(PLACEHOLDER);
+            let mut rest = self
+                .message
+                .strip_prefix(literals.next().unwrap_or_default());
+            for literal in literals {
+                rest = rest.and_then(|rest| skip_variable(rest, &fragments)?.strip_prefix(literal));
+            }
+            rest == Some("")
+        })
+    }
+}
+
+/// The rest of `text`, if it starts with something that varies from task to task.
+fn skip_variable<'a>(text: &'a str, fragments: &[&str]) -> Option<&'a str> {
+    let after_fragment = fragments
+        .iter()
+        .filter_map(|fragment| text.strip_prefix(fragment));
+    after_fragment
+        .chain(skip_address(text))
+        .chain(skip_timestamp(text))
+        .filter(|rest| !rest.starts_with(char::is_alphanumeric))
+        .min_by_key(|rest| rest.len())
+}
+
+fn bounded(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes.get(..MAX_TEXT).unwrap_or(bytes)).into_owned()
+}
+
+/// The parts of a task that a message may quote: the ID, the body and its fields, and what the path
+/// placeholders make of them.
+fn fragments<'a>(body: &'a str, id: &'a str) -> Vec<&'a str> {
+    let columns = body
+        .split(['\t', '\n', ',', ';', '|', '"'])
+        .take(MAX_FIELDS);
+    let words = body.split_whitespace().take(MAX_FIELDS);
+    let quoted = body.split('"').take(4 * MAX_FIELDS);
+    let mut fragments = vec![id];
+    for field in columns
+        .chain(words)
+        .chain(quoted)
+        .chain([body])
+        .map(str::trim)
+    {
+        let (directory, name) = field.rsplit_once('/').unwrap_or(("", field));
+        fragments.extend([field, stem(field), directory, name, stem(name)]);
+    }
+    fragments.retain(|fragment| fragment.contains(char::is_alphanumeric));
+    fragments.sort_unstable();
+    fragments.dedup();
+    fragments
+}
+
+fn stem(path: &str) -> &str {
+    path.rsplit_once('.').map_or(path, |(stem, _)| stem)
+}
+
+/// Skips a pointer such as ffmpeg's `0x55d0c3a1b2c0`. Up to eight digits may be an error code.
+fn skip_address(text: &str) -> Option<&str> {
+    let digits = text.strip_prefix("0x")?;
+    let rest = digits.trim_start_matches(|c: char| c.is_ascii_hexdigit());
+    (digits.len() - rest.len() > 8).then_some(rest)
+}
+
+/// Skips a time such as `10:21:40,123` or `2026-01-31T10:21:40Z`.
+fn skip_timestamp(text: &str) -> Option<&str> {
+    const LONGEST: usize = "2026-01-31T10:21:40.123456789+01:00".len();
+    let is_part = |byte: &u8| byte.is_ascii_digit() || b"-+:.,TZ".contains(byte);
+    let length = text.bytes().take(LONGEST).take_while(is_part).count();
+    let time = text[..length].trim_end_matches([':', '.', ',']);
+    let is_time = time.starts_with(|c: char| c.is_ascii_digit()) && time.matches(':').count() >= 2;
+    is_time.then(|| &text[time.len()..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzz;
+    use proptest::prelude::*;
+
+    fn cause(body: &str, stderr: &str) -> Cause {
+        Cause::new("exit code 1", stderr, body.as_bytes(), "id-7")
+    }
+
+    impl Cause {
+        fn fits(&self, pattern: &str) -> bool {
+            self.first_fit([pattern].into_iter()).is_some()
+        }
+    }
+
+    #[test]
+    fn patterns_leave_out_what_varies() {
+        for (body, stderr, pattern) in [
+            ("in/a b.mov", "in/a b.mov: bad data\n", "{}: bad data"),
+            (
+                "in/a.mov",
+                "cannot write out/a_small.mp4",
+                "cannot write out/{}_small.mp4",
+            ),
+            (r#"{"file":"Smith, J.txt"}"#, "no Smith, J.txt", "no {}"),
+            ("1", "HTTP 501 for 1", "HTTP 501 for {}"),
+            (
+                r#"{"user":"bob"}"#,
+                "bob is unknown (id-7)",
+                "{} is unknown ({})",
+            ),
+            (
+                "x",
+                "10:21:40,5 [mov @ 0x55d0c3a1b2c0] 0x80004005",
+                "{} [mov @ {}] 0x80004005",
+            ),
+            (
+                "x",
+                "Error: no\n    at f (a.js:1)\n}\n\nNode.js v20.1.0\n",
+                "Error: no",
+            ),
+        ] {
+            assert_eq!(
+                cause(body, stderr).pattern(),
+                format!("exit code 1: {pattern}")
+            );
+        }
+    }
+
+    #[test]
+    fn a_coincidence_fits_the_pattern_of_other_tasks() {
+        let pattern = cause("7", "[Errno 2] '7'").pattern();
+        assert!(cause("2", "[Errno 2] '2'").fits(&pattern));
+        assert!(!cause("2", "[Errno 13] '2'").fits(&pattern));
+        assert!(!cause("2", "[Errno 2] 'config'").fits(&pattern));
+    }
+
+    #[test]
+    fn fuzz_a_cause_fits_its_own_pattern() {
+        let text = "[a0-2é世x:./ ,\n]{0,30}";
+        fuzz::check(&(text, text), |(body, stderr)| {
+            let cause = cause(&body, &stderr);
+            prop_assert!(cause.fits(&cause.pattern()));
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,329 @@
+//! Fetches the messages of a dead-letter queue in batches, and requeues them in their order.
+//!
+//! The broker requeues one consumer's deliveries in one step, whose cost grows with the length of
+//! the queue. So each batch has one consumer, and is as large as memory allows. That consumer is
+//! cancelled before anything is settled, or it would receive further messages.
+//!
+//! The message after the batch belongs to a [`Marker`], whose consumer stays. It shows other
+//! commands that messages are being held.
+
+use crossbeam_channel::never;
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::amqp::{
+    AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Declared, Delivery,
+    Properties,
+};
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::QueueName;
+
+/// The memory for one batch, and what a message takes beyond its body and headers.
+const BATCH_BYTES: usize = 16 << 20;
+const MESSAGE_OVERHEAD: usize = 2 << 10;
+
+/// A batch is sized by its first message. The others may be far larger, so it has at most this many
+/// times the messages that came before it.
+const BATCH_GROWTH: usize = 10;
+
+/// How long to wait for a delivery before checking that the queue still has messages.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a queue that has messages may deliver none.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long to wait for the broker's counts to show that messages were settled.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A consumer with a prefetch of one, which receives nothing more while its message is unsettled.
+struct Marker<'a> {
+    consumer: Consuming<'a>,
+    token: AckToken,
+    /// The message, until it becomes part of a batch.
+    delivery: Option<Delivery>,
+    is_acknowledged: bool,
+}
+
+impl<'a> Marker<'a> {
+    /// Takes the next message. Returns `None` if there is none.
+    fn start(
+        connection: &Connection,
+        channel: &'a Channel,
+        queue: &QueueName,
+    ) -> Result<Option<Self>, Fault> {
+        let mut consumer =
+            channel.consume(connection, queue.as_str(), ConsumeOptions::new(1.into()))?;
+        let deadline = Instant::now() + DELIVERY_TIMEOUT;
+        let mut is_empty = false;
+        while Instant::now() < deadline {
+            if let Some(delivery) = receive(&mut consumer, queue)? {
+                return Ok(Some(Self {
+                    consumer,
+                    token: delivery.token,
+                    delivery: Some(delivery),
+                    is_acknowledged: false,
+                }));
+            }
+            if is_empty {
+                for late in consumer.cancel()? {
+                    channel.requeue(late.token)?;
+                }
+                return Ok(None);
+            }
+            // The reply follows any delivery that is still being transmitted.
+            is_empty = count(channel, queue)?.ready == 0;
+        }
+        let text = format!("queue `{queue}` does not deliver its dead letters");
+        Err(Fault::new(Kind::NotAccepted, text))
+    }
+}
+
+/// The counts of a queue that this channel consumes from. Counts without that consumer are the
+/// zeros of a quorum queue whose leader is slow.
+fn count(channel: &Channel, queue: &QueueName) -> Result<Declared, Fault> {
+    let deadline = Instant::now() + DELIVERY_TIMEOUT;
+    while Instant::now() < deadline {
+        let counts = channel.inspect(queue.as_str())?;
+        if counts.consumers > 0 {
+            return Ok(counts);
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+    let text = format!("the broker cannot count the dead letters in queue `{queue}`");
+    Err(Fault::new(Kind::NotAccepted, text))
+}
+
+/// The consumer's next message, or `None` after [`STALL_TIMEOUT`].
+fn receive(consumer: &mut Consuming, queue: &QueueName) -> Result<Option<Delivery>, Fault> {
+    match consumer.wait(&never::<()>(), STALL_TIMEOUT) {
+        ConsumerEvent::Delivery(delivery) => Ok(Some(delivery)),
+        ConsumerEvent::Ended(fault) => Err(fault),
+        ConsumerEvent::Cancelled => {
+            let text = format!("queue `{queue}` was deleted or became unavailable");
+            Err(Fault::new(Kind::Queue, text))
+        }
+        ConsumerEvent::Inbox(()) | ConsumerEvent::Timeout => Ok(None),
+    }
+}
+
+/// The deliveries of one cancelled consumer.
+struct Group {
+    last: AckToken,
+    unsettled: u32,
+}
+
+/// A position among the messages that the queue held at the start. Unacknowledged messages are
+/// requeued on drop at the latest.
+pub(super) struct Cursor<'a> {
+    connection: &'a Connection,
+    channel: &'a Channel,
+    queue: &'a QueueName,
+    /// `None` once closed.
+    marker: Option<Marker<'a>>,
+    groups: Vec<Group>,
+    total: u32,
+    /// The messages of `total` that the broker has not delivered yet.
+    unfetched: u32,
+    /// The consumers of other clients at the start.
+    other_consumers: u32,
+}
+
+impl<'a> Cursor<'a> {
+    /// Takes the first message and counts the others. Returns `None` if there is none.
+    pub(super) fn open(
+        connection: &'a Connection,
+        channel: &'a Channel,
+        queue: &'a QueueName,
+    ) -> Result<Option<Self>, Fault> {
+        let Some(marker) = Marker::start(connection, channel, queue)? else {
+            return Ok(None);
+        };
+        let counts = count(channel, queue)?;
+        Ok(Some(Self {
+            connection,
+            channel,
+            queue,
+            marker: Some(marker),
+            groups: Vec::new(),
+            total: counts.ready.saturating_add(1),
+            unfetched: counts.ready.min(u32::MAX - 1),
+            other_consumers: counts.consumers - 1,
+        }))
+    }
+
+    pub(super) fn other_consumers(&self) -> u32 {
+        self.other_consumers
+    }
+
+    pub(super) fn total(&self) -> u32 {
+        self.total
+    }
+
+    /// The properties of the first message of the next batch.
+    pub(super) fn peek(&self) -> Option<&Properties> {
+        Some(&self.marker.as_ref()?.delivery.as_ref()?.properties)
+    }
+
+    /// The next messages; none at the end, or if another client has taken the rest. `on_progress`
+    /// gets the number of messages fetched so far.
+    pub(super) fn next_batch(
+        &mut self,
+        on_progress: impl FnMut(u32),
+    ) -> Result<Vec<Delivery>, Fault> {
+        let Some(first) = self
+            .marker
+            .as_mut()
+            .and_then(|marker| marker.delivery.take())
+        else {
+            return Ok(Vec::new());
+        };
+        if self.unfetched == 0 {
+            return Ok(vec![first]);
+        }
+        let first_token = first.token;
+        self.groups.push(Group {
+            last: first_token,
+            unsettled: 1,
+        });
+        let batch = self.fetch_after(first, on_progress)?;
+        // Without a successor, the old marker stays until the cursor is closed.
+        if let Some(next) = Marker::start(self.connection, self.channel, self.queue)? {
+            self.unfetched -= 1;
+            if let Some(mut old) = self.marker.replace(next) {
+                old.consumer.cancel()?;
+            }
+        }
+        Ok(batch)
+    }
+
+    /// Returns `first` and the messages that follow, but leaves one for the next marker.
+    fn fetch_after(
+        &mut self,
+        first: Delivery,
+        mut on_progress: impl FnMut(u32),
+    ) -> Result<Vec<Delivery>, Fault> {
+        let fetched = self.total.saturating_sub(self.unfetched);
+        let size = first.body.len() + first.properties.header_len() + MESSAGE_OVERHEAD;
+        let limit = fetched as usize * BATCH_GROWTH;
+        let count = (BATCH_BYTES / size)
+            .min(limit)
+            .min(self.unfetched as usize - 1);
+        let count = u16::try_from(count).unwrap_or(u16::MAX);
+        let mut batch = vec![first];
+        if count == 0 {
+            return Ok(batch);
+        }
+        let options = ConsumeOptions::new(count.into());
+        let mut consumer = self
+            .channel
+            .consume(self.connection, self.queue.as_str(), options)?;
+        let mut body_bytes = 0;
+        for number in 1..=u32::from(count) {
+            let Some(delivery) = receive(&mut consumer, self.queue)? else {
+                break;
+            };
+            on_progress(fetched + number);
+            body_bytes += delivery.body.len();
+            batch.push(delivery);
+            if body_bytes > BATCH_BYTES {
+                break;
+            }
+        }
+        batch.extend(consumer.cancel()?);
+        if let [_, rest @ ..] = batch.as_slice() {
+            let unsettled = u32::try_from(rest.len()).unwrap_or(u32::MAX);
+            // A broker that exceeds the prefetch must not make this overflow.
+            self.unfetched = self.unfetched.saturating_sub(unsettled).max(1);
+            self.groups.extend(rest.last().map(|last| Group {
+                last: last.token,
+                unsettled,
+            }));
+        }
+        Ok(batch)
+    }
+
+    /// Frees the memory of messages that will be requeued. They must be from one batch.
+    pub(super) fn keep(&self, tokens: &[AckToken]) {
+        // The first may be a marker's, which is requeued by itself.
+        self.channel
+            .forget_between(tokens.get(1..).unwrap_or_default());
+    }
+
+    /// Removes messages from the queue.
+    pub(super) fn acknowledge(&mut self, mut tokens: Vec<AckToken>) -> Result<(), Fault> {
+        if let Some(marker) = &mut self.marker {
+            marker.is_acknowledged |= tokens.contains(&marker.token);
+            tokens.retain(|token| *token != marker.token);
+        }
+        for token in &tokens {
+            let index = self.groups.partition_point(|group| group.last < *token);
+            if let Some(group) = self.groups.get_mut(index) {
+                group.unsettled = group.unsettled.saturating_sub(1);
+            }
+        }
+        self.channel.ack_all(tokens)
+    }
+
+    /// Requeues the remaining messages with `basic.nack`. From RabbitMQ 4.3 on, a nack does not
+    /// count towards the delivery limit, whereas closing the channel does.
+    pub(super) fn close(&mut self) -> Result<(), Fault> {
+        let Some(mut marker) = self.marker.take() else {
+            return Ok(());
+        };
+        // A marker that precedes other messages would receive them again.
+        let is_last = self
+            .groups
+            .last()
+            .is_none_or(|group| group.last < marker.token);
+        if is_last {
+            self.requeue_groups()?;
+        }
+        marker.consumer.cancel()?;
+        if marker.is_acknowledged {
+            self.acknowledge(vec![marker.token])?;
+        } else if is_last {
+            self.channel.requeue(marker.token)?;
+        }
+        self.requeue_groups()?;
+        // A quorum queue counts a cancelled consumer until its messages are settled.
+        self.wait_for(|counts| counts.consumers <= self.other_consumers)
+            .map(drop)
+    }
+
+    /// Waits for each group to be ready again, because a quorum queue keeps the order of only 32
+    /// pending frames.
+    fn requeue_groups(&mut self) -> Result<(), Fault> {
+        let mut groups = std::mem::take(&mut self.groups);
+        groups.retain(|group| group.unsettled > 0);
+        if groups.is_empty() {
+            return Ok(());
+        }
+        let mut expected = self.channel.inspect(self.queue.as_str())?.ready;
+        let mut is_counting = true;
+        for group in groups {
+            self.channel.requeue_up_to(group.last)?;
+            expected = expected.saturating_add(group.unsettled);
+            // If a worker consumes the messages, the count is never reached.
+            is_counting = is_counting && self.wait_for(|counts| counts.ready >= expected)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the queue's counts met the condition in time.
+    fn wait_for(&self, condition: impl Fn(Declared) -> bool) -> Result<bool, Fault> {
+        let deadline = Instant::now() + SETTLE_TIMEOUT;
+        while !condition(self.channel.inspect(self.queue.as_str())?) {
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+            thread::sleep(Duration::from_millis(1));
+        }
+        Ok(true)
+    }
+}
+
+impl Drop for Cursor<'_> {
+    fn drop(&mut self) {
+        // If the connection is lost, the broker requeues the messages itself.
+        let _ = self.close();
+    }
+}

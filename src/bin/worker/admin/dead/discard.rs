@@ -1,0 +1,53 @@
+//! `worker dead drop`: discards dead letters.
+
+use super::letter::{Selection, emit};
+use super::letters::Purpose;
+use super::session::Session;
+use crate::admin::config::{Config, Consent};
+use serde_json::json;
+use work_queue::base::{Fault, counted};
+use work_queue::output::Report;
+
+/// If stdout fails, this many letters at most have an event and are kept all the same.
+const LETTERS_PER_WRITE: usize = 100;
+
+/// Discards the selected dead letters. Without consent, only counts them.
+pub fn discard(
+    config: &Config,
+    selection: &Selection,
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let queue = &config.dead_letters;
+    let session = Session::open(config, queue, report)?;
+    let purpose = match consent {
+        Consent::Given => Purpose::Remove,
+        Consent::Missing => Purpose::Look,
+    };
+    let mut letters = session.letters(selection, purpose, report)?;
+    while let Some(batch) = letters.next_batch()? {
+        if consent == Consent::Missing {
+            continue;
+        }
+        for group in batch.chunks(LETTERS_PER_WRITE) {
+            // The events come first, so that no letter is discarded without a record.
+            for letter in group {
+                emit(
+                    report,
+                    "Discarded",
+                    &letter.task,
+                    json!({ "id": letter.task.id() }),
+                );
+            }
+            letters.print(|| report.flush());
+            report.result()?;
+            letters.acknowledge(group.iter().map(|letter| letter.token).collect())?;
+        }
+    }
+    let count = letters.selected();
+    letters.finish(report)?;
+    let what = counted(count.into(), "dead letter");
+    consent.require(count, &what, queue)?;
+    report.note(&format!("{what} discarded from queue `{queue}`"));
+    Ok(())
+}

@@ -1,0 +1,178 @@
+//! A single dead letter: whether it is selected, whether it is a copy of another, and its event.
+
+use std::collections::HashMap;
+use std::hash::BuildHasher as _;
+use std::time::{Duration, SystemTime};
+use work_queue::amqp::{AckToken, Delivery};
+use work_queue::output::{Fields, Report, insert_body};
+use work_queue::task::{Task, headers};
+
+/// How far a worker's clock may be ahead for [`failed_since`] to recognize its failures.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
+
+pub(super) struct Letter {
+    pub task: Task,
+    pub token: AckToken,
+}
+
+impl From<Delivery> for Letter {
+    fn from(delivery: Delivery) -> Self {
+        Self {
+            token: delivery.token,
+            task: delivery.into(),
+        }
+    }
+}
+
+/// Which dead letters a command applies to. A letter must match every list that is not empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Selection {
+    pub ids: Vec<String>,
+    pub hosts: Vec<String>,
+    pub exit_codes: Vec<u8>,
+}
+
+impl Selection {
+    pub(super) fn matches(&self, task: &Task) -> bool {
+        allows(&self.ids, Some(task.id().to_owned()))
+            && allows(&self.hosts, task.properties.header(headers::HOST))
+            && allows(&self.exit_codes, exit_code(task))
+    }
+
+    /// The criteria in words, or `None` if all letters are selected.
+    pub(super) fn describe(&self) -> Option<String> {
+        let exit_codes = self.exit_codes.iter().map(u8::to_string).collect();
+        let lists = [
+            ("ID", &self.ids),
+            ("host", &self.hosts),
+            ("exit code", &exit_codes),
+        ];
+        let criteria: Vec<String> = lists
+            .into_iter()
+            .filter(|(_, values)| !values.is_empty())
+            .map(|(name, values)| format!("the {name} `{}`", values.join("` or `")))
+            .collect();
+        (!criteria.is_empty()).then(|| criteria.join(" and "))
+    }
+}
+
+fn allows<T: PartialEq>(wanted: &[T], value: Option<T>) -> bool {
+    wanted.is_empty() || value.is_some_and(|value| wanted.contains(&value))
+}
+
+/// The exit code of the last attempt. All releases record it in the text of the error header.
+pub(super) fn exit_code(task: &Task) -> Option<u8> {
+    let error = task.properties.header(headers::ERROR)?;
+    let (_, rest) = error.split_once("exit code ")?;
+    rest.split(|c: char| !c.is_ascii_digit())
+        .next()?
+        .parse()
+        .ok()
+}
+
+/// The time of the last failure, by its worker's clock.
+pub(super) fn failed_at(task: &Task) -> Option<SystemTime> {
+    humantime::parse_rfc3339(&task.properties.header(headers::FAILED_AT)?).ok()
+}
+
+/// Whether the letter says that it failed between `began` and now. A time in the future shows only
+/// that its worker's clock is wrong, which must not make the letter impossible to remove.
+pub(super) fn failed_since(task: &Task, began: SystemTime) -> bool {
+    failed_at(task).is_some_and(|at| began < at && at <= SystemTime::now() + CLOCK_TOLERANCE)
+}
+
+/// Counts the copies of each letter, which arise when a worker resends one that was not confirmed.
+///
+/// Copies are equal in body, properties and headers, which include the time of the failure and an
+/// ID for it. Letters that differ in anything, or do not record a failure, may be different tasks.
+#[derive(Default)]
+pub(super) struct Copies(HashMap<u64, u32>);
+
+/// What [`Copies::record`] has found.
+pub(super) struct Recorded {
+    /// Identifies the letter and its copies, if it can have any.
+    pub key: Option<u64>,
+    pub is_repeat: bool,
+}
+
+impl Copies {
+    pub(super) fn record(&mut self, task: &Task) -> Recorded {
+        if task.properties.header(headers::FAILED_AT).is_none() {
+            return Recorded {
+                key: None,
+                is_repeat: false,
+            };
+        }
+        // The broker's own headers count how often each copy was listed.
+        let key = self
+            .0
+            .hasher()
+            .hash_one((&task.body, task.properties.for_republish()));
+        let count = self.0.entry(key).or_default();
+        *count += 1;
+        Recorded {
+            key: Some(key),
+            is_repeat: *count > 1,
+        }
+    }
+
+    /// How many letters have this key.
+    pub(super) fn count(&self, key: Option<u64>) -> u32 {
+        key.and_then(|key| self.0.get(&key)).copied().unwrap_or(1)
+    }
+}
+
+/// Buffers ` [x] VERB BODY`, or a JSON event whose name is `verb` in lower case.
+pub(super) fn emit(report: &mut Report, verb: &str, task: &Task, mut fields: Fields) {
+    insert_body(&mut fields, &task.body);
+    let line = || Some(format!(" [x] {verb} {}", task.line()));
+    report.event(&verb.to_lowercase(), line, || fields);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use work_queue::amqp::Properties;
+
+    fn letter(headers: &[(&str, &str)]) -> Task {
+        let mut properties = Properties::persistent().with_id("report".to_owned());
+        for (name, value) in headers {
+            properties = properties.with_header(name, (*value).to_owned());
+        }
+        Task {
+            body: "monthly".into(),
+            properties,
+        }
+    }
+
+    #[test]
+    fn only_equal_records_of_one_failure_are_copies() {
+        let failed = (headers::FAILED_AT, "2026-01-31T10:21:40.123Z");
+        let mut copies = Copies::default();
+        let mut is_repeat = |headers: &[(&str, &str)]| copies.record(&letter(headers)).is_repeat;
+        assert!(!is_repeat(&[failed]));
+        assert!(is_repeat(&[failed, (headers::DELIVERY_COUNT, "3")]));
+        assert!(!is_repeat(&[failed, ("customer", "2")]));
+        assert!(!is_repeat(&[failed, (headers::REPLAYS, "1")]));
+        assert!(!is_repeat(&[failed, (headers::FAILURE_ID, "other")]));
+        assert!(!is_repeat(&[(
+            headers::FAILED_AT,
+            "2026-01-31T10:21:40.124Z"
+        )]));
+        assert!(!is_repeat(&[]) && !is_repeat(&[]));
+    }
+
+    #[test]
+    fn a_failure_is_new_only_between_the_start_and_now() {
+        let minute = Duration::from_secs(60);
+        let began = SystemTime::now() - minute;
+        let is_new = |at| {
+            let at = humantime::format_rfc3339_millis(at).to_string();
+            failed_since(&letter(&[(headers::FAILED_AT, &at)]), began)
+        };
+        assert!(!is_new(began - minute));
+        assert!(is_new(began + minute / 2));
+        assert!(!is_new(began + minute * 60));
+        assert!(!failed_since(&letter(&[]), began));
+    }
+}

@@ -1,0 +1,182 @@
+//! The letters that one command works on: selects them, counts them and shows the progress.
+
+use super::cursor::Cursor;
+use super::letter::{Letter, Selection, failed_since};
+use std::time::SystemTime;
+use work_queue::amqp::{AckToken, Properties};
+use work_queue::base::{Fault, Kind, WhenInterrupted, counted, is_interrupted};
+use work_queue::output::Report;
+use work_queue::output::progress::SendBar;
+use work_queue::queues::QueueName;
+use work_queue::task::headers;
+
+/// What a command does with the letters that it selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Look,
+    Remove,
+}
+
+/// Which letters a command applies to.
+pub(super) struct Scope<'a> {
+    pub queue: &'a QueueName,
+    pub work: &'a QueueName,
+    pub selection: &'a Selection,
+    pub purpose: Purpose,
+    /// When the command began, if it removes letters and had to wait for its turn. Later failures
+    /// are not selected.
+    pub failed_before: Option<SystemTime>,
+}
+
+/// The letters that were in the queue when the command got its turn.
+pub(super) struct Letters<'a> {
+    scope: Scope<'a>,
+    /// `None` if the queue is empty.
+    cursor: Option<Cursor<'a>>,
+    interrupt: &'a WhenInterrupted,
+    bar: SendBar,
+    read: u32,
+    selected: u32,
+    /// The letters that only `failed_before` has excluded.
+    too_new: u32,
+    /// The selected letters that failed in another work queue.
+    foreign: u32,
+}
+
+impl<'a> Letters<'a> {
+    pub(super) fn new(
+        scope: Scope<'a>,
+        cursor: Option<Cursor<'a>>,
+        interrupt: &'a WhenInterrupted,
+        report: &Report,
+    ) -> Self {
+        Self {
+            scope,
+            cursor,
+            interrupt,
+            bar: SendBar::new(report.is_quiet()),
+            read: 0,
+            selected: 0,
+            too_new: 0,
+            foreign: 0,
+        }
+    }
+
+    /// The number of letters, selected or not.
+    pub(super) fn total(&self) -> u32 {
+        self.cursor.as_ref().map_or(0, Cursor::total)
+    }
+
+    /// The number of letters that [`Self::next_batch`] has returned.
+    pub(super) fn selected(&self) -> u32 {
+        self.selected
+    }
+
+    /// The properties of the next letter, selected or not.
+    pub(super) fn peek(&self) -> Option<&Properties> {
+        self.cursor.as_ref()?.peek()
+    }
+
+    /// The selected letters of the next batch, which may be none. Returns `None` at the end.
+    pub(super) fn next_batch(&mut self) -> Result<Option<Vec<Letter>>, Fault> {
+        if is_interrupted(self.interrupt) {
+            return Err(Fault::interrupted());
+        }
+        let Some(cursor) = &mut self.cursor else {
+            return Ok(None);
+        };
+        let total = cursor.total().into();
+        let batch = cursor.next_batch(|read| self.bar.dead_letters(read.into(), total))?;
+        if batch.is_empty() {
+            return Ok(None);
+        }
+        let mut selected = Vec::new();
+        let mut kept = Vec::new();
+        for letter in batch.into_iter().map(Letter::from) {
+            let is_match = self.scope.selection.matches(&letter.task);
+            let is_too_new = is_match
+                && self
+                    .scope
+                    .failed_before
+                    .is_some_and(|began| failed_since(&letter.task, began));
+            let is_selected = is_match && !is_too_new;
+            self.read += 1;
+            self.too_new += u32::from(is_too_new);
+            self.selected += u32::from(is_selected);
+            let origin = letter.task.properties.header(headers::QUEUE);
+            let is_foreign = origin.is_some_and(|origin| origin != self.scope.work.as_str());
+            self.foreign += u32::from(is_selected && is_foreign);
+            kept.extend(
+                (!is_selected || self.scope.purpose == Purpose::Look).then_some(letter.token),
+            );
+            selected.extend(is_selected.then_some(letter));
+        }
+        cursor.keep(&kept);
+        Ok(Some(selected))
+    }
+
+    /// Removes letters from the queue.
+    pub(super) fn acknowledge(&mut self, tokens: Vec<AckToken>) -> Result<(), Fault> {
+        self.cursor
+            .as_mut()
+            .map_or(Ok(()), |cursor| cursor.acknowledge(tokens))
+    }
+
+    /// Hides the progress bar while `print` writes to the terminal.
+    pub(super) fn print<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.bar.suspend(print)
+    }
+
+    /// Requeues the remaining letters, and ends the command's turn.
+    pub(super) fn requeue(&mut self) -> Result<(), Fault> {
+        let closed = self.cursor.as_mut().map_or(Ok(()), Cursor::close);
+        self.bar.clear();
+        closed
+    }
+
+    /// Requeues the remaining letters, after the last batch.
+    ///
+    /// # Errors
+    /// [`Kind::NotAccepted`] if some letters could not be read, and [`Kind::Other`] if the selection
+    /// has criteria that no letter met.
+    pub(super) fn finish(mut self, report: &Report) -> Result<(), Fault> {
+        self.requeue()?;
+        let queue = self.scope.queue;
+        if self.too_new > 0 {
+            let letters = counted(self.too_new.into(), "dead letter");
+            report.warn_always(&format!(
+                "kept {letters} that, by the workers' clocks, failed while this command waited for \
+                 its turn"
+            ));
+        }
+        if self.foreign > 0 {
+            let letters = counted(self.foreign.into(), "dead letter");
+            report.warn(&format!(
+                "this includes {letters} from work queues other than `{}`",
+                self.scope.work
+            ));
+        }
+        if self.read < self.total() {
+            let text = format!(
+                "only {} of {} dead letters could be read; another client has taken the others \
+                 from queue `{queue}`",
+                self.read,
+                self.total()
+            );
+            return Err(Fault::new(Kind::NotAccepted, text));
+        }
+        match self.scope.selection.describe() {
+            Some(criteria) if self.selected + self.too_new == 0 => {
+                let text = format!("no dead letter in queue `{queue}` has {criteria}");
+                Err(Fault::new(Kind::Other, text))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Drop for Letters<'_> {
+    fn drop(&mut self) {
+        self.bar.clear();
+    }
+}

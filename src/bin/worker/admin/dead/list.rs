@@ -1,0 +1,130 @@
+//! `worker dead list`: prints each dead letter.
+
+use super::letter::{Copies, Letter, Selection, emit};
+use super::letters::Purpose;
+use super::session::Session;
+use crate::admin::config::Config;
+use crate::admin::status::columns::without_middle;
+use crate::admin::status::terminal_size;
+use serde_json::json;
+use work_queue::base::{Fault, counted, escape};
+use work_queue::output::Report;
+use work_queue::task::stderr::visible_lines;
+use work_queue::task::{Task, headers};
+
+/// How many lines of stderr a terminal shows for each of several letters.
+const LAST_LINES: usize = 3;
+
+/// Lists the selected dead letters and leaves them in their queue.
+pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
+    let session = Session::open(config, &config.dead_letters, report)?;
+    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let mut copies = Copies::default();
+    // Only the printed text is kept, because the bodies may not fit in memory.
+    let mut entries = Vec::new();
+    while let Some(batch) = letters.next_batch()? {
+        for Letter { task, .. } in batch {
+            let recorded = copies.record(&task);
+            if report.is_json() {
+                let mut fields = json!({ "id": task.id(), "repeated": recorded.is_repeat });
+                for name in headers::FAILURE_HEADERS {
+                    fields[name.replace('-', "_")] = json!(task.properties.header(name));
+                }
+                emit(report, "dead_letter", &task, fields);
+            } else if !recorded.is_repeat {
+                entries.push((recorded.key, Entry::new(&task)));
+            }
+        }
+        letters.print(|| report.flush());
+        report.result()?;
+    }
+    letters.requeue()?;
+    let detail = match terminal_size() {
+        None => Detail::Pipe,
+        Some(_) if entries.len() == 1 => Detail::Whole,
+        Some((_, width)) => Detail::LastLines { width },
+    };
+    for (key, entry) in &entries {
+        let text = || Some(entry.text(copies.count(*key), detail));
+        report.event("dead_letter", text, || json!({}));
+        report.flush();
+    }
+    if matches!(detail, Detail::LastLines { .. }) && entries.iter().any(|(_, it)| it.has_more()) {
+        report.note("for all of a letter's stderr and its log file, add --id ID");
+    }
+    let total = counted(letters.total().into(), "dead letter");
+    report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    letters.finish(report)
+}
+
+/// How a letter's stderr is shown.
+#[derive(Clone, Copy)]
+enum Detail {
+    /// All of it on one line, which scripts expect.
+    Pipe,
+    Whole,
+    LastLines {
+        width: usize,
+    },
+}
+
+/// The text of a dead letter. All but `stderr` is escaped.
+struct Entry {
+    /// The number of copies follows this.
+    heading: String,
+    details: String,
+    stderr: String,
+    log: Option<String>,
+}
+
+impl Entry {
+    fn new(task: &Task) -> Self {
+        let header = |name| Some(escape(task.properties.header(name)?.trim_end().as_bytes()));
+        let failed_at = header(headers::FAILED_AT).unwrap_or_default();
+        let host = header(headers::HOST).unwrap_or_default();
+        let error = header(headers::ERROR).unwrap_or_else(|| "no reason given".to_owned());
+        let attempts = counted(headers::count(task, headers::ATTEMPTS), "attempt");
+        let stderr = task.properties.header(headers::STDERR).unwrap_or_default();
+        Self {
+            heading: format!("{failed_at} {}", escape(task.id().as_bytes())),
+            details: format!(" after {attempts} on {host}: {error}\n    {}", task.line()),
+            stderr: stderr.trim_end().to_owned(),
+            log: header(headers::LOG),
+        }
+    }
+
+    /// Whether [`Detail::LastLines`] leaves anything out.
+    fn has_more(&self) -> bool {
+        self.log.is_some() || visible_lines(&self.stderr).nth(LAST_LINES).is_some()
+    }
+
+    fn text(&self, copies: u32, detail: Detail) -> String {
+        let Self {
+            heading, details, ..
+        } = self;
+        let mut lines = vec![match copies {
+            1 => format!("{heading}{details}"),
+            _ => format!("{heading} (×{copies}){details}"),
+        }];
+        let stderr = visible_lines(&self.stderr).map(|line| escape(line.as_bytes()));
+        let log = self.log.iter().map(|log| format!("log: {log}"));
+        match detail {
+            Detail::Pipe if self.stderr.is_empty() => lines.extend(log),
+            Detail::Pipe => {
+                lines.push(format!("stderr: {}", escape(self.stderr.as_bytes())));
+                lines.extend(log);
+            }
+            Detail::Whole => lines.extend(stderr.map(|line| format!("| {line}")).chain(log)),
+            Detail::LastLines { width } => {
+                let stderr: Vec<_> = stderr.filter(|line| !line.is_empty()).collect();
+                let last = &stderr[stderr.len().saturating_sub(LAST_LINES)..];
+                let room = width.saturating_sub("    | ".len());
+                lines.extend(
+                    last.iter()
+                        .map(|line| format!("| {}", without_middle(line, room))),
+                );
+            }
+        }
+        lines.join("\n    ")
+    }
+}

@@ -1,0 +1,51 @@
+//! Checks for `worker delete` whose letters a queue holds.
+
+use super::letter::Selection;
+use super::letters::Purpose;
+use super::session::Session;
+use crate::admin::config::Config;
+use work_queue::amqp::Properties;
+use work_queue::base::Fault;
+use work_queue::output::Report;
+use work_queue::queues::QueueName;
+use work_queue::task::headers;
+
+/// A connection to `Q.dead`, the dead-letter queue of the work queue `Q`.
+pub struct OwnerCheck<'a> {
+    work: &'a QueueName,
+    session: Session<'a>,
+}
+
+impl<'a> OwnerCheck<'a> {
+    pub fn open(config: &'a Config, queue: &'a QueueName, report: &Report) -> Result<Self, Fault> {
+        Ok(Self {
+            work: &config.queue.name,
+            session: Session::open(config, queue, report)?,
+        })
+    }
+
+    /// Whether every message is a dead letter of `Q`. While another client reads them, only the first is
+    /// examined: that client prevents the deletion anyway.
+    pub fn has_only_own_letters(self, report: &Report) -> Result<bool, Fault> {
+        let is_own = |properties: &Properties| {
+            let origin = properties.header(headers::QUEUE);
+            let origin = origin.or_else(|| properties.header("x-first-death-queue"));
+            origin.as_deref() == Some(self.work.as_str())
+        };
+        if self.session.has_readers()? {
+            return Ok(self.session.peek()?.as_ref().is_none_or(is_own));
+        }
+        let all = Selection::default();
+        let mut letters = self.session.letters(&all, Purpose::Look, report)?;
+        // If this is somebody's work queue, reading a batch would count as a delivery of its tasks.
+        if !letters.peek().is_none_or(is_own) {
+            return Ok(false);
+        }
+        while let Some(batch) = letters.next_batch()? {
+            if !batch.iter().all(|letter| is_own(&letter.task.properties)) {
+                return Ok(false);
+            }
+        }
+        letters.finish(report).map(|()| true)
+    }
+}

@@ -1,0 +1,269 @@
+//! `worker dead replay`: sends dead letters to the work queue again.
+
+use super::letter::{Copies, Letter, Selection, emit};
+use super::letters::{Letters, Purpose};
+use super::session::Session;
+use crate::admin::config::Config;
+use crossbeam_channel::Receiver;
+use serde_json::json;
+use std::convert::Infallible;
+use std::time::{Duration, Instant, SystemTime};
+use work_queue::amqp::AckToken;
+use work_queue::base::{Fault, Kind, counted, is_interrupted};
+use work_queue::output::Report;
+use work_queue::publisher::core::{
+    self as publishing, Core, DeclaredBy, Input, Message, Notice, PublishOutcome, Scope, Sent, Size,
+};
+use work_queue::publisher::{
+    Client, ConfirmHandler, ConnectionEvent, Content, Driver, MessageSource, WINDOW_BYTES,
+};
+use work_queue::queues::{Destination, QueueType, Thoroughness, WorkQueue};
+use work_queue::task::{Task, headers};
+
+/// How long the broker may confirm no task, or be unreachable.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How many tasks may be unconfirmed. After a crash, that many may be both tasks and dead letters.
+const WINDOW: usize = 1000;
+
+/// Replays the selected dead letters with their attempts reset. Copies of a letter are sent once.
+///
+/// A letter is acknowledged only after the work queue has confirmed its task.
+pub fn replay(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
+    let session = Session::open(config, &config.dead_letters, report)?;
+    let letters = session.letters(selection, Purpose::Remove, report)?;
+    if letters.total() == 0 {
+        report.note(&format!("queue `{}` is empty", config.dead_letters));
+        return letters.finish(report);
+    }
+    let mut replay = Replay {
+        config,
+        report,
+        letters,
+        unsent: Some(Vec::new().into_iter()),
+        copies: Copies::default(),
+        finished: Vec::new(),
+        counts: Counts::default(),
+        fault: None,
+    };
+    let mut core = Core::new(publisher_config(session.work_queue()), Instant::now());
+    core.prepare(&Destination::Work);
+    let (mut core, ended) = Driver::new(session.connector().clone(), core, &mut replay).run();
+    let unfinished = core.take_unfinished().into_iter();
+    let undecided = unfinished.filter(|(_, _, sent)| *sent == Sent::Perhaps);
+    replay.finish(ended, undecided.count() as u64)
+}
+
+fn publisher_config(work: WorkQueue) -> publishing::Config {
+    publishing::Config {
+        work,
+        declared_by: DeclaredBy::Publisher(Thoroughness::Quick),
+        // No dead letters are sent, so the type of their queue does not matter.
+        queue_type: QueueType::Classic,
+        window: Size {
+            messages: WINDOW,
+            bytes: WINDOW_BYTES,
+        },
+        confirm_timeout: Some(CONFIRM_TIMEOUT),
+        retry_for: Some(CONFIRM_TIMEOUT),
+        keep_channel: Duration::ZERO,
+    }
+}
+
+/// The task that replaces a dead letter.
+struct Replayed {
+    task: Task,
+    letter: AckToken,
+    /// The attempts that the letter recorded.
+    attempts: u64,
+}
+
+impl Content for Replayed {
+    fn task(&self) -> &Task {
+        &self.task
+    }
+}
+
+#[derive(Default)]
+struct Counts {
+    published: u64,
+    confirmed: u64,
+    copies: u64,
+}
+
+/// The publisher's client.
+struct Replay<'a> {
+    config: &'a Config,
+    report: &'a mut Report,
+    letters: Letters<'a>,
+    /// The rest of the current batch; `None` once no further letter is to be sent.
+    unsent: Option<std::vec::IntoIter<Letter>>,
+    copies: Copies,
+    /// The letters to acknowledge.
+    finished: Vec<AckToken>,
+    counts: Counts,
+    /// The first reason why a letter was not replayed.
+    fault: Option<Fault>,
+}
+
+impl Replay<'_> {
+    /// Sends no further letters. Those in flight are still awaited, so that none is duplicated.
+    fn stop(&mut self, fault: Fault) {
+        self.unsent = None;
+        self.fault.get_or_insert(fault);
+    }
+
+    fn acknowledge_finished(&mut self) -> Result<(), Fault> {
+        if self.finished.is_empty() {
+            return Ok(());
+        }
+        let acknowledged = self.letters.acknowledge(std::mem::take(&mut self.finished));
+        self.letters.print(|| self.report.flush());
+        acknowledged
+    }
+
+    fn warn(&self, text: &str) {
+        self.letters.print(|| self.report.warn(text));
+    }
+
+    /// Settles the letters and reports the totals. `undecided` tasks were sent but not confirmed.
+    fn finish(mut self, ended: Result<(), Fault>, undecided: u64) -> Result<(), Fault> {
+        let settled = self
+            .acknowledge_finished()
+            .and_then(|()| self.letters.requeue());
+        let Counts {
+            confirmed, copies, ..
+        } = self.counts;
+        let total = counted(self.letters.total().into(), "dead letter");
+        let mut text = format!(
+            "{confirmed} of {total} sent to queue `{}` again",
+            self.config.queue.name
+        );
+        if copies > 0 {
+            text = format!("{text}; {copies} of the same tasks removed");
+        }
+        self.letters.print(|| self.report.note(&text));
+        let in_both = if settled.is_err() {
+            confirmed + undecided
+        } else {
+            undecided
+        };
+        if in_both > 0 {
+            let tasks = counted(in_both, "task");
+            self.warn(&format!("up to {tasks} may be both queued and dead letters, and would run twice after another replay"));
+        }
+        self.fault.take().map_or(ended, Err).and(settled)?;
+        self.letters.finish(self.report)
+    }
+}
+
+impl Client for Replay<'_> {}
+
+impl MessageSource for Replay<'_> {
+    type Payload = Replayed;
+    type Item = Infallible;
+
+    fn inbox(&self) -> Option<&Receiver<Infallible>> {
+        None
+    }
+
+    fn accept(&mut self, _: Option<Infallible>, _: &mut Core<Replayed>, _: Instant) {}
+
+    fn feed(&mut self, core: &mut Core<Replayed>, now: Instant) {
+        let Some(unsent) = self.unsent.as_mut().filter(|unsent| unsent.len() > 0) else {
+            return;
+        };
+        if !core.has_room(&Destination::Work, now) {
+            return;
+        }
+        for Letter { task, token } in unsent {
+            // The first copy stays in the dead-letter queue until its task is confirmed.
+            if self.copies.record(&task).is_repeat {
+                self.counts.copies += 1;
+                self.finished.push(token);
+                continue;
+            }
+            self.counts.published += 1;
+            let message = Message {
+                number: self.counts.published,
+                to: Destination::Work,
+                payload: Replayed {
+                    task: headers::replayed(&task, SystemTime::now()),
+                    letter: token,
+                    attempts: headers::count(&task, headers::ATTEMPTS),
+                },
+            };
+            return core.handle(Input::Message(message), now);
+        }
+    }
+
+    /// Talks to the dead-letter queue, which `feed` must not wait for.
+    fn tick(&mut self, _: &mut Core<Replayed>, now: Instant) -> Result<Option<Instant>, Fault> {
+        self.acknowledge_finished()?;
+        match &self.unsent {
+            Some(_) if is_interrupted(self.config.interrupt()) => self.stop(Fault::interrupted()),
+            Some(unsent) if unsent.len() == 0 => match self.letters.next_batch() {
+                Ok(batch) => self.unsent = batch.map(Vec::into_iter),
+                Err(fault) => self.stop(fault),
+            },
+            _ => return Ok(None),
+        }
+        Ok(Some(now))
+    }
+
+    fn is_done(&self, core: &mut Core<Replayed>) -> bool {
+        self.unsent.is_none() && core.is_idle()
+    }
+}
+
+impl ConfirmHandler<Replayed> for Replay<'_> {
+    fn on_outcome(&mut self, outcome: PublishOutcome<Replayed>) -> Result<(), Fault> {
+        match outcome {
+            PublishOutcome::Confirmed { payload, .. } => {
+                self.counts.confirmed += 1;
+                self.finished.push(payload.letter);
+                let fields = json!({ "id": payload.task.id(), "attempts": payload.attempts });
+                emit(self.report, "Replayed", &payload.task, fields);
+            }
+            // One letter that the broker refuses must not hold back the others.
+            PublishOutcome::Refused {
+                fault,
+                scope: Scope::Message,
+                ..
+            } => {
+                self.fault.get_or_insert(fault);
+            }
+            PublishOutcome::Refused { fault, .. } => self.stop(fault),
+            PublishOutcome::Withdrawn { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
+        self.warn(&match notice {
+            Notice::Lost { fault, .. } => format!("{fault}; reconnecting"),
+            Notice::Refused { queue, refusal, .. } => {
+                let why = publishing::describe(&refusal, &queue, self.config.queue.declare);
+                format!("{why}; retrying")
+            }
+            Notice::Blocked(why) => {
+                format!("the broker accepts no messages for now ({why}); waiting")
+            }
+            Notice::Unblocked => return,
+        });
+    }
+
+    fn on_connection(&mut self, event: ConnectionEvent<'_>) {
+        if let ConnectionEvent::Retrying(fault) = event {
+            self.warn(&format!("{fault}; retrying"));
+        }
+    }
+
+    fn on_give_up(&mut self, fault: Fault, _: &mut Core<Replayed>) -> Result<(), Fault> {
+        if fault.kind != Kind::NotAccepted {
+            return Err(fault);
+        }
+        let text = "the broker has not confirmed the tasks in time; they stay dead letters";
+        Err(Fault::new(Kind::NotAccepted, text))
+    }
+}

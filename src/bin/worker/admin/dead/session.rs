@@ -1,0 +1,225 @@
+//! Gives one command at a time all letters of a dead-letter queue.
+
+use super::cursor::Cursor;
+use super::letter::Selection;
+use super::letters::{Letters, Purpose, Scope};
+use crate::admin::config::Config;
+use crate::observe::readers;
+use std::time::{Duration, Instant, SystemTime};
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::amqp::{BrokerVersion, Channel, Connection, Properties};
+use work_queue::base::refusal::Mismatch;
+use work_queue::base::{Fault, Kind, jittered};
+use work_queue::output::Report;
+use work_queue::queues::{Declare, Destination, QueueName, QueueType, WorkQueue, inspect};
+
+/// After a signal, the broker has this long to confirm replayed tasks and to settle the letters.
+const SIGNAL_GRACE: Duration = Duration::from_secs(3);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// An empty queue is counted again after this time. A reader cancels its consumer one round trip
+/// before it requeues its last letter.
+const RECOUNT_DELAY: Duration = Duration::from_millis(200);
+
+/// From this version on, a nack does not count towards a quorum queue's delivery limit.
+const FIRST_WITH_FREE_REQUEUES: BrokerVersion = (4, 3);
+
+/// The start of a command's turn at the letters.
+#[derive(Default)]
+struct Turn<'a> {
+    /// `None` if the queue is empty.
+    cursor: Option<Cursor<'a>>,
+    /// Whether another client was reading the letters first.
+    has_waited: bool,
+}
+
+/// A connection to a dead-letter queue.
+pub(super) struct Session<'a> {
+    config: &'a Config,
+    queue: &'a QueueName,
+    /// Opens connections that outlast a signal by [`SIGNAL_GRACE`].
+    connector: Connector,
+    connection: Connection,
+    /// `None` if the dead-letter queue does not exist.
+    channel: Option<Channel>,
+    began: SystemTime,
+}
+
+impl<'a> Session<'a> {
+    /// # Errors
+    /// [`Kind::Queue`] if neither the dead-letter queue nor the work queue exists.
+    pub(super) fn open(
+        config: &'a Config,
+        queue: &'a QueueName,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let began = SystemTime::now();
+        let work = &config.queue.name;
+        let connector = config.connector_with_grace(SIGNAL_GRACE)?;
+        let first_step = |mut connection: Connection| {
+            connection.hide_latency();
+            if inspect(&mut connection, queue.as_str())?.is_some() {
+                return Ok((Some(connection.channel()?), connection));
+            }
+            if inspect(&mut connection, work.as_str())?.is_none() {
+                let text = format!("there is neither a queue `{work}` nor a queue `{queue}`");
+                return Err(Fault::new(Kind::Queue, text));
+            }
+            Ok((None, connection))
+        };
+        let retrying = |fault: &Fault| report.warn(&format!("{fault}; retrying"));
+        let (channel, connection) = connector.connect_with(None, first_step, retrying)?;
+        Ok(Self {
+            config,
+            queue,
+            connector,
+            connection,
+            channel,
+            began,
+        })
+    }
+
+    pub(super) fn connector(&self) -> &Connector {
+        &self.connector
+    }
+
+    /// Waits until no other command holds letters, and returns those that are in the queue then.
+    ///
+    /// # Errors
+    /// [`Kind::NotAccepted`] if that takes longer than `--retry-for`.
+    pub(super) fn letters(
+        &self,
+        selection: &'a Selection,
+        purpose: Purpose,
+        report: &Report,
+    ) -> Result<Letters<'_>, Fault> {
+        let Turn { cursor, has_waited } = match &self.channel {
+            Some(channel) => self.take_turn(channel, report)?,
+            None => Turn::default(),
+        };
+        let scope = Scope {
+            queue: self.queue,
+            work: &self.config.queue.name,
+            selection,
+            purpose,
+            // Without a wait, the queue's end separates earlier failures from later ones, whatever
+            // the workers' clocks say.
+            failed_before: (purpose == Purpose::Remove && has_waited).then_some(self.began),
+        };
+        Ok(Letters::new(scope, cursor, self.config.interrupt(), report))
+    }
+
+    /// The properties of the first ready message, without waiting for other commands.
+    pub(super) fn peek(&self) -> Result<Option<Properties>, Fault> {
+        let Some(channel) = &self.channel else {
+            return Ok(None);
+        };
+        if channel.count(self.queue.as_str())?.ready == 0 {
+            return Ok(None);
+        }
+        Ok(self
+            .cursor(channel)?
+            .and_then(|cursor| cursor.peek().cloned()))
+    }
+
+    /// Whether reading the letters cannot lose them. Before RabbitMQ 4.3, a quorum queue counts each
+    /// look towards a `delivery-limit` policy, which no client can see.
+    pub(super) fn can_look_harmlessly(&self) -> bool {
+        let is_classic = |channel: Channel| {
+            let arguments = Destination::Dead(self.queue.clone())
+                .arguments(&self.config.queue, QueueType::Classic);
+            channel.declare(self.queue.as_str(), &arguments).is_ok()
+        };
+        let may_declare = self.channel.is_some() && self.config.queue.declare == Declare::Yes;
+        self.connection.version() >= FIRST_WITH_FREE_REQUEUES
+            || (may_declare && self.connection.share().channel().is_ok_and(is_classic))
+    }
+
+    /// The work queue for a replay. One that exists with arguments that the user has not named, such
+    /// as priorities or a length limit, cannot be declared and is used as it is.
+    pub(super) fn work_queue(&self) -> WorkQueue {
+        let mut work = self.config.queue.clone();
+        if work.declare == Declare::No || work.max_priority.is_some() {
+            return work;
+        }
+        // Any other fault recurs when the publisher declares the queue, and is handled there.
+        let mut connection = self.connection.share();
+        let exists = matches!(inspect(&mut connection, work.name.as_str()), Ok(Some(_)));
+        let fault = exists.then(|| work.open(&mut connection).err()).flatten();
+        let mismatch = fault.and_then(|fault| Mismatch::parse(&fault.reply()?.text));
+        let is_optional = |name: &str| name.starts_with("x-") && name != "x-queue-type";
+        if mismatch.is_some_and(|found| is_optional(&found.argument)) {
+            work.declare = Declare::No;
+        }
+        work
+    }
+
+    pub(super) fn has_readers(&self) -> Result<bool, Fault> {
+        let queue = self.queue.as_str();
+        let counts = self.channel.as_ref().map(|channel| channel.count(queue));
+        Ok(readers(
+            &self.connection,
+            queue,
+            counts.transpose()?.unwrap_or_default(),
+        ) > 0)
+    }
+
+    fn take_turn<'s>(&'s self, channel: &'s Channel, report: &Report) -> Result<Turn<'s>, Fault> {
+        let queue = self.queue.as_str();
+        let started = Instant::now();
+        let mut has_waited = false;
+        let mut was_empty = false;
+        loop {
+            let counts = channel.count(queue)?;
+            let is_free = readers(&self.connection, queue, counts) == 0;
+            if is_free && counts.ready == 0 {
+                if std::mem::replace(&mut was_empty, true) {
+                    return Ok(Turn::default());
+                }
+                self.config.sleep_until(Instant::now() + RECOUNT_DELAY)?;
+                continue;
+            }
+            was_empty = false;
+            // Another command may have started to consume at the same moment. Dropping the cursor
+            // requeues its letter.
+            let cursor = if is_free { self.cursor(channel)? } else { None };
+            if let Some(cursor) =
+                cursor.filter(|cursor| cursor.other_consumers() <= counts.consumers)
+            {
+                return Ok(Turn {
+                    cursor: Some(cursor),
+                    has_waited,
+                });
+            }
+            if matches!(self.connector.retry_for, RetryFor::AtMost(limit) if started.elapsed() >= limit)
+            {
+                let text = format!(
+                    "another client is reading queue `{}`, so not all dead letters are visible; try \
+                     again, or wait longer with --retry-for",
+                    self.queue
+                );
+                return Err(Fault::new(Kind::NotAccepted, text));
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                report.note(&format!(
+                    "waiting for another client that is reading queue `{}`",
+                    self.queue
+                ));
+            }
+            self.config
+                .sleep_until(Instant::now() + jittered(POLL_INTERVAL))?;
+        }
+    }
+
+    fn cursor<'s>(&'s self, channel: &'s Channel) -> Result<Option<Cursor<'s>>, Fault> {
+        Cursor::open(&self.connection, channel, self.queue)
+    }
+}
+
+impl Drop for Session<'_> {
+    fn drop(&mut self) {
+        // The broker has replied to every request that matters.
+        let _ = self.connection.close();
+    }
+}

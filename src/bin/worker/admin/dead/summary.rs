@@ -1,0 +1,219 @@
+//! `worker dead`: the dead letters, grouped by cause.
+
+use super::cause::Cause;
+use super::letter::{Copies, Letter, Selection, exit_code};
+use super::letters::{Letters, Purpose};
+use super::pending::point_to_retries;
+use super::session::Session;
+use crate::admin::config::Config;
+use serde_json::json;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::rc::Rc;
+use work_queue::base::{Fault, counted, escape};
+use work_queue::output::{Fields, Report};
+use work_queue::task::{Task, headers, line};
+
+/// The text shows this many causes; JSON has all of them.
+const MAX_CAUSES: usize = 20;
+
+/// The text shows this many hosts per cause; JSON has all of them.
+const MAX_HOSTS: usize = 4;
+
+/// Prints the causes of the selected dead letters, the most frequent first.
+pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
+    let (groups, letters) = read_groups(config, selection, report)?;
+    for (rank, group) in groups.iter().enumerate() {
+        let text = || (rank < MAX_CAUSES).then(|| group.text());
+        report.event("dead_cause", text, || group.fields());
+        report.flush();
+    }
+    if let Some(rest @ [_, ..]) = groups.get(MAX_CAUSES..).filter(|_| !report.is_json()) {
+        let tasks = counted(rest.iter().map(|group| group.count).sum(), "task");
+        let causes = counted(rest.len() as u64, "other cause");
+        let hint = config
+            .queue
+            .name
+            .dead_letter_hint(&config.dead_letters, "dead list");
+        report.note(&format!("not shown: {tasks} with {causes}; see `{hint}`"));
+    }
+    let total = counted(letters.into(), "dead letter");
+    report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    if letters == 0 {
+        point_to_retries(config, report);
+    }
+    Ok(())
+}
+
+/// The causes of all dead letters as text, the most frequent first.
+pub fn causes(
+    config: &Config,
+    report: &mut Report,
+) -> Result<impl Iterator<Item = String> + use<>, Fault> {
+    let (groups, _) = read_groups(config, &Selection::default(), report)?;
+    Ok(groups.into_iter().map(|group| group.text()))
+}
+
+/// The groups of the selected letters, and the number of all letters.
+fn read_groups(
+    config: &Config,
+    selection: &Selection,
+    report: &mut Report,
+) -> Result<(Vec<Group>, u32), Fault> {
+    let session = Session::open(config, &config.dead_letters, report)?;
+    let mut letters = session.letters(selection, Purpose::Look, report)?;
+    let groups = group_by_pattern(&mut letters)?;
+    let total = letters.total();
+    letters.finish(report)?;
+    drop(session);
+    Ok((merged(groups), total))
+}
+
+fn group_by_pattern(letters: &mut Letters) -> Result<Vec<Group>, Fault> {
+    let mut copies = Copies::default();
+    let mut groups: Vec<Group> = Vec::new();
+    let mut positions = HashMap::new();
+    while let Some(batch) = letters.next_batch()? {
+        for Letter { task, .. } in batch {
+            if copies.record(&task).is_repeat {
+                continue;
+            }
+            let mut group = Group::of(&task);
+            let position = *positions
+                .entry(Rc::clone(&group.pattern))
+                .or_insert(groups.len());
+            match groups.get_mut(position) {
+                Some(existing) => {
+                    existing.keep_common_words(&group);
+                    existing.absorb(&mut group);
+                }
+                None => groups.push(group),
+            }
+        }
+    }
+    // A word that all tasks of a group have in one place does not vary.
+    for group in groups.iter_mut().filter(|group| group.count > 1) {
+        group.pattern = group.cause.pattern_with(&group.words).into();
+    }
+    Ok(groups)
+}
+
+/// Sorts groups by size, and merges each into a larger one whose pattern its example fits.
+fn merged(mut groups: Vec<Group>) -> Vec<Group> {
+    groups.sort_unstable_by(|one, other| one.rank().cmp(&other.rank()));
+    let mut frequent: Vec<Group> = Vec::new();
+    // Merging in place matters when every letter has its own cause.
+    groups.retain_mut(|group| {
+        let patterns = frequent.iter().map(|larger| &*larger.pattern);
+        match group.cause.first_fit(patterns) {
+            Some(position) => frequent[position].absorb(group),
+            None if frequent.len() < MAX_CAUSES => frequent.push(group.clone()),
+            None => return true,
+        }
+        false
+    });
+    frequent.sort_by_key(|group| Reverse(group.count));
+    groups.splice(..0, frequent);
+    groups
+}
+
+/// Tasks with one cause. The first of them serves as the example.
+#[derive(Clone)]
+struct Group {
+    pattern: Rc<str>,
+    cause: Cause,
+    /// The [`Cause::words`] that all tasks share.
+    words: Vec<Option<Box<str>>>,
+    exit_code: Option<u8>,
+    count: u64,
+    /// The tasks by host, in the order of the names. A map would take hundreds of bytes.
+    hosts: Vec<(String, u64)>,
+    /// The example's body, escaped and shortened.
+    example: Box<str>,
+}
+
+impl Group {
+    fn of(task: &Task) -> Self {
+        let cause = Cause::of(task);
+        let host = task.properties.header(headers::HOST);
+        Self {
+            pattern: cause.pattern().into(),
+            words: cause.words(),
+            cause,
+            exit_code: exit_code(task),
+            count: 1,
+            hosts: host.map_or_else(Vec::new, |host| vec![(host, 1)]),
+            example: task.line().into(),
+        }
+    }
+
+    /// Larger groups come first.
+    fn rank(&self) -> (Reverse<u64>, &str) {
+        (Reverse(self.count), &self.pattern)
+    }
+
+    fn keep_common_words(&mut self, other: &Self) {
+        for (position, word) in self.words.iter_mut().enumerate() {
+            if other.words.get(position) != Some(word) {
+                *word = None;
+            }
+        }
+    }
+
+    fn absorb(&mut self, other: &mut Self) {
+        self.count += other.count;
+        for (host, count) in other.hosts.drain(..) {
+            match self.hosts.binary_search_by(|(known, _)| known.cmp(&host)) {
+                Ok(position) => self.hosts[position].1 += count,
+                Err(position) => self.hosts.insert(position, (host, count)),
+            }
+        }
+    }
+
+    fn title(&self) -> String {
+        match self.count {
+            1 => self.cause.text(),
+            _ => self.pattern.to_string(),
+        }
+    }
+
+    fn text(&self) -> String {
+        let id = match self.cause.task_id() {
+            "" => String::new(),
+            id => format!(" (ID {})", escape(id.as_bytes())),
+        };
+        format!(
+            "{}: {}\n    hosts:   {}\n    example: {}{id}",
+            counted(self.count, "task"),
+            line(self.title().as_bytes()),
+            self.hosts_text(),
+            self.example,
+        )
+    }
+
+    fn hosts_text(&self) -> String {
+        let mut hosts: Vec<_> = self.hosts.iter().collect();
+        hosts.sort_by_key(|(_, count)| Reverse(*count));
+        let shown: Vec<String> = hosts
+            .iter()
+            .take(MAX_HOSTS)
+            .map(|(host, count)| format!("{} ({count})", line(host.as_bytes())))
+            .collect();
+        match hosts.len() {
+            0 => "unknown".to_owned(),
+            1..=MAX_HOSTS => shown.join(", "),
+            all => format!("{} and {} more", shown.join(", "), all - MAX_HOSTS),
+        }
+    }
+
+    fn fields(&self) -> Fields {
+        json!({
+            "cause": self.title(),
+            "exit_code": self.exit_code,
+            "count": self.count,
+            "hosts": self.hosts.iter().cloned().collect::<BTreeMap<_, _>>(),
+            "example": self.example,
+            "example_id": self.cause.task_id(),
+        })
+    }
+}

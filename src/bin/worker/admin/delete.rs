@@ -1,0 +1,150 @@
+//! `worker delete`: removes a work queue and everything that belongs to it.
+
+mod find;
+mod guard;
+
+use super::config::{Config, Consent};
+use find::{Contents, Found, find_queues, is_own_exchange};
+use guard::Guard;
+use serde_json::json;
+use work_queue::amqp::Connection;
+use work_queue::base::{Fault, Kind, counted, escape};
+use work_queue::output::Report;
+use work_queue::queues::{Auxiliary, ObjectType, QueueName};
+
+/// Deletes the queues and exchanges. Without consent, only lists them.
+pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
+    let (queues, connection) = find(config, report)?;
+    if queues.is_empty() {
+        config.existing_queue(&connection)?;
+    }
+    delete_all(config, &queues, connection, consent, report)
+}
+
+/// Deletes the queues and exchanges, unless they hold a task, a dead letter or a result. Returns whether
+/// they are gone.
+pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fault> {
+    let (queues, connection) = find(config, report)?;
+    let is_empty =
+        |queue: &Found| queue.contents == Contents::Bookkeeping || queue.counts.ready == 0;
+    if !queues.iter().all(is_empty) {
+        return Ok(false);
+    }
+    delete_all(config, &queues, connection, Consent::Given, report).map(|()| true)
+}
+
+fn find(config: &Config, report: &Report) -> Result<(Vec<Found>, Connection), Fault> {
+    config.connect(report, |connection| {
+        Ok((find_queues(config, &connection, report)?, connection))
+    })
+}
+
+fn delete_all(
+    config: &Config,
+    queues: &[Found],
+    mut connection: Connection,
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let work = &config.queue.name;
+    if config.dead_letters != work.dead_letters() {
+        report.note(&format!(
+            "keeping queue `{}`, which other work queues may share",
+            config.dead_letters
+        ));
+    }
+    let mut guard = Guard::new(config, queues);
+    let unused = guard.check_all(&connection, queues);
+    if consent == Consent::Given {
+        unused.clone()?;
+    }
+    // The exchanges go with the bookkeeping that follows the last of the user's messages.
+    let users = queues
+        .iter()
+        .rposition(|queue| queue.contents != Contents::Bookkeeping);
+    let (before, after) = queues.split_at(users.map_or(0, |last| last + 1));
+    delete_queues(&mut connection, &mut guard, before, consent, report)?;
+    delete_exchanges(&connection, work, consent, report)?;
+    delete_queues(&mut connection, &mut guard, after, consent, report)?;
+    let _ = connection.close();
+    match consent {
+        Consent::Given => Ok(()),
+        Consent::Missing => unused.and(Err(Fault::new(
+            Kind::Other,
+            "nothing was deleted; to delete, add --yes",
+        ))),
+    }
+}
+
+fn delete_queues(
+    connection: &mut Connection,
+    guard: &mut Guard,
+    queues: &[Found],
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    for queue in queues {
+        let (seen, count) = match consent {
+            Consent::Given => guard.delete(connection, queue)?,
+            Consent::Missing => (queue.counts.ready, queue.counts.ready),
+        };
+        let noun = queue.contents.noun();
+        let contents = noun.map(|noun| (count, noun));
+        emit(report, consent, "queue", &queue.name, contents);
+        if let Some(noun) = noun.filter(|_| count > seen) {
+            let late = counted((count - seen).into(), noun);
+            report.warn_always(&format!(
+                "also deleted {late} that arrived during the deletion"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn emit(
+    report: &mut Report,
+    consent: Consent,
+    kind: &str,
+    name: &str,
+    contents: Option<(u32, &str)>,
+) {
+    let (event, verb) = match consent {
+        Consent::Given => ("deleted", "Deleted"),
+        Consent::Missing => ("would_delete", "Would delete"),
+    };
+    let mut line = format!("{verb} {kind} {}", escape(name.as_bytes()));
+    line.extend(contents.map(|(count, noun)| format!(" ({})", counted(count.into(), noun))));
+    let fields =
+        json!({ "kind": kind, "name": name, "messages": contents.map(|(count, _)| count) });
+    report.event(event, || Some(line), || fields);
+    report.flush();
+}
+
+fn delete_exchanges(
+    connection: &Connection,
+    work: &QueueName,
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let objects = Auxiliary::SINGLETONS.into_iter();
+    let exchanges = objects.filter(|object| object.object_type() == ObjectType::Exchange);
+    let results = connection.batch(exchanges, |connection, exchange| {
+        let name = exchange.name(work);
+        let is_own = is_own_exchange(connection, work, &name)?;
+        if is_own == Some(true) && consent == Consent::Given {
+            connection.channel()?.delete_exchange(&name)?;
+        }
+        Ok::<_, Fault>((name, is_own))
+    });
+    for result in results {
+        match result? {
+            (name, Some(true)) => emit(report, consent, "exchange", &name, None),
+            (name, Some(false)) => report.warn(&format!(
+                "keeping exchange `{}`, which does not appear to belong to `{work}`",
+                escape(name.as_bytes())
+            )),
+            (_, None) => {}
+        }
+    }
+    Ok(())
+}

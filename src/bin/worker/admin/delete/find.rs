@@ -1,0 +1,235 @@
+//! Finds the queues and exchanges that belong to a work queue.
+
+use crate::admin::config::Config;
+use crate::admin::dead::OwnerCheck;
+use crate::observe::DelayFinder;
+use work_queue::amqp::{Connection, Declared, ExchangeKind, QueueArguments, check_name};
+use work_queue::base::Fault;
+use work_queue::output::Report;
+use work_queue::queues::{
+    Auxiliary, Index, Lifetime, ObjectType, QueueName, ResultsName, inspect_all, inspect_briefly,
+    inspect_work_queue,
+};
+
+/// What shows that a queue belongs to the work queue, and is not merely named like one that does.
+enum Evidence {
+    /// The name suffices. A dead-letter queue must also hold nothing but the work queue's letters.
+    Named,
+    /// The broker accepts a redeclaration with these arguments.
+    Arguments(QueueArguments),
+    /// The queue expires, which a work queue does not.
+    Expires,
+    /// The queue has the arguments of the index of results, which vary.
+    ResultsIndex,
+}
+
+/// A queue that may belong to the work queue.
+struct Candidate {
+    name: String,
+    evidence: Evidence,
+    contents: Contents,
+}
+
+/// An existing queue that belongs to the work queue.
+pub(super) struct Found {
+    pub name: String,
+    pub contents: Contents,
+    pub counts: Declared,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Contents {
+    Tasks,
+    Results,
+    DeadLetters,
+    Bookkeeping,
+}
+
+impl Contents {
+    /// The noun for the messages, if they are the user's.
+    pub(super) fn noun(self) -> Option<&'static str> {
+        match self {
+            Self::Tasks => Some("task"),
+            Self::Results => Some("result"),
+            Self::DeadLetters => Some("dead letter"),
+            Self::Bookkeeping => None,
+        }
+    }
+}
+
+/// Whether the exchange is declared as workers declare theirs, or `None` if it does not exist.
+pub(super) fn is_own_exchange(
+    connection: &mut Connection,
+    work: &QueueName,
+    name: &str,
+) -> Result<Option<bool>, Fault> {
+    let has_code = |fault: &Fault, code| fault.reply().is_some_and(|reply| reply.code == code);
+    if check_name(name).is_err() {
+        return Ok(None);
+    }
+    match connection.channel()?.inspect_exchange(name) {
+        Err(fault) if has_code(&fault, 404) => return Ok(None),
+        result => result?,
+    }
+    let flag_kind = (name == Auxiliary::StreamExchange.name(work)).then_some(ExchangeKind::Direct);
+    for kind in flag_kind.into_iter().chain([ExchangeKind::Fanout]) {
+        match connection.channel()?.declare_exchange(name, kind) {
+            Err(fault) if has_code(&fault, 406) => {}
+            result => return result.map(|()| Some(true)),
+        }
+    }
+    Ok(Some(false))
+}
+
+/// The existing queues that belong to the work queue, with their counts.
+pub(super) fn find_queues(
+    config: &Config,
+    connection: &Connection,
+    report: &Report,
+) -> Result<Vec<Found>, Fault> {
+    let work = &config.queue.name;
+    let dead = work.dead_letters();
+    let open = || OwnerCheck::open(config, &dead, report);
+    // All counts come first, so that what arrives while dead letters are read is seen to be new.
+    let (existing, mut check) = connection.overlap(
+        |connection| existing_candidates(config, connection),
+        |connection| {
+            let opens_ahead = connection.hide_latency()
+                && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
+            opens_ahead.then(open)
+        },
+    );
+    let existing = existing?;
+    let verdicts = connection.batch(&existing, |connection, (candidate, _)| {
+        candidate.is_own(work, connection)
+    });
+    let mut has_only_own_letters = || {
+        check
+            .take()
+            .unwrap_or_else(open)?
+            .has_only_own_letters(report)
+    };
+    let mut queues = Vec::new();
+    for ((candidate, counts), is_own) in existing.into_iter().zip(verdicts) {
+        let has_letters = candidate.contents == Contents::DeadLetters;
+        if is_own? && (!has_letters || has_only_own_letters()?) {
+            queues.push(Found {
+                name: candidate.name,
+                contents: candidate.contents,
+                counts,
+            });
+        } else {
+            let name = candidate.name;
+            report.warn(&format!(
+                "keeping queue `{name}`, which does not appear to belong to `{work}`"
+            ));
+        }
+    }
+    Ok(queues)
+}
+
+fn existing_candidates(
+    config: &Config,
+    connection: &Connection,
+) -> Result<Vec<(Candidate, Declared)>, Fault> {
+    let (trusted, candidates) = connection.overlap(
+        // Fails if the counts that follow would be false.
+        |connection| inspect_work_queue(connection, &config.queue.name),
+        |connection| candidates(config, connection),
+    );
+    let candidates = trusted.and(candidates)?;
+    let counts = inspect_all(connection, candidates.iter().map(|it| &it.name));
+    let mut existing = Vec::new();
+    for (candidate, counts) in candidates.into_iter().zip(counts) {
+        existing.extend(counts?.map(|counts| (candidate, counts)));
+    }
+    Ok(existing)
+}
+
+/// The candidates in the order of deletion. Each comes before the queues through which it was
+/// found, so that an interrupted deletion can be repeated. Cancellations and a pause outlast the
+/// work queue, so that they still hold if its deletion is refused.
+fn candidates(config: &Config, connection: &Connection) -> Result<Vec<Candidate>, Fault> {
+    let work = &config.queue.name;
+    let mut all = Vec::new();
+    let mut add = |name, evidence, contents| {
+        all.push(Candidate {
+            name,
+            evidence,
+            contents,
+        });
+    };
+    let mut finder = DelayFinder::new(work, &config.retry_delays);
+    let (delays, results) = connection.overlap(
+        |connection| finder.search(connection),
+        |connection| Index::Results.read(connection, work),
+    );
+    let delays = delays?;
+    if let Some(fault) = delays.fault() {
+        return Err(fault.clone());
+    }
+    for delay in delays.found.into_keys().rev().map(Auxiliary::Delay) {
+        let arguments = delay.arguments(work);
+        add(
+            delay.name(work),
+            Evidence::Arguments(arguments),
+            Contents::Tasks,
+        );
+    }
+    let results = results?.unwrap_or_default();
+    for queue in results
+        .iter()
+        .filter_map(|name| name.parse::<ResultsName>().ok()?.queue(work))
+    {
+        add(
+            Auxiliary::ResultsState.name(&queue),
+            Evidence::Expires,
+            Contents::Bookkeeping,
+        );
+        add(queue, Evidence::Expires, Contents::Results);
+    }
+    add(
+        Auxiliary::DeadLetters.name(work),
+        Evidence::Named,
+        Contents::DeadLetters,
+    );
+    add(work.as_str().to_owned(), Evidence::Named, Contents::Tasks);
+    for object in Auxiliary::SINGLETONS {
+        let is_stored = matches!(object.lifetime(), Lifetime::Permanent | Lifetime::Expiring);
+        if is_stored
+            && matches!(
+                object.object_type(),
+                ObjectType::Queue(_) | ObjectType::Stream
+            )
+        {
+            let evidence = match object {
+                Auxiliary::ResultsIndex => Evidence::ResultsIndex,
+                _ => Evidence::Arguments(object.arguments(work)),
+            };
+            add(object.name(work), evidence, Contents::Bookkeeping);
+        }
+    }
+    Ok(all)
+}
+
+impl Candidate {
+    fn is_own(&self, work: &QueueName, connection: &mut Connection) -> Result<bool, Fault> {
+        // The broker's complaint, if the queue has other arguments.
+        let mut mismatch = |arguments| match connection.channel()?.declare(&self.name, arguments) {
+            Ok(_) => Ok(None),
+            Err(fault) => match fault.reply() {
+                Some(reply) if reply.code == 406 => Ok(Some(reply.text.clone())),
+                _ => Err(fault),
+            },
+        };
+        match &self.evidence {
+            Evidence::Named => Ok(true),
+            Evidence::Arguments(arguments) => Ok(mismatch(arguments)?.is_none()),
+            Evidence::Expires => {
+                let complaint = mismatch(&QueueArguments::default())?;
+                Ok(complaint.is_some_and(|text| text.contains("inequivalent arg 'x-expires'")))
+            }
+            Evidence::ResultsIndex => Index::Results.is_own(connection, work),
+        }
+    }
+}

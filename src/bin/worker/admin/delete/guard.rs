@@ -1,0 +1,148 @@
+//! Keeps `worker delete` away from a queue that is in use.
+//!
+//! The user has asked to delete what was there when the command began. AMQP cannot delete several
+//! queues in one step, and quorum queues have no conditional delete, so every step is checked anew.
+
+use super::find::{Contents, Found};
+use crate::admin::config::Config;
+use crate::observe::DelayFinder;
+use work_queue::amqp::{Connection, Declared};
+use work_queue::base::{Fault, Kind, counted, escape};
+use work_queue::queues::{Auxiliary, QueueName, inspect_all, inspect_briefly};
+
+pub(super) struct Guard<'a> {
+    work: &'a QueueName,
+    delays: DelayFinder,
+    /// The auxiliary queues whose consumers are workers, even paused ones.
+    worker_lists: Vec<String>,
+    /// The waiting and delayed tasks that were found and are not deleted yet. They are counted
+    /// together because they move from the delay queues to the work queue.
+    tasks: u64,
+}
+
+impl<'a> Guard<'a> {
+    pub(super) fn new(config: &'a Config, queues: &[Found]) -> Self {
+        let work = &config.queue.name;
+        let paused = Auxiliary::Paused.name(work);
+        let mut worker_lists = vec![Auxiliary::Roster.name(work), Auxiliary::Unlisted.name(work)];
+        worker_lists.extend(
+            queues
+                .iter()
+                .any(|queue| queue.name == paused)
+                .then_some(paused),
+        );
+        let with_tasks = queues
+            .iter()
+            .filter(|queue| queue.contents == Contents::Tasks);
+        Self {
+            work,
+            delays: DelayFinder::new(&config.queue.name, &config.retry_delays),
+            worker_lists,
+            tasks: with_tasks.map(|queue| u64::from(queue.counts.ready)).sum(),
+        }
+    }
+
+    /// Fails if a worker is connected, if tasks have arrived, or if a client consumes from `queues`.
+    pub(super) fn check_all(&self, connection: &Connection, queues: &[Found]) -> Result<(), Fault> {
+        self.check_work_queue(connection)?;
+        queues
+            .iter()
+            .try_for_each(|queue| self.check_consumers(queue, queue.counts.consumers))
+    }
+
+    /// Deletes `queue` unless something has changed. Returns how many messages the check saw, and
+    /// how many were deleted.
+    pub(super) fn delete(
+        &mut self,
+        connection: &mut Connection,
+        queue: &Found,
+    ) -> Result<(u32, u32), Fault> {
+        if queue.name == self.work.as_str() {
+            self.check_delay_queues(connection)?;
+        }
+        let is_watched =
+            queue.name != self.work.as_str() && queue.contents != Contents::Bookkeeping;
+        let (seen, counts) = connection.overlap(
+            |connection| self.check_work_queue(connection),
+            |connection| is_watched.then(|| inspect_briefly(connection, &queue.name)),
+        );
+        let mut seen = seen?;
+        if let Some(counts) = counts {
+            let counts = counts?.unwrap_or_default();
+            self.check_consumers(queue, counts.consumers)?;
+            // Nothing moves into a delay queue unless a sender or a worker puts it there.
+            if counts.ready > queue.counts.ready {
+                return Err(self.is_growing(&queue.name));
+            }
+            seen = counts.ready;
+        }
+        let deleted = connection.channel()?.delete(&queue.name)?;
+        if queue.contents == Contents::Tasks {
+            self.tasks = self.tasks.saturating_sub(deleted.into());
+        }
+        Ok((seen, deleted))
+    }
+
+    /// Fails if a sender has created a delay queue since the old ones were deleted. Its tasks would
+    /// have no queue to return to.
+    fn check_delay_queues(&mut self, connection: &mut Connection) -> Result<(), Fault> {
+        for delay in self
+            .delays
+            .search(connection)?
+            .found
+            .into_keys()
+            .map(Auxiliary::Delay)
+        {
+            let name = delay.name(self.work);
+            // A queue that has only the name of a delay queue was kept.
+            if connection
+                .channel()?
+                .declare(&name, &delay.arguments(self.work))
+                .is_ok()
+            {
+                return Err(self.is_growing(&name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of waiting tasks.
+    fn check_work_queue(&self, connection: &Connection) -> Result<u32, Fault> {
+        let names = self.worker_lists.iter().map(String::as_str);
+        let (mut workers, mut counts) = (0, Declared::default());
+        // The last counts are those of the work queue.
+        for counted in inspect_all(connection, names.chain([self.work.as_str()])) {
+            counts = counted?.unwrap_or_default();
+            workers = workers.max(counts.consumers);
+        }
+        if workers > 0 {
+            let workers = counted(workers.into(), "connected worker");
+            let hint = self.work.hint("worker", "stop");
+            return Err(self.refusal(&format!("it has {workers}; see `{hint}`")));
+        }
+        if u64::from(counts.ready) > self.tasks {
+            return Err(self.is_growing(self.work.as_str()));
+        }
+        Ok(counts.ready)
+    }
+
+    fn check_consumers(&self, queue: &Found, consumers: u32) -> Result<(), Fault> {
+        if consumers == 0 || queue.contents == Contents::Bookkeeping {
+            return Ok(());
+        }
+        let name = escape(queue.name.as_bytes());
+        Err(self.refusal(&format!("a client consumes from queue `{name}`")))
+    }
+
+    fn is_growing(&self, queue: &str) -> Fault {
+        let queue = escape(queue.as_bytes());
+        self.refusal(&format!(
+            "messages are arriving in queue `{queue}`; stop their sender and try again"
+        ))
+    }
+
+    fn refusal(&self, why: &str) -> Fault {
+        let text = format!("cannot delete queue `{}`: {why}", self.work);
+        Fault::new(Kind::Other, text)
+    }
+}

@@ -1,0 +1,288 @@
+//! `worker logs`: finds a task in the history or on a worker, and prints its last log file, or else the
+//! stored end of its stderr.
+
+use super::{Period, read};
+use crate::admin::config::Config;
+use crate::admin::status::columns::{self, Column, compact};
+use crate::admin::status::{task_label, terminal_size};
+use serde_json::json;
+use std::collections::{HashMap, HashSet};
+use std::fs::{self, File};
+use std::io::{self, Read as _, Write as _};
+use std::time::Duration;
+use work_queue::base::{Fault, Kind, counted, escape, interruptible};
+use work_queue::control::WorkerStatus;
+use work_queue::history::{Attempt, Gap, Header, Outcome, RecordedBody, now_ms};
+use work_queue::output::{Report, stdout_fault};
+use work_queue::task::line;
+use work_queue::task::stderr::visible_lines;
+
+/// A terminal lists this many of the tasks that match, the latest ones.
+const MAX_LISTED: usize = 15;
+
+/// How a task matches the text. Only the best matches count, or `1.mov` could not be told from `11.mov`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Match {
+    Part,
+    Body,
+    Id,
+}
+
+/// The last attempt of a task that matches.
+struct Found {
+    quality: Match,
+    id: String,
+    body: String,
+    attempt: u64,
+    /// `None` while it runs.
+    outcome: Option<Outcome>,
+    start_ms: u64,
+    host: String,
+    log: Option<String>,
+    /// The end of stderr that the history holds.
+    stderr: Option<String>,
+}
+
+impl Found {
+    fn state(&self) -> &str {
+        self.outcome.as_ref().map_or("running", Outcome::as_ref)
+    }
+}
+
+struct Search<'a> {
+    text: String,
+    wholes: Vec<RecordedBody<'a>>,
+    /// By task, with the attempt's [`Attempt::sequence`].
+    recorded: HashMap<u128, ((u64, u64, u64), Found)>,
+    has_cut_bodies: bool,
+}
+
+impl Search<'_> {
+    fn quality(&self, id: &str, body: &str, is_whole_body: bool) -> Option<Match> {
+        if id == self.text {
+            Some(Match::Id)
+        } else if is_whole_body {
+            Some(Match::Body)
+        } else {
+            body.contains(&self.text).then_some(Match::Part)
+        }
+    }
+
+    fn add(&mut self, header: &Header, attempt: &Attempt<'_>) {
+        self.has_cut_bodies |= attempt.size.is_some();
+        let is_whole_body = self.wholes.iter().any(|it| it.matches(attempt));
+        let quality = self.quality(&attempt.id, &attempt.body, is_whole_body);
+        let Some(quality) = quality.filter(|_| attempt.duration_us.is_some()) else {
+            return;
+        };
+        let (task, sequence) = (attempt.task_number(), attempt.sequence());
+        if self.recorded.get(&task).is_some_and(|it| it.0 > sequence) {
+            return;
+        }
+        let found = Found {
+            quality,
+            id: attempt.id.to_string(),
+            body: attempt.body.to_string(),
+            attempt: attempt.attempt,
+            outcome: Some(attempt.outcome),
+            start_ms: attempt.start_ms,
+            host: header.host.clone(),
+            log: attempt.log.clone(),
+            stderr: attempt.stderr.clone(),
+        };
+        self.recorded.insert(task, (sequence, found));
+    }
+
+    /// The best matches, oldest first. A running attempt has no record yet, and is its task's last.
+    fn finish(mut self, workers: &[WorkerStatus]) -> Vec<Found> {
+        let mut all: Vec<_> = self.recorded.drain().map(|(_, it)| it.1).collect();
+        for (worker, task) in workers
+            .iter()
+            .flat_map(|it| it.tasks.iter().map(move |task| (it, task)))
+        {
+            let is_whole_body = self.wholes.iter().any(|it| it.start == task.body);
+            let Some(quality) = self.quality(&task.id, &task.body, is_whole_body) else {
+                continue;
+            };
+            // Among tasks that share an ID, one that is done is another task.
+            all.retain(|it| {
+                let may_be_same =
+                    it.outcome.is_some_and(|it| it != Outcome::Done) || it.log == task.log;
+                !(may_be_same && it.id == task.id && it.body == task.body)
+            });
+            all.push(Found {
+                quality,
+                id: task.id.clone(),
+                body: task.body.clone(),
+                attempt: task.attempt,
+                outcome: None,
+                start_ms: now_ms().saturating_sub(task.age_ms),
+                host: worker.host.clone(),
+                log: task.log.clone(),
+                stderr: None,
+            });
+        }
+        let best = all.iter().map(|it| it.quality).max();
+        all.retain(|it| Some(it.quality) == best);
+        all.sort_by_key(|it| it.start_ms);
+        all
+    }
+}
+
+/// Prints the log of the one task that `text` names.
+///
+/// # Errors
+/// [`Kind::Other`] unless exactly one task matches and has a log, and [`Kind::InputOutput`] if that
+/// cannot be read on this host.
+pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<(), Fault> {
+    let mut search = Search {
+        text: String::from_utf8_lossy(text).into_owned(),
+        wholes: RecordedBody::named_by(text),
+        recorded: HashMap::new(),
+        has_cut_bodies: false,
+    };
+    let add = |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
+    let reading =
+        read(config, &Period::default(), report, add).map_err(|fault| match fault.kind {
+            Kind::Queue => Fault::new(
+                fault.kind,
+                format!("{fault}; workers also need --log-dir DIR"),
+            ),
+            _ => fault,
+        })?;
+    let has_cut_bodies = search.has_cut_bodies;
+    let found = search.finish(&reading.workers);
+    for it in &found {
+        report.json_event("log", || {
+            json!({ "id": it.id, "body": it.body, "attempt": it.attempt, "outcome": it.state(), "host": it.host, "log": it.log, "stderr": it.stderr })
+        });
+    }
+    let text = line(text);
+    let problem = match &found[..] {
+        [found] => return print(config, found, report),
+        [] => not_found(&text, has_cut_bodies, &reading.balance.gaps),
+        several => {
+            if !report.is_json() {
+                report.event("log", || Some(table(several).join("\n")), || json!({}));
+            }
+            let tasks = counted(several.len() as u64, "task");
+            format!("{tasks} match `{text}`; give an ID, or more of the body")
+        }
+    };
+    Err(Fault::new(Kind::Other, problem))
+}
+
+fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
+    let mut parts = vec![format!("no task that has run matches `{text}`")];
+    if has_cut_bodies {
+        parts.push("a long body matches only as a whole, or within its first 256 bytes".to_owned());
+    }
+    let gap = gaps.iter().find(|gap| gap.hides_outcomes());
+    parts.extend(gap.map(|gap| format!("the history is incomplete: {gap}")));
+    parts.join("; ")
+}
+
+fn table(found: &[Found]) -> Vec<String> {
+    let (width, room) = terminal_size().map_or((usize::MAX, usize::MAX), |it| (it.1, MAX_LISTED));
+    let (hidden, shown) = found.split_at(found.len().saturating_sub(room));
+    let columns = [
+        ("AGE", Column::Number),
+        ("OUTCOME", Column::Text(11)),
+        ("TASK", Column::Name(20)),
+        ("ID", Column::Text(usize::MAX)),
+    ];
+    let now = now_ms();
+    let rows = shown.iter().map(|it| {
+        let age = compact(Duration::from_millis(now.saturating_sub(it.start_ms)));
+        [
+            age,
+            it.state().to_owned(),
+            task_label(&it.body),
+            it.id.clone(),
+        ]
+    });
+    let mut rows = columns::render(columns, rows, width).into_iter();
+    let mut lines: Vec<_> = rows.next().into_iter().collect();
+    // Where IDs do not tell the tasks apart, only the file's name leads on.
+    let ids: HashSet<_> = found.iter().map(|it| &it.id).collect();
+    for (row, it) in rows.zip(shown) {
+        lines.push(row);
+        let log = it.log.as_ref().filter(|_| ids.len() < found.len());
+        lines.extend(log.map(|log| escape(format!("     log on {}: {log}", it.host).as_bytes())));
+    }
+    if !hidden.is_empty() {
+        lines.push(format!("… and {} earlier", hidden.len()));
+    }
+    lines
+}
+
+fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Fault> {
+    let Found { attempt, host, .. } = found;
+    let body = line(found.body.as_bytes());
+    let name = format!(
+        "attempt {attempt} of `{body}` ({}, on {host})",
+        found.state()
+    );
+    let Some(path) = found.log.clone() else {
+        return print_stored_stderr(found, &name, report);
+    };
+    if report.is_json() {
+        return Ok(());
+    }
+    report.note(&format!("{name}: {path}"));
+    let place = (host != report.host()).then(|| host.clone());
+    // The disk may hang.
+    interruptible(config.interrupt(), move || {
+        let unreadable = |error: io::Error| {
+            let text = match &place {
+                Some(host) => {
+                    format!("the log is {path} on host {host}, and cannot be read here: {error}")
+                }
+                None => format!("cannot read {path}: {error}"),
+            };
+            Fault::new(Kind::InputOutput, text)
+        };
+        let mut file = open(&path).map_err(unreadable)?;
+        let (mut stdout, mut buffer) = (io::stdout(), vec![0; 64 << 10]);
+        loop {
+            let written = match file.read(&mut buffer).map_err(unreadable)? {
+                0 => return stdout.flush().map_err(|error| stdout_fault(&error)),
+                count => stdout.write_all(&buffer[..count]),
+            };
+            written.map_err(|error| stdout_fault(&error))?;
+        }
+    })
+}
+
+/// Always fails, because a script takes exit code 0 to mean that it has the whole log.
+fn print_stored_stderr(found: &Found, name: &str, report: &mut Report) -> Result<(), Fault> {
+    let Some(stderr) = &found.stderr else {
+        let text = format!("{name} has no log file; give the workers --log-dir DIR");
+        return Err(Fault::new(Kind::Other, text));
+    };
+    if !report.is_json() {
+        let lines = visible_lines(stderr).map(|line| escape(line.as_bytes()));
+        let text = lines.collect::<Vec<_>>().join("\n");
+        report.event("log", || Some(text), || json!({}));
+    }
+    let text = format!(
+        "{name} has no log file, only this end of its stderr; --log-dir DIR keeps all output"
+    );
+    Err(Fault::new(Kind::Other, text))
+}
+
+/// Opens only what a worker can have written, since anyone who may send tasks can forge a record.
+fn open(path: &str) -> io::Result<File> {
+    let mut parts = path
+        .rsplit('/')
+        .next()
+        .unwrap_or_default()
+        .split('.')
+        .skip(1);
+    let has_attempt = parts.next().is_some_and(|it| it.parse::<u64>().is_ok());
+    if has_attempt && parts.last() == Some("log") && fs::symlink_metadata(path)?.is_file() {
+        File::open(path)
+    } else {
+        Err(io::Error::other("it is not a log file of a worker"))
+    }
+}

@@ -1,0 +1,156 @@
+//! `worker history`: the record of a job, as a summary or as a list of attempts. `worker logs`
+//! searches that record too.
+
+mod balance;
+mod follower;
+mod list;
+mod logs;
+mod outcomes;
+mod runs;
+mod span;
+mod spreadsheet;
+mod statistics;
+mod summary;
+
+pub(super) use follower::{Follower, Recorded};
+pub use list::Filter;
+pub(super) use list::list;
+pub(super) use logs::print_log;
+pub use outcomes::attempts;
+pub(super) use spreadsheet::list_csv;
+pub(super) use summary::summarize;
+
+use super::config::Config;
+use super::stats_poller::StatsPoller;
+use crate::completion::core::Outages;
+use crate::completion::display_snapshot;
+use crate::observe::Observer;
+use balance::Balance;
+use std::cell::RefCell;
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::base::{Fault, Kind};
+use work_queue::control::WorkerStatus;
+use work_queue::history::{Attempt, Gap, Header, Reader, Scope};
+use work_queue::output::Report;
+
+/// How long to wait for the records that running workers have not written yet, and how often to look.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(200);
+
+/// `--batch` and `--since`.
+#[derive(Clone, Debug, Default)]
+pub struct Period {
+    pub scope: Scope,
+    /// Says how `--since` was understood, if that may surprise.
+    pub note: Option<String>,
+}
+
+struct Reading {
+    balance: Balance,
+    /// The workers that replied.
+    workers: Vec<WorkerStatus>,
+}
+
+/// Passes every attempt to `on_attempt`, and then compares those of `period` with the queue as it is now.
+fn read(
+    config: &Config,
+    period: &Period,
+    report: &mut Report,
+    mut on_attempt: impl FnMut(&mut Report, &Header, &Attempt<'_>),
+) -> Result<Reading, Fault> {
+    period.note.iter().for_each(|note| report.note(note));
+    let queue = &config.queue.name;
+    let queues = config.job_queues();
+    let report = RefCell::new(report);
+    let mut reader = Reader::new(queue, period.scope.clone());
+    let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
+        let exists = reader.read(connection, |header, attempt| {
+            let mut report = report.borrow_mut();
+            on_attempt(&mut report, header, attempt);
+            report
+                .failure()
+                .map_or(ControlFlow::Continue(()), |_| ControlFlow::Break(()))
+        })?;
+        report.borrow().result()?;
+        exists.then_some(()).ok_or_else(|| {
+            let text = format!(
+                "queue `{queue}` has no history; to record one, give --history to new_task and \
+                 to every worker, or set TASK_HISTORY=1"
+            );
+            Fault::new(Kind::Queue, text)
+        })
+    };
+    let mut compare = |connection: &mut Connection| {
+        let mut observer = Observer::new(&queues, &config.connector);
+        let is_distant = connection.hide_latency();
+        let ((), read) = connection.overlap(
+            |_| drop(is_distant.then(|| observer.client().connection())),
+            |connection| read_new(&mut reader, connection),
+        );
+        read?;
+        let sent_before = reader.ledger().account(&[]).0.sent;
+        let mut outages = Outages::new(Instant::now());
+        let snapshot = match display_snapshot(&mut observer, &mut outages, connection) {
+            Ok(mut snapshot) => {
+                snapshot.stats = StatsPoller::default().fetch(config, &report.borrow())?;
+                Some(snapshot)
+            }
+            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
+                return Err(fault);
+            }
+            // A user may be allowed to read the history and nothing else.
+            Err(_) => None,
+        };
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        let ((), read) = connection.overlap(
+            |_| drop(observer),
+            |connection| read_new(&mut reader, connection),
+        );
+        read?;
+        loop {
+            let balance = Balance::new(reader.ledger(), snapshot.as_ref(), sent_before);
+            let is_late = balance.gaps.iter().any(|gap| matches!(gap, Gap::Late(..)));
+            if !is_late || Instant::now() >= deadline {
+                let workers = snapshot.map(|it| it.workers).unwrap_or_default();
+                return Ok(Reading { balance, workers });
+            }
+            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+            read_new(&mut reader, connection)?;
+        }
+    };
+    let reading = |mut connection: Connection| {
+        let mut reading = compare(&mut connection)?;
+        // A worker that is just starting or exiting has records but does not reply.
+        if reading
+            .balance
+            .gaps
+            .iter()
+            .any(|gap| matches!(gap, Gap::WorkerGone(_)))
+        {
+            config.sleep_until(Instant::now() + CATCH_UP_INTERVAL)?;
+            reading = compare(&mut connection)?;
+        }
+        let _ = connection.close();
+        Ok(reading)
+    };
+    let retrying = |fault: &Fault| report.borrow().warn(&format!("{fault}; retrying"));
+    config.connector.connect_with(None, reading, retrying)
+}
+
+/// A duration with about three digits.
+fn precise(microseconds: u64) -> String {
+    let seconds = microseconds as f64 / 1e6;
+    match microseconds {
+        0..9_950 => format!("{:.1}ms", seconds * 1000.0),
+        9_950..999_500 => format!("{:.0}ms", seconds * 1000.0),
+        999_500..59_950_000 => format!("{seconds:.1}s"),
+        _ => super::status::columns::compact(Duration::from_micros(microseconds)),
+    }
+}
+
+/// A time from a record, whose range was checked when it was decoded.
+fn time(milliseconds: u64) -> std::time::SystemTime {
+    std::time::UNIX_EPOCH + Duration::from_millis(milliseconds)
+}

@@ -1,0 +1,152 @@
+//! `worker history list --csv`: a row per attempt.
+
+use super::list::{Filter, Selector};
+use super::{read, time};
+use crate::admin::config::Config;
+use csv::{QuoteStyle, StringRecord, WriterBuilder};
+use humantime::format_rfc3339_millis;
+use std::collections::HashMap;
+use std::io;
+use work_queue::base::{Fault, escape};
+use work_queue::history::{Attempt, Header};
+use work_queue::output::{Report, stdout_fault};
+use work_queue::task::stderr::error_line;
+
+const COLUMNS: [&str; 15] = [
+    "body",
+    "outcome",
+    "attempt",
+    "last",
+    "duration_s",
+    "started_utc",
+    "host",
+    "exit_code",
+    "signal",
+    "error",
+    "stderr",
+    "log",
+    "id",
+    "batch",
+    "replays",
+];
+
+/// The position of `last`, which is known only when all attempts have been read.
+const LAST: usize = 3;
+
+/// What makes a spreadsheet run a cell. Some also accept the full-width forms.
+const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
+struct Row {
+    task: u128,
+    /// The attempt's position in the history.
+    position: usize,
+    /// All but `last`.
+    cells: StringRecord,
+}
+
+/// Prints a header, and the selected attempts in the order in which they were stored.
+pub fn list_csv(config: &Config, filter: &Filter, report: &mut Report) -> Result<(), Fault> {
+    let mut selector = Selector::new(filter);
+    let mut rows = Vec::new();
+    // The last attempt of a task need not be among the selected ones.
+    let mut last = HashMap::new();
+    let mut position = 0;
+    let reading = read(config, &filter.period, report, |_, header, attempt| {
+        position += 1;
+        let (task, rank) = (attempt.task_number(), (attempt.sequence(), position));
+        let latest = last.entry(task).or_insert(rank);
+        *latest = rank.max(*latest);
+        if selector.selects(header, attempt) {
+            let cells = cells(header, attempt);
+            rows.push(Row {
+                task,
+                position,
+                cells,
+            });
+        }
+    })?;
+    let is_last = |row: &Row| last.get(&row.task).is_some_and(|it| it.1 == row.position);
+    write(&rows, is_last).map_err(|error| stdout_fault(&error))?;
+    selector.finish(&reading.balance, report);
+    Ok(())
+}
+
+fn write(rows: &[Row], is_last: impl Fn(&Row) -> bool) -> io::Result<()> {
+    let mut writer = WriterBuilder::new()
+        .quote_style(QuoteStyle::NonNumeric)
+        .from_writer(io::stdout().lock());
+    let unwrapped = |error: csv::Error| match error.into_kind() {
+        csv::ErrorKind::Io(error) => error,
+        other => io::Error::other(format!("{other:?}")),
+    };
+    // Scripts compare the header literally, and it needs no quotes.
+    io::Write::write_all(&mut io::stdout(), (COLUMNS.join(",") + "\n").as_bytes())?;
+    for row in rows {
+        let mut cells: Vec<_> = row.cells.iter().collect();
+        cells.insert(LAST, if is_last(row) { "true" } else { "false" });
+        writer.write_record(cells).map_err(unwrapped)?;
+    }
+    writer.flush()
+}
+
+fn cells(header: &Header, attempt: &Attempt<'_>) -> StringRecord {
+    let optional = |value: Option<&str>| text(value.unwrap_or_default().as_bytes());
+    let number = |value: Option<i32>| value.map(|it| it.to_string()).unwrap_or_default();
+    let cut = if attempt.size.is_some() { "…" } else { "" };
+    let seconds = attempt
+        .duration_us
+        .map(|us| format!("{:.3}", us as f64 / 1e6));
+    // Spreadsheets read a time only without the `T` and the `Z`.
+    let started = format_rfc3339_millis(time(attempt.start_ms)).to_string();
+    let stderr = attempt.stderr.as_deref().unwrap_or_default();
+    StringRecord::from(vec![
+        text(attempt.body.as_bytes()) + cut,
+        attempt.outcome.as_ref().to_owned(),
+        attempt.attempt.to_string(),
+        seconds.unwrap_or_default(),
+        started.replace('T', " ").replace('Z', ""),
+        text(header.host.as_bytes()),
+        number(attempt.exit_status()),
+        number(attempt.signal),
+        optional(attempt.error.as_deref()),
+        text(&error_line(stderr.as_bytes()).unwrap_or_default()),
+        optional(attempt.log.as_deref()),
+        text(attempt.id.as_bytes()),
+        attempt.batch().unwrap_or_default(),
+        attempt.replays.to_string(),
+    ])
+}
+
+/// One line, with `'` before a formula. Where the list separator is `;`, a spreadsheet starts a cell
+/// there too, whatever the quotes say.
+fn text(bytes: &[u8]) -> String {
+    let escaped = escape(bytes);
+    let parts = escaped.split(';').map(|part| {
+        let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+        let mark = if start.starts_with(FORMULA_STARTS) {
+            "'"
+        } else {
+            ""
+        };
+        format!("{mark}{part}")
+    });
+    parts.collect::<Vec<_>>().join(";")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formulas_stay_text() {
+        for (body, cell) in [
+            ("a-b=c; d", "a-b=c; d"),
+            ("=1+1", "'=1+1"),
+            (" @SUM(A1)", "' @SUM(A1)"),
+            ("-rf;+1", "'-rf;'+1"),
+            ("\t=1\n=2", r"\t=1\n=2"),
+        ] {
+            assert_eq!(text(body.as_bytes()), cell);
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! `worker history`: how a job went, on one screen.
+
+mod json;
+mod remarks;
+
+use super::balance::Balance;
+use super::span::Span;
+use super::statistics::{Host, Statistics};
+use super::{Period, Reading, precise, read, time};
+use crate::admin::config::Config;
+use crate::admin::status::columns::{self, Column};
+use crate::admin::status::{task_label, terminal_size};
+use crate::observe::Count;
+use anstyle::Style;
+use humantime::format_rfc3339_seconds;
+use json::fields;
+use remarks::{remarks, several_runs};
+use work_queue::base::{Fault, counted};
+use work_queue::output::Report;
+use work_queue::queues::QueueName;
+
+const BARS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+
+/// The width of the chart, which leaves the other columns room on a line of 80.
+const CHART_WIDTH: usize = 28;
+
+/// A host is marked if its median time is this many times that of the typical host.
+const SLOW_FACTOR: f64 = 1.5;
+
+pub fn summarize(config: &Config, period: &Period, report: &mut Report) -> Result<(), Fault> {
+    let mut statistics = Statistics::default();
+    let Reading { balance, .. } = read(config, period, report, |_, header, attempt| {
+        if period.scope.has_attempt(attempt) {
+            statistics.add(header, attempt);
+        }
+    })?;
+    let queue = &config.queue.name;
+    let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
+    let alert = report.highlight_style();
+    let text = || {
+        let mut lines = counts(queue, &balance);
+        lines.extend(times(&statistics, &balance));
+        lines.extend(host_table(
+            &statistics,
+            |it| balance.counted(it),
+            width,
+            alert,
+        ));
+        lines.extend(slowest_table(&statistics, width));
+        let mut remarks = remarks(&balance, &statistics, alert);
+        if period.scope.is_everything() {
+            remarks.extend(several_runs(queue, &statistics.runs.list()));
+        }
+        lines.extend((!remarks.is_empty()).then(String::new));
+        lines.extend(remarks);
+        Some(lines.join("\n"))
+    };
+    report.event("history", text, || fields(queue, &balance, &statistics));
+    if balance.totals.sent == 0 && !period.scope.is_everything() {
+        report.flush();
+        report.note("no recorded task matches");
+    }
+    Ok(())
+}
+
+fn counts(queue: &QueueName, balance: &Balance) -> Vec<String> {
+    let totals = &balance.totals;
+    let left = match balance.left {
+        Count::Exactly(0) => "nothing left".to_owned(),
+        left => format!("{left} waiting, running or delayed"),
+    };
+    let dropped = match totals.dropped {
+        0 => String::new(),
+        count => format!(", dropped {}", balance.counted(count)),
+    };
+    let outcomes = format!(
+        "sent {}, done {}, dead {}{dropped}, cancelled {}, unaccounted for {}",
+        balance.sent(),
+        balance.counted(totals.done),
+        balance.counted(totals.dead),
+        balance.counted(totals.cancelled),
+        balance.unaccounted
+    );
+    vec![format!("queue {queue}: {left}"), outcomes]
+}
+
+fn times(statistics: &Statistics, balance: &Balance) -> Vec<String> {
+    let Some(Span { start_ms, end_ms }) = statistics.span else {
+        return Vec::new();
+    };
+    let [mut start, end] =
+        [start_ms, end_ms].map(|at| format_rfc3339_seconds(time(at)).to_string());
+    let mut wall = precise((end_ms - start_ms) * 1000);
+    if balance.is_trimmed() {
+        "?".clone_into(&mut start);
+        wall.push('+');
+    }
+    let of = |number, noun| match balance.counted(number) {
+        Count::Exactly(number) => counted(number, noun),
+        count @ Count::AtLeast(_) => format!("{count} {noun}s"),
+    };
+    let mut attempts = format!(
+        "{}, {} failed, {} retried",
+        of(statistics.attempts, "attempt"),
+        balance.counted(statistics.failed()),
+        of(balance.totals.retried, "task"),
+    );
+    if let [Some(median), Some(slow)] = [50, 95].map(|it| statistics.percentile_us(it).map(precise))
+    {
+        attempts = format!("{attempts}; median {median}, 95th percentile {slow}");
+    }
+    vec![format!("from {start} to {end}, wall time {wall}"), attempts]
+}
+
+fn host_table(
+    statistics: &Statistics,
+    count: impl Fn(u64) -> Count,
+    width: usize,
+    alert: Style,
+) -> Vec<String> {
+    let Some(span) = statistics.span.filter(|_| !statistics.hosts.is_empty()) else {
+        return Vec::new();
+    };
+    let hosts = &statistics.hosts;
+    let charts: Vec<_> = hosts
+        .values()
+        .map(|host| host.throughput(span, CHART_WIDTH))
+        .collect();
+    // One scale for all hosts, so that half the speed is half the height.
+    let peak = charts.iter().flatten().copied().fold(0.0, f64::max);
+    let typical = statistics.typical_host_us();
+    let is_job_sound = hosts.values().any(|host| !host.mostly_fails());
+    let faults: Vec<_> = hosts
+        .values()
+        .map(|host| fault(host, typical, is_job_sound))
+        .collect();
+    let rows = hosts
+        .iter()
+        .zip(&charts)
+        .zip(&faults)
+        .map(|(((name, host), chart), fault)| {
+            [
+                name.clone(),
+                count(host.done() as u64).to_string(),
+                count(host.failed).to_string(),
+                host.median_us().map_or_else(|| "-".to_owned(), precise),
+                chart.iter().map(|tasks| bar(tasks / peak)).collect(),
+                fault.clone().unwrap_or_default(),
+            ]
+        });
+    let columns = [
+        ("HOST", Column::Name(10)),
+        ("DONE", Column::Number),
+        ("FAILED", Column::Number),
+        ("MEDIAN", Column::Number),
+        ("THROUGHPUT", Column::Text(CHART_WIDTH)),
+        ("", Column::Text(12)),
+    ];
+    let mut lines = columns::render(columns, rows, width);
+    for (line, _) in lines
+        .iter_mut()
+        .skip(1)
+        .zip(&faults)
+        .filter(|(_, it)| it.is_some())
+    {
+        *line = format!("{alert}{line}{alert:#}");
+    }
+    lines.insert(0, String::new());
+    lines
+}
+
+/// What sets a host apart from the others. Failures do so only if the job succeeds somewhere.
+fn fault(host: &Host, typical_us: Option<u64>, is_job_sound: bool) -> Option<String> {
+    if is_job_sound && host.mostly_fails() {
+        return Some("mostly fails".to_owned());
+    }
+    let factor = host.median_us()? as f64 / typical_us.filter(|it| *it > 0)? as f64;
+    (factor >= SLOW_FACTOR).then(|| format!("{factor:.1}× slower"))
+}
+
+/// The bar nearest to `share` of the full height. Only no work at all is blank.
+fn bar(share: f64) -> char {
+    let reaches = |level: &usize| share * 8.0 >= *level as f64 - 0.5;
+    BARS[(2..BARS.len())
+        .rfind(reaches)
+        .unwrap_or(usize::from(share > 0.0))]
+}
+
+fn slowest_table(statistics: &Statistics, width: usize) -> Vec<String> {
+    if statistics.slowest.is_empty() {
+        return Vec::new();
+    }
+    let columns = [
+        ("TIME", Column::Number),
+        ("HOST", Column::Name(10)),
+        ("SLOWEST TASKS", Column::Name(30)),
+    ];
+    let rows = statistics.slowest.iter();
+    let rows = rows.map(|task| {
+        [
+            precise(task.duration_us),
+            task.host.clone(),
+            task_label(&task.body),
+        ]
+    });
+    let mut lines = vec![String::new()];
+    lines.extend(columns::render(columns, rows, width));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use work_queue::history::{Attempt, Header, Outcome};
+
+    /// The rows for hosts with these numbers of successes and failures, and this time per attempt.
+    fn rows(hosts: &[(&str, usize, usize, u64)]) -> Vec<String> {
+        let mut statistics = Statistics::default();
+        for &(host, done, failed, duration_us) in hosts {
+            let header = Header {
+                host: host.to_owned(),
+                ..Header::default()
+            };
+            for outcome in [
+                [Outcome::Done].repeat(done),
+                [Outcome::Failed].repeat(failed),
+            ]
+            .concat()
+            {
+                let attempt = Attempt {
+                    outcome,
+                    duration_us: Some(duration_us),
+                    ..Attempt::default()
+                };
+                statistics.add(&header, &attempt);
+            }
+        }
+        host_table(&statistics, Count::Exactly, 80, Style::new()).split_off(2)
+    }
+
+    #[test]
+    fn slow_and_failing_hosts_are_marked() {
+        let rows = rows(&[("a", 9, 1, 1000), ("b", 0, 8, 1), ("c", 4, 0, 2000)]);
+        assert!(rows[0].trim_end().ends_with(BARS), "{rows:?}");
+        assert!(rows[1].ends_with("mostly fails"), "{rows:?}");
+        assert!(rows[2].ends_with("2.0× slower"), "{rows:?}");
+    }
+
+    #[test]
+    fn no_host_is_blamed_for_a_job_that_fails_everywhere() {
+        let rows = rows(&[("a", 1, 8, 1000), ("b", 0, 8, 1000)]);
+        assert!(rows.iter().all(|row| !row.contains("fails")), "{rows:?}");
+    }
+}

@@ -1,0 +1,74 @@
+//! The lines below the tables of a summary.
+
+use crate::admin::history::balance::Balance;
+use crate::admin::history::runs::Run;
+use crate::admin::history::statistics::Statistics;
+use crate::admin::history::time;
+use anstyle::Style;
+use humantime::{format_rfc3339_millis, format_rfc3339_seconds};
+use work_queue::base::escape;
+use work_queue::queues::QueueName;
+
+/// The text lists this many gaps, and counts the rest.
+const MAX_GAPS: usize = 4;
+
+/// What the numbers do not say, and where the history is incomplete.
+pub fn remarks(balance: &Balance, statistics: &Statistics, alert: Style) -> Vec<String> {
+    let mut alerts = Vec::new();
+    let gaps = &balance.gaps;
+    alerts.extend(
+        gaps.iter()
+            .take(MAX_GAPS)
+            .map(|gap| format!("incomplete: {gap}")),
+    );
+    if gaps.len() > MAX_GAPS {
+        let more = gaps.len() - MAX_GAPS;
+        alerts.push(format!(
+            "incomplete: and {more} more; --log-format json lists all"
+        ));
+    }
+    if balance.unaccounted.minimum() > 0 {
+        alerts.push(
+            "unaccounted for: done without a record, purged, expired (--ttl) or lost".to_owned(),
+        );
+    }
+    let alerts = alerts.iter().map(|text| escape(text.as_bytes()));
+    let mut lines: Vec<_> = alerts
+        .map(|text| format!("{alert}! {text}{alert:#}"))
+        .collect();
+    if let Some(span) = statistics.span.filter(|_| balance.is_trimmed()) {
+        let start = format_rfc3339_seconds(time(span.start_ms));
+        lines.push(format!(
+            "medians, charts and slowest tasks are those since {start}"
+        ));
+    }
+    let dead = balance.totals.dead;
+    if let Some(count) = balance.dead_letters.filter(|count| *count != dead) {
+        let reason = if count < dead {
+            "replays and drops are not recorded"
+        } else {
+            "not all are in these records"
+        };
+        lines.push(format!("the dead-letter queue holds {count} now; {reason}"));
+    }
+    lines
+}
+
+/// Says how to select a run, if there are several.
+pub fn several_runs(queue: &QueueName, runs: &[Run]) -> Vec<String> {
+    let [_, .., last] = runs else {
+        return Vec::new();
+    };
+    let option = match last.batches[..] {
+        [batch] => format!("--batch {batch:012x}"),
+        _ => format!(
+            "--since {}",
+            format_rfc3339_millis(time(last.span.start_ms))
+        ),
+    };
+    let count = runs.len();
+    vec![
+        format!("this adds up {count} runs; --since or --batch selects one. For the last:"),
+        format!("  {}", queue.hint("worker", &format!("history {option}"))),
+    ]
+}

@@ -1,0 +1,93 @@
+//! The administrative commands: everything that `worker` does other than running tasks.
+
+mod args;
+mod cancel;
+mod config;
+mod dead;
+mod delete;
+mod history;
+pub mod management;
+mod not_obeying;
+mod purge;
+mod recording;
+mod stats_poller;
+mod status;
+mod status_line;
+mod steer;
+mod wait;
+
+pub use crate::completion::core::OnUnknown;
+pub use args::{AdminCommand, AdminFlags};
+pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
+pub use config::{Config, Consent, RETRY_FOR, Refresh};
+pub use dead::{Selection, Terminator, causes};
+pub use delete::delete_if_empty;
+pub use history::{Filter, Period, attempts};
+pub use status::{ProgressDisplay, columns, terminal_size};
+pub use steer::Steering;
+
+use work_queue::base::{ExitCode, Fault, Kind, is_interrupted};
+use work_queue::output::Report;
+
+/// An administrative command, whether it was given as a subcommand or as a flag.
+#[derive(Clone, Debug)]
+pub enum Action {
+    Status(Refresh),
+    Wait(OnUnknown),
+    /// The one line of `--status`.
+    StatusLine(Refresh),
+    Steer(Steering),
+    Cancel(CancelTarget, CancelSyntax),
+    SummarizeDead(Selection),
+    ListDead(Selection),
+    ListDeadBodies(Selection, Terminator),
+    ReplayDead(Selection),
+    DropDead(Selection, Consent),
+    SummarizeHistory(Period),
+    ListHistory(Filter),
+    ListHistoryAsCsv(Filter),
+    /// The log of the task with this ID, body or part of a body.
+    PrintLog(Vec<u8>),
+    Purge(Consent),
+    Delete(Consent),
+}
+
+/// Carries out `action`.
+pub fn run(action: Action, config: &Config, report: &mut Report) -> Result<ExitCode, Fault> {
+    if report.is_json()
+        && matches!(
+            action,
+            Action::ListDeadBodies(..) | Action::ListHistoryAsCsv(_)
+        )
+    {
+        let text = "--bodies and --csv cannot be combined with --log-format json";
+        return Err(Fault::new(Kind::Config, text));
+    }
+    let result = match action {
+        Action::Status(refresh) => status::run(config, refresh, report),
+        Action::Wait(on_unknown) => wait::run(config, on_unknown, report),
+        Action::StatusLine(refresh) => status_line::run(config, refresh, report),
+        Action::Steer(steering) => steer::run(config, &steering, report),
+        Action::Cancel(target, syntax) => cancel::run(config, target, syntax, report),
+        Action::SummarizeDead(selection) => dead::summarize(config, &selection, report),
+        Action::ListDead(selection) => dead::list(config, &selection, report),
+        Action::ListDeadBodies(selection, end) => {
+            dead::list_bodies(config, &selection, end, report)
+        }
+        Action::ReplayDead(selection) => dead::replay(config, &selection, report),
+        Action::DropDead(selection, consent) => dead::discard(config, &selection, consent, report),
+        Action::SummarizeHistory(period) => history::summarize(config, &period, report),
+        Action::ListHistory(filter) => history::list(config, &filter, report),
+        Action::ListHistoryAsCsv(filter) => history::list_csv(config, &filter, report),
+        Action::PrintLog(text) => history::print_log(config, &text, report),
+        Action::Purge(consent) => purge::run(config, consent, report),
+        Action::Delete(consent) => delete::run(config, consent, report),
+    };
+    report.flush();
+    // A signal closes the connection, so a pending request fails as if the broker were lost.
+    result.map_err(|fault| match fault.kind {
+        Kind::Lost if is_interrupted(config.interrupt()) => Fault::interrupted(),
+        _ => fault,
+    })?;
+    report.result().map(|()| ExitCode::DONE)
+}

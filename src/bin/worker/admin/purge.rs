@@ -1,0 +1,53 @@
+//! `worker purge`: discards the tasks that wait in the work queue.
+
+use super::config::{Config, Consent};
+use serde_json::json;
+use work_queue::amqp::Connection;
+use work_queue::base::{Fault, Kind, counted};
+use work_queue::output::Report;
+use work_queue::queues::verify_zeros;
+
+/// Purges the work queue. Tasks that workers hold and delayed tasks are not affected.
+///
+/// # Errors
+/// Without consent, the number of tasks that would be discarded.
+pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
+    let queue = &config.queue.name;
+    let count = config.connect(report, |mut connection| {
+        let found = verify_zeros(&connection, queue, config.existing_queue(&connection)?)?;
+        let count = match consent {
+            Consent::Given => purge(&mut connection, queue.as_str())?,
+            Consent::Missing => found.ready,
+        };
+        let _ = connection.close();
+        Ok(count)
+    })?;
+    if count > 0 {
+        report.warn(
+            "discarded tasks have no results, so `new_task --wait` and `--collect` will keep \
+             waiting for them; tasks removed by `worker cancel` do have results",
+        );
+    }
+    let tasks = counted(count.into(), "task");
+    consent.require(count, &tasks, queue)?;
+    report.json_event(
+        "emptied",
+        || json!({ "queue": queue.as_str(), "tasks": count }),
+    );
+    report.flush();
+    report.note(&format!(
+        "{tasks} discarded from queue `{queue}`; delayed and prefetched tasks will still run"
+    ));
+    Ok(())
+}
+
+/// Purges at most once: a retry would also discard tasks that were sent in the meantime.
+fn purge(connection: &mut Connection, queue: &str) -> Result<u32, Fault> {
+    connection.channel()?.purge(queue).map_err(|fault| {
+        if !fault.is_transient() {
+            return fault;
+        }
+        let text = format!("{fault}. The queue may or may not have been emptied");
+        Fault::new(Kind::NotAccepted, text)
+    })
+}

@@ -1,0 +1,87 @@
+//! Stores a cancellation, pause or resume, and waits for the running workers to confirm it.
+
+use super::config::Config;
+use super::not_obeying;
+use std::time::Duration;
+use work_queue::amqp::Connection;
+use work_queue::base::{Fault, Kind, Limit, escape};
+use work_queue::control::stream::{Appended, Change, append};
+use work_queue::control::{Client, Request, Survey, WorkerStatus};
+use work_queue::output::Report;
+use work_queue::queues::{IndexWriter, OptionalQueue};
+
+/// How long a command waits for the next reply while some are missing.
+pub(super) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Stores `change` durably. Returns the workers' replies, or `None` if they could not be asked.
+pub(super) fn record(
+    config: &Config,
+    change: &Change,
+    report: &Report,
+) -> Result<Option<Survey>, Fault> {
+    let queue = &config.queue.name;
+    let (appended, connection) = config.connect(report, |mut connection| {
+        config.existing_queue(&connection)?;
+        let appended = append_making_room(config, &mut connection, change, report)?;
+        Ok((appended, connection))
+    })?;
+    let mut client =
+        Client::new(config.connector.clone(), queue.clone()).with_connection(connection);
+    let survey = client.broadcast(
+        &Request::Refresh {
+            record: appended.id,
+        },
+        REPLY_TIMEOUT,
+    );
+    config.sleep_until(appended.final_at)?;
+    match survey {
+        Ok(survey) => {
+            let unconfirmed = survey.replies.iter().filter(|reply| !reply.applied);
+            if let Some(text) = not_obeying::warning(unconfirmed.map(|reply| &reply.status)) {
+                report.warn(&escape(text.as_bytes()));
+            }
+            Ok(Some(survey))
+        }
+        Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
+        Err(fault) => {
+            report.note(&format!(
+                "workers will notice within five seconds, but cannot be asked to confirm: {fault}"
+            ));
+            Ok(None)
+        }
+    }
+}
+
+/// Appends `change`. If `max-queues` leaves no room for the stream, optional queues are released first.
+fn append_making_room(
+    config: &Config,
+    connection: &mut Connection,
+    change: &Change,
+    report: &Report,
+) -> Result<Appended, Fault> {
+    let queue = &config.queue.name;
+    match append(connection, queue, change.clone()) {
+        Err(fault) if fault.limit() == Some(Limit::Queues) => {}
+        result => return result,
+    }
+    let writer = IndexWriter::new(&config.connector, &config.queue);
+    for optional in OptionalQueue::DELETION_ORDER {
+        writer.make_room(optional, |text| report.warn(&text));
+    }
+    let request = Request::FreeResources {
+        resource: Limit::Queues,
+    };
+    // If this fails, the second attempt reports the limit.
+    let _ = Client::new(config.connector.clone(), queue.clone()).broadcast(&request, REPLY_TIMEOUT);
+    append(connection, queue, change.clone())
+}
+
+/// How many consumers did not reply, could not read the record, or ignore it.
+pub(super) fn unconfirmed(survey: &Survey) -> u64 {
+    survey.unreached() + survey.replies.iter().filter(|reply| !reply.applied).count() as u64
+}
+
+/// `HOST:PID`, escaped.
+pub(super) fn worker_name(worker: &WorkerStatus) -> String {
+    format!("{}:{}", escape(worker.host.as_bytes()), worker.pid)
+}

@@ -1,0 +1,38 @@
+//! Polls the management API, which is optional and may fail.
+
+use crate::admin::config::Config;
+use crate::observe::QueueStats;
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind};
+use work_queue::output::Report;
+
+/// How long a failing API is left alone, since each request may last until its timeout.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub struct StatsPoller {
+    /// When the latest request failed, if it did.
+    failed_at: Cell<Option<Instant>>,
+}
+
+impl StatsPoller {
+    /// The API's counts, if it is configured and replies. Warns once per outage.
+    pub fn fetch(&self, config: &Config, report: &Report) -> Result<Option<QueueStats>, Fault> {
+        let is_due = self
+            .failed_at
+            .get()
+            .is_none_or(|at| at.elapsed() >= RETRY_INTERVAL);
+        let Some(management) = config.management.as_ref().filter(|_| is_due) else {
+            return Ok(None);
+        };
+        let stats = management.queue_stats(&config.queue.name);
+        match (&stats, self.failed_at.get()) {
+            (Err(fault), _) if fault.kind == Kind::Interrupted => return Err(fault.clone()),
+            (Err(why), None) => report.warn(&format!("unacknowledged tasks are not shown: {why}")),
+            _ => {}
+        }
+        self.failed_at.set(stats.is_err().then(Instant::now));
+        Ok(stats.ok())
+    }
+}

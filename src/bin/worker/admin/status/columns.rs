@@ -1,0 +1,121 @@
+//! Aligns text in columns that fit a terminal.
+
+use console::{Alignment, measure_text_width, pad_str, truncate_str};
+use std::time::Duration;
+use unicode_width::UnicodeWidthChar as _;
+use work_queue::base::escape;
+
+const GAP: &str = "  ";
+
+/// The blank line and the heading above a table.
+pub const TABLE_OVERHEAD: usize = 2;
+
+/// How a column is aligned, and how it shrinks in a narrow terminal.
+#[derive(Clone, Copy)]
+pub enum Column {
+    /// Right-aligned and never shortened.
+    Number,
+    /// Loses its end, down to this width.
+    Text(usize),
+    /// Loses its middle, down to this width: hosts and paths tend to differ at the end.
+    Name(usize),
+    /// Is left out.
+    Hidden,
+}
+
+/// The heading, then one line per row. Cells are escaped.
+pub fn render<const N: usize>(
+    columns: [(&str, Column); N],
+    rows: impl Iterator<Item = [String; N]>,
+    width: usize,
+) -> Vec<String> {
+    let mut cells = vec![columns.map(|(title, _)| title.to_owned())];
+    cells.extend(rows.map(|row| row.map(|cell| escape(cell.as_bytes()))));
+    let columns = columns.map(|(_, column)| column);
+    let widths = widths(columns, &cells, width);
+    let line = |row: &[String; N]| {
+        let padded = (0..N).filter_map(|at| fit(&row[at], columns[at], widths[at]));
+        padded.collect::<Vec<_>>().join(GAP).trim_end().to_owned()
+    };
+    cells.iter().map(line).collect()
+}
+
+/// Narrows the column with the most slack until the table fits or no column has any.
+fn widths<const N: usize>(columns: [Column; N], cells: &[[String; N]], limit: usize) -> [usize; N] {
+    let widest = |at: usize| cells.iter().map(|row| measure_text_width(&row[at])).max();
+    let mut widths: [usize; N] = std::array::from_fn(|at| widest(at).unwrap_or(0));
+    let shown = (0..N).filter(|at| !matches!(columns[*at], Column::Hidden));
+    let total: usize = shown.map(|at| widths[at] + GAP.len()).sum();
+    for _ in limit..total.saturating_sub(GAP.len()) {
+        let slack = |at: &usize| match columns[*at] {
+            Column::Number | Column::Hidden => 0,
+            Column::Text(minimum) | Column::Name(minimum) => widths[*at].saturating_sub(minimum),
+        };
+        match (0..N).filter(|at| slack(at) > 0).max_by_key(slack) {
+            Some(at) => widths[at] -= 1,
+            None => break,
+        }
+    }
+    widths
+}
+
+fn fit(cell: &str, column: Column, width: usize) -> Option<String> {
+    let (text, alignment) = match column {
+        Column::Hidden => return None,
+        Column::Number => (cell.to_owned(), Alignment::Right),
+        Column::Text(_) => (without_end(cell, width), Alignment::Left),
+        Column::Name(_) => (without_middle(cell, width), Alignment::Left),
+    };
+    Some(pad_str(&text, width, alignment, None).into_owned())
+}
+
+/// Breaks `text` into lines of at most `width` columns.
+pub fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    let (mut line, mut used) = (String::new(), 0);
+    for c in text.chars() {
+        let needed = c.width().unwrap_or(0);
+        if used + needed > width && used > 0 {
+            lines.push(std::mem::take(&mut line));
+            used = 0;
+        }
+        line.push(c);
+        used += needed;
+    }
+    lines.push(line);
+    lines
+}
+
+/// Shortens `text`, which may contain styles, to `width` columns.
+pub fn without_end(text: &str, width: usize) -> String {
+    if measure_text_width(text) <= width {
+        return text.to_owned();
+    }
+    truncate_str(text, width.max(1), "…").into_owned()
+}
+
+/// Shortens `text` to `width` columns, and keeps most of its end.
+pub fn without_middle(text: &str, width: usize) -> String {
+    if measure_text_width(text) <= width {
+        return text.to_owned();
+    }
+    let head = without_end(text, width / 4);
+    let mut used = measure_text_width(&head);
+    let tail = text.char_indices().rev().take_while(|(_, c)| {
+        used += c.width().unwrap_or(0);
+        used <= width
+    });
+    let start = tail.last().map_or(text.len(), |(at, _)| at);
+    head + &text[start..]
+}
+
+/// A duration in its two largest units.
+pub fn compact(duration: Duration) -> String {
+    let seconds = duration.as_secs();
+    match seconds {
+        0..60 => format!("{seconds}s"),
+        60..3600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
+        3600..86_400 => format!("{}h{:02}m", seconds / 3600, seconds / 60 % 60),
+        _ => format!("{}d{:02}h", seconds / 86_400, seconds / 3600 % 24),
+    }
+}

@@ -1,0 +1,79 @@
+//! `worker status`: progress, workers and running tasks, once or as a live view.
+
+pub mod columns;
+mod failures;
+mod json;
+mod layout;
+mod progress;
+mod screen;
+mod seen_workers;
+mod speed;
+mod task_table;
+mod tracker;
+mod view;
+mod worker_table;
+
+use super::config::{Config, Refresh};
+use console::Term;
+use failures::FailureLog;
+use layout::Layout;
+pub use progress::ProgressDisplay;
+pub(super) use task_table::task_label;
+use tracker::Tracker;
+use work_queue::base::{Fault, is_interrupted};
+use work_queue::output::Report;
+
+const CURSOR_HOME: &str = "\x1b[H";
+const ERASE_LINE_END: &str = "\x1b[K";
+const ERASE_BELOW: &str = "\x1b[J";
+
+/// Prints the status once, or every second until a signal arrives.
+pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
+    let mut tracker = Tracker::new(config);
+    let mut is_first = true;
+    let mut failure_log = FailureLog::default();
+    let alert = report.highlight_style();
+    refresh.repeat(config, || {
+        let snapshot = tracker.poll(report)?;
+        // A signal cuts the reading of the history short, which makes the figures inexact.
+        if !is_first && is_interrupted(config.interrupt()) {
+            return Ok(());
+        }
+        let view = tracker.view(&snapshot);
+        let failures = failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
+        let text = || match (refresh, terminal_size()) {
+            (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
+            (Refresh::Once, Some((_, width))) => {
+                screen::render(&view, Layout::Scrolling { width }, alert).join("\n")
+            }
+            (Refresh::Watch, None) => match &failures {
+                Some(failures) => format!("{}\n{failures}", screen::log_line(&view)),
+                None => screen::log_line(&view),
+            },
+            (Refresh::Watch, Some((height, width))) => {
+                // Scrolling preserves the terminal's earlier contents. No terminal mode is changed,
+                // so the last frame stays visible and nothing needs restoring after a kill.
+                let scroll = "\n".repeat(if is_first { height } else { 0 });
+                let lines = screen::render(&view, Layout::Live { width, height }, alert);
+                let frame = lines.join(&format!("{ERASE_LINE_END}\n"));
+                format!("{scroll}{CURSOR_HOME}{frame}{ERASE_BELOW}")
+            }
+        };
+        report.event("status", || Some(text()), || json::fields(&view));
+        is_first = false;
+        report.flush();
+        report.result()
+    })
+}
+
+/// The rows and columns of stdout that can be filled without scrolling or wrapping.
+pub fn terminal_size() -> Option<(usize, usize)> {
+    if std::env::var_os("TERM").is_some_and(|term| term == "dumb") {
+        return None;
+    }
+    let (rows, columns) = Term::stdout().size_checked()?;
+    Some((
+        rows.saturating_sub(1).into(),
+        columns.saturating_sub(1).into(),
+    ))
+}

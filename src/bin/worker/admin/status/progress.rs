@@ -1,0 +1,168 @@
+//! The progress bar of `worker run` and `worker -S`, with the figures of `worker status --watch`.
+
+use super::columns::{TABLE_OVERHEAD, compact, without_end, without_middle};
+use super::layout::Layout;
+use super::screen::bar;
+use super::task_table::task_label;
+use super::tracker::Tracker;
+use super::view::View;
+use super::worker_table::{WorkerRow, worker_rows, worker_table};
+use crate::admin::config::{Config, Refresh};
+use anstyle::Style;
+use console::measure_text_width;
+use std::fmt::Write as _;
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{InterruptHandle, interrupt_handle, spawn};
+use work_queue::output::progress::JobBar;
+use work_queue::output::{Report, Verbosity};
+use work_queue::task::line;
+
+/// Until then, the first worker has not joined and the figures say nothing.
+const FIRST_DELAY: Duration = Duration::from_millis(500);
+
+/// When no attempt has ended for so long, the user wonders what the job is waiting for.
+const QUIET_TIME: Duration = Duration::from_secs(10);
+
+const BAR_WIDTH: usize = 20;
+const GAP: &str = "  ";
+
+/// Shows the progress until it is dropped.
+pub struct ProgressDisplay {
+    bar: JobBar,
+    _interrupt: InterruptHandle,
+}
+
+impl ProgressDisplay {
+    /// Starts the display if stderr is a terminal. The job does not depend on it, so nothing fails.
+    pub fn start(mut config: Config, lists_workers: bool, report: &Report) -> Option<Self> {
+        let bar = report.bar().clone();
+        if !bar.enable(report.is_quiet()) {
+            return None;
+        }
+        let (interrupt, when_interrupted) = interrupt_handle();
+        config.connector.options.when_interrupted = when_interrupted;
+        config.connector.retry_for = RetryFor::Forever;
+        // The workers report an outage themselves.
+        let report = report.for_thread(Verbosity::Quiet);
+        let _ = spawn("progress", move || {
+            let mut clock = Clock::start();
+            thread::sleep(FIRST_DELAY);
+            let mut tracker = Tracker::new(&config);
+            let _ = Refresh::Watch.repeat(&config, || {
+                // The first worker may have yet to create the queue.
+                if let Ok(snapshot) = tracker.poll(&report) {
+                    let view = tracker.view(&snapshot);
+                    clock.update(&view);
+                    report
+                        .bar()
+                        .draw(|size| rows(&view, &clock, size, lists_workers));
+                }
+                Ok(())
+            });
+        });
+        Some(Self {
+            bar,
+            _interrupt: interrupt,
+        })
+    }
+}
+
+impl Drop for ProgressDisplay {
+    fn drop(&mut self) {
+        self.bar.clear();
+    }
+}
+
+/// When the display has started, and when it last saw an attempt end.
+struct Clock {
+    started: Instant,
+    last_end: Instant,
+    ended_attempts: u64,
+}
+
+impl Clock {
+    fn start() -> Self {
+        let now = Instant::now();
+        Self {
+            started: now,
+            last_end: now,
+            ended_attempts: 0,
+        }
+    }
+
+    fn update(&mut self, view: &View) {
+        let (done, failed) = (view.seen.done(), view.seen.failed());
+        let ended = done.minimum().saturating_add(failed.minimum());
+        if ended != self.ended_attempts {
+            (self.ended_attempts, self.last_end) = (ended, Instant::now());
+        }
+    }
+}
+
+/// The workers take at most half of the terminal, and those that need attention come first.
+fn rows(
+    view: &View,
+    clock: &Clock,
+    (height, width): (usize, usize),
+    lists_workers: bool,
+) -> Vec<String> {
+    let width = width.saturating_sub(1);
+    let mut rows = Vec::new();
+    if lists_workers {
+        let layout = Layout::Live { width, height };
+        let room = (height / 2).saturating_sub(TABLE_OVERHEAD);
+        let workers = worker_rows(view, layout)
+            .into_iter()
+            .map(WorkerRow::with_alias);
+        let table = worker_table(workers.collect(), layout, room, Style::new());
+        rows.extend(table.into_iter().skip(1));
+    }
+    rows.push(summary(view, clock.started.elapsed(), width));
+    if clock.last_end.elapsed() >= QUIET_TIME {
+        rows.extend(oldest_task(view, width));
+    }
+    rows.iter().map(|row| without_end(row, width)).collect()
+}
+
+/// The figures matter most, so the queue's name and then the bar give way to them.
+fn summary(view: &View, elapsed: Duration, width: usize) -> String {
+    let figures = figures(view, elapsed);
+    let room = width.saturating_sub(GAP.len() + figures.len());
+    let bar = bar(view.percent_done(), room.min(BAR_WIDTH));
+    let text = format!("{bar}{GAP}{figures}");
+    let with_name = format!("{text}{GAP}{}", view.queue);
+    if measure_text_width(&with_name) <= width {
+        with_name
+    } else {
+        text
+    }
+}
+
+fn figures(view: &View, elapsed: Duration) -> String {
+    let snapshot = view.snapshot;
+    let mut text = format!("{} done, {} failed", view.seen.done(), snapshot.dead);
+    if let running @ 1.. = snapshot.running().minimum() {
+        let _ = write!(text, ", {running} running");
+    }
+    if let retries @ 1.. = view.awaiting_retry() {
+        let _ = write!(text, ", {retries} to retry");
+    }
+    let _ = write!(text, ", {} so far", compact(elapsed));
+    if snapshot.is_paused() == Some(true) {
+        text.push_str(", paused");
+    } else if let Some(left) = view.time_left() {
+        let _ = write!(text, ", {} left", compact(left));
+    }
+    text
+}
+
+fn oldest_task(view: &View, width: usize) -> Option<String> {
+    let (_, task) = *view.tasks().first()?;
+    let age = compact(Duration::from_millis(task.age_ms));
+    let start = format!("oldest, running for {age}: ");
+    let input = line(task_label(&task.body).as_bytes());
+    let input = without_middle(&input, width.saturating_sub(start.len()));
+    Some(start + &input)
+}

@@ -1,0 +1,143 @@
+//! The status as text: a summary, the latest errors, a table of workers and a table of running tasks.
+
+use super::columns::{self, TABLE_OVERHEAD, compact};
+use super::failures::failure_lines;
+use super::layout::Layout;
+use super::task_table::task_table;
+use super::view::View;
+use super::worker_table::{error_lines, worker_rows, worker_table};
+use crate::admin::not_obeying;
+use anstyle::Style;
+use work_queue::base::{counted, escape};
+
+/// A status that scrolls on a terminal lists this many tasks, so that the summary stays in sight.
+const SCROLLING_TASKS: usize = 10;
+
+/// A terminal shows this many of the latest errors.
+const TERMINAL_ERRORS: usize = 3;
+
+/// The lines of the status. Problems are printed in the `alert` style.
+pub fn render(view: &View, layout: Layout, alert: Style) -> Vec<String> {
+    let mut lines = vec![title(view), counts(view), progress(view)];
+    if let Layout::Live { width, .. } = layout {
+        lines.insert(1, bar(view.percent_done(), width));
+    }
+    lines.extend(
+        alerts(view)
+            .iter()
+            .map(|text| format!("{alert}! {text}{alert:#}")),
+    );
+    let workers = worker_rows(view, layout);
+    match layout {
+        Layout::Unlimited => {
+            lines.extend(failure_lines(view, usize::MAX, usize::MAX));
+            lines.extend(worker_table(workers, layout, usize::MAX, alert));
+            lines.extend(task_table(view, layout, usize::MAX));
+        }
+        Layout::Scrolling { width } => {
+            lines.extend(failure_lines(view, TERMINAL_ERRORS, width));
+            lines.extend(worker_table(workers, layout, usize::MAX, alert));
+            lines.extend(task_table(view, layout, SCROLLING_TASKS + 1));
+        }
+        Layout::Live { width, height } => {
+            let errors = error_lines(&workers, width).into_iter();
+            lines.extend(errors.map(|line| format!("{alert}{line}{alert:#}")));
+            // An error takes two lines, and all of them at most a third of the free ones.
+            let max_errors = TERMINAL_ERRORS.min(height.saturating_sub(lines.len()) / 6);
+            lines.extend(failure_lines(view, max_errors, width));
+            let room = height.saturating_sub(lines.len() + 2 * TABLE_OVERHEAD);
+            let for_tasks = view.tasks().len().min(room * 2 / 5);
+            lines.extend(worker_table(workers, layout, room - for_tasks, alert));
+            let room = height.saturating_sub(lines.len() + TABLE_OVERHEAD);
+            lines.extend(task_table(view, layout, room));
+            lines.truncate(height);
+            for line in &mut lines {
+                *line = columns::without_end(line, width);
+            }
+        }
+    }
+    lines
+}
+
+/// The summary on one line, for `--watch` without a terminal.
+pub fn log_line(view: &View) -> String {
+    let mut parts = vec![title(view), counts(view), progress(view)];
+    parts.extend(alerts(view));
+    parts.join("; ")
+}
+
+fn title(view: &View) -> String {
+    let snapshot = view.snapshot;
+    let workers = counted(snapshot.workers.len() as u64, "worker");
+    let slots = counted(snapshot.total(|worker| worker.slots), "slot");
+    let fleet = match (snapshot.workers.len(), snapshot.silent) {
+        (0, _) if snapshot.is_complete() => "no workers".to_owned(),
+        (0, _) => "workers unknown".to_owned(),
+        (_, 0) => format!("{workers} with {slots}"),
+        (_, silent) => format!("{workers} with {slots}, and {silent} not replying"),
+    };
+    format!("queue {}: {fleet}", view.queue)
+}
+
+fn counts(view: &View) -> String {
+    let snapshot = view.snapshot;
+    let mut text = format!(
+        "waiting {}, running {}, delayed {}, dead {}",
+        snapshot.waiting(),
+        snapshot.running(),
+        snapshot.delayed(),
+        snapshot.dead,
+    );
+    text.extend(
+        snapshot
+            .stats
+            .map(|stats| format!(", unacknowledged {}", stats.unacknowledged)),
+    );
+    text
+}
+
+fn progress(view: &View) -> String {
+    let done = view.seen.done();
+    let snapshot = view.snapshot;
+    if snapshot.remaining() == 0
+        && snapshot.blind_spots().is_empty()
+        && !snapshot.senders.may_send()
+    {
+        return format!("done {done}, nothing left");
+    }
+    let throughput = match view.throughput() {
+        None => "?".to_owned(),
+        Some(rate @ 100.0..) => format!("{rate:.0}/s"),
+        Some(rate @ 1.0..) => format!("{rate:.1}/s"),
+        Some(rate) if rate * 60.0 >= 1.0 => format!("{:.1}/min", rate * 60.0),
+        Some(rate) => format!("{:.1}/h", rate * 3600.0),
+    };
+    let left = view.time_left().map_or_else(|| "?".to_owned(), compact);
+    format!("done {done}, throughput {throughput}, time left {left}")
+}
+
+pub fn bar(percent: Option<usize>, width: usize) -> String {
+    let length = width.saturating_sub(" 100%".len());
+    let filled = length * percent.unwrap_or(0) / 100;
+    let label = percent.map_or_else(|| "?".to_owned(), |percent| format!("{percent}%"));
+    format!(
+        "{}{} {label:>4}",
+        "█".repeat(filled),
+        "░".repeat(length - filled)
+    )
+}
+
+fn alerts(view: &View) -> Vec<String> {
+    let mut alerts = view.snapshot.obstacles(view.queue);
+    alerts.extend(view.snapshot.describe_backoff());
+    alerts.extend(view.snapshot.blind_spots());
+    alerts.extend(view.snapshot.hidden_dead_letters());
+    alerts.extend(not_obeying::warning(&view.snapshot.workers));
+    if view.snapshot.is_paused().is_none() {
+        alerts.push("cannot read whether the queue is paused".to_owned());
+    }
+    alerts.iter().map(|text| escape(text.as_bytes())).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! What a live view remembers about workers that no longer reply.
+
+use crate::admin::history::Recorded;
+use crate::observe::{Count, Snapshot};
+use std::collections::{HashMap, HashSet};
+use std::time::Instant;
+use work_queue::control::{FailedAttempt, WorkerState, WorkerStatus};
+use work_queue::history::{LatestFailures, now_ms};
+
+/// A worker's latest reply.
+pub struct LastReply {
+    pub status: WorkerStatus,
+    pub at: Instant,
+}
+
+struct Tally {
+    done: u64,
+    failed: u64,
+    failures: LatestFailures,
+}
+
+#[derive(Default)]
+pub struct SeenWorkers {
+    replying: Vec<LastReply>,
+    unresponsive: Vec<LastReply>,
+    /// Silent consumers that have never replied.
+    anonymous: usize,
+    /// By worker ID, so that progress does not fall back when a worker exits.
+    tallies: HashMap<String, Tally>,
+    /// The figures of `--history`.
+    recorded: Option<Recorded>,
+}
+
+impl SeenWorkers {
+    pub fn update(&mut self, snapshot: &Snapshot, now: Instant) {
+        let present: HashSet<&str> = snapshot.workers.iter().map(|worker| &*worker.id).collect();
+        self.unresponsive.append(&mut self.replying);
+        self.unresponsive
+            .retain(|last| !present.contains(&*last.status.id));
+        // Missing workers have exited unless the broker still counts them, draining ones first.
+        self.unresponsive
+            .sort_by_key(|last| last.status.state == WorkerState::Draining);
+        let silent = usize::try_from(snapshot.silent).unwrap_or(usize::MAX);
+        self.unresponsive
+            .truncate(silent.saturating_sub(self.anonymous));
+        self.anonymous = silent - self.unresponsive.len();
+        let now_ms = now_ms();
+        for worker in &snapshot.workers {
+            let mut failures = LatestFailures::default();
+            // Oldest first, which keeps the order of those within one millisecond.
+            for failure in worker.failures.iter().rev() {
+                failures.add(failure.clone(), now_ms);
+            }
+            let (done, failed) = (worker.done, worker.failed);
+            self.tallies.insert(
+                worker.id.clone(),
+                Tally {
+                    done,
+                    failed,
+                    failures,
+                },
+            );
+            self.replying.push(LastReply {
+                status: worker.clone(),
+                at: now,
+            });
+        }
+    }
+
+    /// The workers that have stopped replying but appear to be connected.
+    pub fn unresponsive(&self) -> &[LastReply] {
+        &self.unresponsive
+    }
+
+    pub fn set_recorded(&mut self, recorded: Option<Recorded>) {
+        self.recorded = recorded;
+    }
+
+    pub fn done(&self) -> Count {
+        self.total(|it| it.done, |it| it.done)
+    }
+
+    /// The failed attempts.
+    pub fn failed(&self) -> Count {
+        self.total(|it| it.failed, |it| it.failed)
+    }
+
+    /// The tasks whose retry has no outcome yet, as far as the history knows.
+    pub fn retrying(&self) -> u64 {
+        self.recorded.as_ref().map_or(0, |it| it.retrying)
+    }
+
+    /// The latest failures that the workers or the history know of, latest first.
+    pub fn latest_failures(&self) -> Vec<FailedAttempt> {
+        let (mut all, now) = (LatestFailures::default(), now_ms());
+        let of_workers = self.tallies.values().map(|it| &it.failures);
+        let lists = of_workers.chain(self.recorded.iter().map(|it| &it.failures));
+        for failure in lists.flat_map(|list| list.list(now).into_iter().rev()) {
+            all.add(failure, now);
+        }
+        all.list(now)
+    }
+
+    /// A figure of the job if it has a history, or else of all workers that were ever seen.
+    fn total(&self, of_worker: fn(&Tally) -> u64, of_history: fn(&Recorded) -> Count) -> Count {
+        let sum = self
+            .tallies
+            .values()
+            .map(of_worker)
+            .fold(0, u64::saturating_add);
+        let all_reply = self.anonymous == 0 && self.tallies.len() == self.replying.len();
+        match self.recorded.as_ref().map(of_history) {
+            Some(Count::AtLeast(recorded)) => Count::AtLeast(recorded.max(sum)),
+            Some(recorded) => recorded,
+            None if all_reply && !self.tallies.is_empty() => Count::Exactly(sum),
+            None => Count::AtLeast(sum),
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! The table of running tasks in a status.
+
+use super::columns::{self, Column, compact};
+use super::layout::Layout;
+use super::view::View;
+use super::worker_table::address;
+use console::measure_text_width;
+use serde_json::Value;
+use std::time::Duration;
+use work_queue::base::escape;
+use work_queue::control::RunningTask;
+
+/// The oldest tasks, in at most `max_rows` rows. The task comes first: its ID is shown only where
+/// nothing has to be cut for it, and otherwise below the row if the terminal can scroll.
+pub fn task_table(view: &View, layout: Layout, max_rows: usize) -> Vec<String> {
+    let mut tasks = view.tasks();
+    if tasks.is_empty() || max_rows == 0 {
+        return Vec::new();
+    }
+    // The live view has room for one log: that of the task most likely to be stuck.
+    let is_live = matches!(layout, Layout::Live { .. });
+    let live_logs = usize::from(is_live && max_rows > 2 && tasks[0].1.log.is_some());
+    let running = view.snapshot.running().minimum().max(tasks.len() as u64);
+    if running > (max_rows - live_logs) as u64 {
+        tasks.truncate(max_rows - live_logs - 1);
+    }
+    let table = |id_column, width| {
+        let columns = [
+            ("AGE", Column::Number),
+            ("TASK", Column::Name(40)),
+            ("WORKER", Column::Name(12)),
+            ("ID", id_column),
+        ];
+        let rows = tasks.iter().map(|(worker, task)| {
+            let age = compact(Duration::from_millis(task.age_ms));
+            [age, label(task), address(worker), task.id.clone()]
+        });
+        columns::render(columns, rows, width)
+    };
+    let mut rows = table(Column::Text(0), usize::MAX);
+    let width = layout.width();
+    let has_ids = rows.iter().all(|row| measure_text_width(row) <= width);
+    if !has_ids {
+        rows = table(Column::Hidden, width);
+    }
+    let mut rows = rows.into_iter();
+    let mut lines: Vec<_> = [String::new()].into_iter().chain(rows.next()).collect();
+    for (index, (row, (_, task))) in rows.zip(&tasks).enumerate() {
+        lines.push(row);
+        let id = (!has_ids && !is_live && !task.id.is_empty()).then_some(("ID", &task.id));
+        let log = task.log.as_ref().filter(|_| !is_live || index < live_logs);
+        let details = id.into_iter().chain(log.map(|log| ("log", log)));
+        lines.extend(
+            details.map(|(name, text)| format!("     {name}: {}", escape(text.as_bytes()))),
+        );
+    }
+    let hidden = running - tasks.len() as u64;
+    if hidden > 0 {
+        lines.push(format!("… and {hidden} more"));
+    }
+    lines
+}
+
+fn label(task: &RunningTask) -> String {
+    let label = task_label(&task.body);
+    match task.attempt {
+        _ if task.cancelled => format!("{label} (cancelled)"),
+        0 | 1 => label,
+        attempt => format!("{label} (#{attempt})"),
+    }
+}
+
+/// The body or, for a JSON object such as a CSV row, only its values. The keys are the same in every
+/// task, and would fill the column.
+pub fn task_label(body: &str) -> String {
+    let Ok(Value::Object(fields)) = serde_json::from_str(body) else {
+        return body.to_owned();
+    };
+    let values = fields.into_values().map(|value| match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    });
+    values.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_csv_row_is_shown_by_its_values() {
+        assert_eq!(task_label(r#"{"File name":"a.mov","Level":8}"#), "a.mov 8");
+        assert_eq!(task_label("{not JSON}"), "{not JSON}");
+    }
+}

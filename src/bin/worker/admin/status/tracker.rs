@@ -1,0 +1,66 @@
+//! Takes the snapshots of a live view, and remembers what a single one does not show.
+
+use super::seen_workers::SeenWorkers;
+use super::view::View;
+use crate::admin::config::Config;
+use crate::admin::history::Follower;
+use crate::admin::stats_poller::StatsPoller;
+use crate::completion::core::Outages;
+use crate::completion::display_snapshot;
+use crate::observe::{Observer, Poller, Snapshot};
+use std::time::Instant;
+use work_queue::base::Fault;
+use work_queue::output::Report;
+
+pub struct Tracker<'a> {
+    config: &'a Config,
+    poller: Poller<'a>,
+    stats: StatsPoller,
+    observer: Observer,
+    seen: SeenWorkers,
+    follower: Follower,
+    outages: Outages,
+}
+
+impl<'a> Tracker<'a> {
+    pub fn new(config: &'a Config) -> Self {
+        let mut observer = Observer::new(&config.job_queues(), &config.connector);
+        observer.client().hurry();
+        Self {
+            config,
+            poller: Poller::new(&config.connector),
+            stats: StatsPoller::default(),
+            observer,
+            seen: SeenWorkers::default(),
+            follower: Follower::new(&config.queue.name),
+            outages: Outages::new(Instant::now()),
+        }
+    }
+
+    pub fn poll(&mut self, report: &Report) -> Result<Snapshot, Fault> {
+        let snapshot = self.poller.poll(&|text| report.warn(text), |connection| {
+            let mut snapshot = display_snapshot(&mut self.observer, &mut self.outages, connection)?;
+            snapshot.stats = self.stats.fetch(self.config, report)?;
+            let is_waiting_for_tasks =
+                snapshot.waiting().minimum() == 0 && self.follower.may_have_history(&snapshot);
+            let (senders, recorded) = connection.overlap(
+                |_| is_waiting_for_tasks.then(|| self.observer.senders()),
+                |connection| self.follower.read(connection, &snapshot),
+            );
+            snapshot.senders = senders.filter(|_| recorded.is_some()).unwrap_or_default();
+            self.seen.set_recorded(recorded);
+            Ok(snapshot)
+        })?;
+        self.seen.update(&snapshot, Instant::now());
+        Ok(snapshot)
+    }
+
+    /// The figures of the latest `snapshot`.
+    pub fn view<'v>(&'v self, snapshot: &'v Snapshot) -> View<'v> {
+        View {
+            queue: &self.config.queue.name,
+            snapshot,
+            seen: &self.seen,
+        }
+    }
+}

@@ -1,0 +1,198 @@
+//! The table of workers in a status.
+
+use super::columns::{self, Column, TABLE_OVERHEAD, compact};
+use super::layout::Layout;
+use super::speed::TypicalSpeed;
+use super::view::View;
+use anstyle::Style;
+use std::collections::BTreeMap;
+use work_queue::base::escape;
+use work_queue::control::{WorkerState, WorkerStatus};
+
+/// How many different errors of faulty workers the live view spells out, and in how many lines each.
+const MAX_ERRORS: usize = 2;
+const LINES_PER_ERROR: usize = 3;
+
+/// How urgently a worker needs attention, most urgent first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Health {
+    Unresponsive,
+    Faulty,
+    Slow,
+    Held,
+    Normal,
+}
+
+pub struct WorkerRow<'a> {
+    worker: &'a WorkerStatus,
+    name: String,
+    health: Health,
+    state: &'static str,
+    reason: String,
+}
+
+impl<'a> WorkerRow<'a> {
+    fn new(worker: &'a WorkerStatus, typical: Option<TypicalSpeed>) -> Self {
+        if let Some(share) = typical.and_then(|speed| speed.share_if_slow(worker)) {
+            return Self {
+                worker,
+                name: address(worker),
+                health: Health::Slow,
+                state: "slow",
+                reason: format!("{:.0}% of the median speed", share * 100.0),
+            };
+        }
+        let (health, state) = match worker.state {
+            WorkerState::Active if worker.simulated => (Health::Normal, "simulating"),
+            WorkerState::Active if worker.running == 0 && worker.prefetched == 0 => {
+                (Health::Normal, "idle")
+            }
+            WorkerState::Active => (Health::Normal, "working"),
+            WorkerState::RateLimited => (Health::Normal, "rate-limited"),
+            WorkerState::Paused => (Health::Normal, "paused"),
+            WorkerState::Starting => (Health::Held, "starting"),
+            WorkerState::HostBusy => (Health::Held, "host busy"),
+            WorkerState::Draining => (Health::Held, "draining"),
+            WorkerState::Unknown => (Health::Held, "unknown"),
+            WorkerState::BackingOff => (Health::Faulty, "backing off"),
+            WorkerState::Disconnected => (Health::Faulty, "disconnected"),
+        };
+        Self {
+            worker,
+            name: address(worker),
+            health,
+            state,
+            reason: worker.reason.clone(),
+        }
+    }
+
+    /// Names the host as `-S` does, if that has started the worker.
+    pub fn with_alias(mut self) -> Self {
+        if !self.worker.alias.is_empty() {
+            self.name = format!("{}:{}", self.worker.alias, self.worker.pid);
+        }
+        self
+    }
+
+    fn cells(&self) -> [String; 6] {
+        let worker = self.worker;
+        let slots = match self.health {
+            Health::Unresponsive => format!("?/{}", worker.slots),
+            _ => format!("{}/{}", worker.running, worker.slots),
+        };
+        let state = match self.reason.as_str() {
+            "" => self.state.to_owned(),
+            reason => format!("{}: {reason}", self.state),
+        };
+        [
+            self.name.clone(),
+            worker.version.clone(),
+            slots,
+            worker.done.to_string(),
+            worker.failed.to_string(),
+            state,
+        ]
+    }
+}
+
+/// A worker's name in the form that `--worker` takes.
+pub fn address(worker: &WorkerStatus) -> String {
+    format!("{}:{}", worker.host, worker.pid)
+}
+
+pub fn worker_rows<'a>(view: &View<'a>, layout: Layout) -> Vec<WorkerRow<'a>> {
+    let unresponsive = view.seen.unresponsive().iter().map(|last| WorkerRow {
+        worker: &last.status,
+        name: address(&last.status),
+        health: Health::Unresponsive,
+        state: "no reply",
+        reason: format!("last seen {} ago", compact(last.at.elapsed())),
+    });
+    // Scripts that read a pipe expect a slow worker to be `working`.
+    let typical = TypicalSpeed::of(view.snapshot).filter(|_| !matches!(layout, Layout::Unlimited));
+    let replying = view.snapshot.workers.iter();
+    unresponsive
+        .chain(replying.map(|worker| WorkerRow::new(worker, typical)))
+        .collect()
+}
+
+/// The errors of faulty workers in full, since the table has room only for their start.
+pub fn error_lines(rows: &[WorkerRow], width: usize) -> Vec<String> {
+    let mut faulty: Vec<_> = rows
+        .iter()
+        .filter(|row| row.health == Health::Faulty)
+        .collect();
+    faulty.retain(|row| !row.reason.is_empty());
+    faulty.sort_by_key(|row| &row.reason);
+    faulty.dedup_by_key(|row| &row.reason);
+    let errors = faulty.iter().take(MAX_ERRORS).flat_map(|row| {
+        let text = format!("! {}: {}", address(row.worker), row.reason);
+        columns::wrap(&escape(text.as_bytes()), width)
+            .into_iter()
+            .take(LINES_PER_ERROR)
+    });
+    errors.collect()
+}
+
+/// If the workers need more than `max_rows`, those that need attention are listed and the rest counted.
+pub fn worker_table(
+    mut rows: Vec<WorkerRow>,
+    layout: Layout,
+    max_rows: usize,
+    alert: Style,
+) -> Vec<String> {
+    if rows.is_empty() || max_rows == 0 {
+        return Vec::new();
+    }
+    let is_mixed = rows
+        .iter()
+        .any(|row| row.worker.version != rows[0].worker.version);
+    let (version, width) = match layout {
+        Layout::Live { width, .. } if is_mixed => (Column::Text(7), width),
+        Layout::Live { width, .. } => (Column::Hidden, width),
+        Layout::Unlimited | Layout::Scrolling { .. } => (Column::Text(7), usize::MAX),
+    };
+    let mut hidden = Vec::new();
+    if rows.len() > max_rows {
+        rows.sort_by_key(|row| (row.health, std::cmp::Reverse(row.worker.failed)));
+        hidden = rows.split_off(max_rows - 1);
+    }
+    let columns = [
+        ("WORKER", Column::Name(18)),
+        ("VERSION", version),
+        ("SLOTS", Column::Number),
+        ("DONE", Column::Number),
+        ("FAILED", Column::Number),
+        ("STATE", Column::Text(30)),
+    ];
+    let mut lines = vec![String::new()];
+    lines.extend(columns::render(
+        columns,
+        rows.iter().map(WorkerRow::cells),
+        width,
+    ));
+    for (line, row) in lines.iter_mut().skip(TABLE_OVERHEAD).zip(&rows) {
+        if matches!(row.health, Health::Unresponsive | Health::Faulty) {
+            *line = format!("{alert}{line}{alert:#}");
+        }
+    }
+    if !hidden.is_empty() {
+        lines.push(format!(
+            "… and {} more: {}",
+            hidden.len(),
+            count_states(&hidden)
+        ));
+    }
+    lines
+}
+
+fn count_states(rows: &[WorkerRow]) -> String {
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+    for row in rows {
+        *counts.entry((row.health, row.state)).or_default() += 1;
+    }
+    let counts = counts
+        .iter()
+        .map(|((_, state), count)| format!("{count} {state}"));
+    counts.collect::<Vec<_>>().join(", ")
+}

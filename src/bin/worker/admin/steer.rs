@@ -1,0 +1,233 @@
+//! `worker pause`, `resume`, `concurrency` and `stop`.
+
+use super::config::Config;
+use super::recording::{REPLY_TIMEOUT, record, unconfirmed, worker_name};
+use serde_json::{Value, json};
+use std::num::NonZeroU16;
+use work_queue::base::{Fault, Kind, counted};
+use work_queue::control::stream::Change;
+use work_queue::control::{Client, MAX_TARGETS, Request, Survey, Target, WorkerStatus};
+use work_queue::output::Report;
+use work_queue::queues::{Auxiliary, inspect};
+
+/// A request to the workers of a queue. An empty list of `workers` means all.
+#[derive(Clone, Debug)]
+pub enum Steering {
+    Pause,
+    Resume,
+    Concurrency {
+        slots: NonZeroU16,
+        workers: Vec<Target>,
+    },
+    Stop {
+        workers: Vec<Target>,
+    },
+}
+
+/// Sends the request and reports the replies.
+pub(super) fn run(config: &Config, steering: &Steering, report: &mut Report) -> Result<(), Fault> {
+    match steering {
+        Steering::Pause => pause(config, report),
+        Steering::Resume => resume(config, report),
+        Steering::Concurrency { slots, workers } => concurrency(config, *slots, workers, report),
+        Steering::Stop { workers } => stop(config, workers, report),
+    }
+}
+
+fn pause(config: &Config, report: &mut Report) -> Result<(), Fault> {
+    let host = report.host().to_owned();
+    let survey = record(config, &Change::Pause { host }, report)?;
+    summarize(config, "pause", "paused", survey.as_ref(), report);
+    if let Some(count @ 1..) = survey.as_ref().map(unconfirmed) {
+        report.warn(&format!(
+            "{} did not confirm the pause and may keep taking tasks: older workers, other \
+             programs, and workers with --no-declare or without permission ignore it",
+            counted(count, "consumer")
+        ));
+    }
+    Ok(())
+}
+
+fn resume(config: &Config, report: &mut Report) -> Result<(), Fault> {
+    // A needless record would create the stream, which every worker must read from then on.
+    let has_stream = config.connect(report, |mut connection| {
+        config.existing_queue(&connection)?;
+        let stream = inspect(&mut connection, &Auxiliary::Stream.name(&config.queue.name))?;
+        let _ = connection.close();
+        Ok(stream.is_some())
+    })?;
+    let survey = if has_stream {
+        record(config, &Change::Resume, report)?
+    } else {
+        None
+    };
+    let state = if has_stream { "resumed" } else { "not paused" };
+    summarize(config, "resume", state, survey.as_ref(), report);
+    Ok(())
+}
+
+/// Reports the queue's new `state`. Without a `survey`, the numbers are unknown.
+fn summarize(
+    config: &Config,
+    event: &str,
+    state: &str,
+    survey: Option<&Survey>,
+    report: &mut Report,
+) {
+    let queue = &config.queue.name;
+    let workers = survey.map(|survey| applied(survey).count() as u64);
+    let running = survey.map(|survey| survey.workers().map(|worker| worker.running).sum::<u64>());
+    let line = match workers.zip(running) {
+        Some((workers @ 1.., running)) => format!(
+            "queue `{queue}` is {state}: confirmed by {}, with {} running",
+            counted(workers, "worker"),
+            counted(running, "task")
+        ),
+        _ => format!("queue `{queue}` is {state}"),
+    };
+    let fields = json!({
+        "queue": queue.as_str(),
+        "workers": workers,
+        "running": running,
+        "unconfirmed": survey.map(unconfirmed),
+    });
+    report.event(event, || Some(line), || fields);
+    report.flush();
+}
+
+fn concurrency(
+    config: &Config,
+    slots: NonZeroU16,
+    targets: &[Target],
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let request = Request::Concurrency {
+        slots,
+        targets: checked(targets)?,
+    };
+    let survey = broadcast(config, &request, report)?;
+    for worker in applied(&survey) {
+        let line = format!(
+            "{}: {}, {} running",
+            worker_name(worker),
+            counted(worker.slots, "slot"),
+            counted(worker.running, "task")
+        );
+        report.event("concurrency", || Some(line), || fields(worker));
+    }
+    check_reached(config, &survey, targets, report)?;
+    let refusals = applied(&survey)
+        .filter(|worker| worker.slots != u64::from(slots.get()))
+        .count();
+    let text = match refusals {
+        0 if survey.replies.is_empty() => format!("queue `{}` has no workers", config.queue.name),
+        0 => return Ok(()),
+        _ => format!(
+            "{} could not change to {slots} slots; see the workers' output",
+            counted(refusals as u64, "worker")
+        ),
+    };
+    Err(Fault::new(Kind::Other, text))
+}
+
+fn stop(config: &Config, targets: &[Target], report: &mut Report) -> Result<(), Fault> {
+    let request = Request::Stop {
+        targets: checked(targets)?,
+    };
+    let survey = broadcast(config, &request, report)?;
+    for worker in applied(&survey) {
+        let name = worker_name(worker);
+        let line = match worker.running {
+            0 => format!("{name}: stopping"),
+            running => format!(
+                "{name}: stopping after {}",
+                counted(running, "running task")
+            ),
+        };
+        report.event("stop", || Some(line), || fields(worker));
+    }
+    check_reached(config, &survey, targets, report)?;
+    if survey.replies.is_empty() {
+        report.note(&format!("queue `{}` has no workers", config.queue.name));
+    }
+    Ok(())
+}
+
+fn checked(targets: &[Target]) -> Result<Vec<Target>, Fault> {
+    if targets.len() > MAX_TARGETS {
+        let text = format!("--worker can be given at most {MAX_TARGETS} times");
+        return Err(Fault::new(Kind::Config, text));
+    }
+    Ok(targets.to_vec())
+}
+
+fn broadcast(config: &Config, request: &Request, report: &Report) -> Result<Survey, Fault> {
+    let survey = config.connect(report, |connection| {
+        config.existing_queue(&connection)?;
+        let client = Client::new(config.connector.clone(), config.queue.name.clone());
+        client
+            .with_connection(connection)
+            .broadcast(request, REPLY_TIMEOUT)
+    })?;
+    if let Some(alarm) = &survey.alarm {
+        let text = format!(
+            "the broker accepts no messages for now ({alarm}); the request may still arrive when \
+             the alarm ends. Signals reach workers during an alarm"
+        );
+        return Err(Fault::new(Kind::NotAccepted, text));
+    }
+    Ok(survey)
+}
+
+/// Fails unless every addressed worker has replied. A silent consumer may be on any host.
+fn check_reached(
+    config: &Config,
+    survey: &Survey,
+    targets: &[Target],
+    report: &mut Report,
+) -> Result<(), Fault> {
+    report.flush();
+    let missing: Vec<String> = targets
+        .iter()
+        .filter(|target| {
+            !applied(survey).any(|worker| target.matches(&worker.host, &worker.alias, worker.pid))
+        })
+        .map(|target| format!("`{target}`"))
+        .collect();
+    let names_each_worker = !targets.is_empty() && targets.iter().all(Target::is_single_worker);
+    let text = if !missing.is_empty() {
+        format!(
+            "no worker replied as {}; `{}` lists the workers",
+            missing.join(", "),
+            config.queue.name.hint("worker", "status")
+        )
+    } else if !names_each_worker && survey.unreached() > 0 {
+        format!(
+            "{} did not reply: frozen or older workers, other programs, or workers with \
+             --no-declare or without permission",
+            counted(survey.unreached(), "consumer")
+        )
+    } else if !names_each_worker && survey.is_uncounted {
+        "the queue's consumers cannot be counted, so some may not have replied; try again"
+            .to_owned()
+    } else {
+        if let Some(node) = survey.lost_node.filter(|node| node.consumers > 0) {
+            report.note(&node.to_string());
+        }
+        return Ok(());
+    };
+    Err(Fault::new(Kind::Other, text))
+}
+
+/// The workers that have carried out the request.
+fn applied(survey: &Survey) -> impl Iterator<Item = &WorkerStatus> {
+    survey
+        .replies
+        .iter()
+        .filter(|reply| reply.applied)
+        .map(|reply| &reply.status)
+}
+
+fn fields(worker: &WorkerStatus) -> Value {
+    json!({ "host": worker.host, "pid": worker.pid, "slots": worker.slots, "running": worker.running })
+}

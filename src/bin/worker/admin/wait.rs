@@ -1,0 +1,116 @@
+//! `worker wait`: blocks until no task is waiting, running or delayed.
+
+use super::config::Config;
+use super::dead::describe_ages;
+use super::stats_poller::StatsPoller;
+use crate::completion::core::{Completion, OnUnknown, Role};
+use crate::completion::{Caller, await_verdict};
+use crate::observe::{Count, QueueStats, Snapshot};
+use serde_json::json;
+use std::time::Instant;
+use work_queue::base::{Fault, Kind, counted};
+use work_queue::history::feeds;
+use work_queue::output::Report;
+
+/// Waits for the queue to become idle.
+///
+/// # Errors
+/// [`Kind::Other`] if there are dead letters.
+pub(super) fn run(
+    config: &Config,
+    on_unknown: OnUnknown,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let queues = config.job_queues();
+    let core = Completion::new(Role::Wait(on_unknown), queues.work.clone(), Instant::now());
+    let wait = Wait {
+        config,
+        report,
+        stats: StatsPoller::default(),
+    };
+    let snapshot = await_verdict(core, &queues, &config.connector, &wait)?;
+    finish(config, &snapshot, on_unknown, report)
+}
+
+struct Wait<'a> {
+    config: &'a Config,
+    report: &'a Report,
+    stats: StatsPoller,
+}
+
+impl Caller for Wait<'_> {
+    const FEEDS: fn(&str) -> bool = feeds;
+
+    fn warn(&self, text: &str) {
+        self.report.warn(text);
+    }
+
+    fn warn_always(&self, text: &str) {
+        self.report.warn_always(text);
+    }
+
+    fn warn_of_connection(&self, text: &str) {
+        self.report.warn(text);
+    }
+
+    fn stats(&self) -> Result<Option<QueueStats>, Fault> {
+        self.stats.fetch(self.config, self.report)
+    }
+
+    fn sleep_until(&self, deadline: Instant) -> Result<bool, Fault> {
+        self.config.sleep_until(deadline).map(|()| false)
+    }
+}
+
+fn finish(
+    config: &Config,
+    snapshot: &Snapshot,
+    on_unknown: OnUnknown,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let cut_short = &snapshot.delays.cut_short;
+    if let Some(latest) = cut_short.last() {
+        report.warn_always(&match cut_short.len() as u64 - 1 {
+            0 => latest.to_string(),
+            others => format!("{latest}, like {}", counted(others, "earlier list")),
+        });
+    }
+    let dead = snapshot.dead;
+    let queue = &config.queue.name;
+    report.json_event(
+        "idle",
+        || json!({ "queue": queue.as_str(), "dead": dead.exact() }),
+    );
+    let idle = format!("queue `{queue}` is idle");
+    let text = match dead {
+        Count::Exactly(0) => {
+            report.note(&idle);
+            return Ok(());
+        }
+        Count::AtLeast(0) if snapshot.has_dead_reader && on_unknown == OnUnknown::Ignore => {
+            report.warn(
+                "another client is reading the dead letters; ignoring those that it may hold",
+            );
+            report.note(&idle);
+            return Ok(());
+        }
+        Count::AtLeast(0) if snapshot.has_dead_reader => {
+            let text = format!(
+                "{idle}, but another client is reading its dead letters, so they cannot be counted; see --ignore-unknown"
+            );
+            return Err(Fault::new(Kind::Other, text));
+        }
+        Count::AtLeast(0) => format!("{idle}, but its dead letters cannot be counted"),
+        Count::AtLeast(count) => format!("{idle}, with at least {}", counted(count, "dead letter")),
+        Count::Exactly(count) => {
+            let ages = describe_ages(config, count, report);
+            let ages = ages.map(|ages| format!(", {ages}")).unwrap_or_default();
+            format!("{idle}, with {}{ages}", counted(count, "dead letter"))
+        }
+    };
+    let hint = config
+        .queue
+        .name
+        .dead_letter_hint(&config.dead_letters, "dead");
+    Err(Fault::new(Kind::Other, format!("{text}; see `{hint}`")))
+}

@@ -1,0 +1,84 @@
+//! The core's interface: [`Step`]s come out, and each [`Question`] gets an [`Answer`].
+
+use super::OnUnknown;
+use crate::observe::{Plan, Snapshot};
+use std::time::{Duration, Instant};
+use work_queue::base::Fault;
+use work_queue::control::{Request, WorkerStatus};
+
+/// On whose behalf the job is observed.
+#[derive(Clone, Debug)]
+pub enum Role {
+    /// `worker wait`.
+    Wait(OnUnknown),
+    /// The elected worker, for all workers with `--until-done`.
+    Watcher {
+        /// The worker's ID in the election.
+        id: u64,
+        /// The worker's ID in replies.
+        worker: String,
+    },
+}
+
+impl Role {
+    pub(super) fn on_unknown(&self) -> OnUnknown {
+        match self {
+            Self::Wait(on_unknown) => *on_unknown,
+            Self::Watcher { .. } => OnUnknown::KeepWaiting,
+        }
+    }
+
+    /// When the watcher's worker has last reconnected. The watcher itself may be newer than that.
+    pub(super) fn reconnected_at(&self, seen: &Snapshot, now: Instant) -> Option<Instant> {
+        let Self::Watcher { worker, .. } = self else {
+            return None;
+        };
+        let own = seen.workers.iter().find(|other| other.id == *worker)?;
+        let report = own.connection.as_ref()?;
+        report.interruption?;
+        now.checked_sub(Duration::from_millis(report.age_ms))
+    }
+}
+
+/// Something that the driver must do.
+#[derive(Debug)]
+pub enum Step {
+    Ask(Question),
+    /// A watcher's sleep ends early when its worker becomes idle.
+    Sleep {
+        until: Instant,
+    },
+    Warn(String),
+    /// Announce a wait of minutes, even to a user who wants no warnings.
+    WarnAlways(String),
+    /// A warning about a consumer that does not reply. The caller may know whose that is.
+    WarnOfSilentConsumer(String),
+    /// Add a marker to the index of delays.
+    Mark,
+    /// Send this to all workers, and expect no reply.
+    Notify(Request),
+    /// Show `worker status`, for this long, that delayed tasks may be held back.
+    NoteHold(Duration),
+    /// The snapshot that shows the job finished, or why the end cannot be seen.
+    End(Result<Box<Snapshot>, Fault>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Question {
+    Observe(Plan),
+    /// Announces the watcher of this many workers. With a `timeout`, waits for the reply of a worker
+    /// that has tasks.
+    Announce {
+        watcher: u64,
+        workers: u16,
+        marker: Option<u64>,
+        timeout: Option<Duration>,
+    },
+}
+
+#[derive(Debug)]
+pub enum Answer {
+    Snapshot(Box<Snapshot>),
+    /// The workers that have replied to an announcement.
+    Busy(Vec<WorkerStatus>),
+}

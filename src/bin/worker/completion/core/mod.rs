@@ -1,0 +1,398 @@
+//! Decides what to ask next, how long to wait for the reply, and what follows from it.
+//!
+//! [`Completion`] is a state machine without I/O or clock:
+//!
+//! ```text
+//! loop {
+//!     match core.next_step(now) {
+//!         Step::Ask(question) => core.handle(during, ask(question)),
+//!         Step::End(verdict) => return verdict,
+//!         step => execute(step),
+//!     }
+//! }
+//! ```
+//!
+//! A job may wait for one task for hours, so a round goes through these stages only as far as it finds
+//! nothing. Until the third, it asks for no queue that is likely to be missing.
+//!
+//! 1. *Count* the queues that are known to exist.
+//! 2. *Survey* the workers. In a large fleet, a watcher first asks only those that have tasks.
+//! 3. *Search*: survey again, and look for further delay queues and for senders that are still sending.
+//! 4. If there are delay queues, *recount* them towards the end of the settle time.
+//! 5. After the settle time, search again to *confirm* the end.
+//!
+//! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become
+//! idle. So the survey that follows is a search at once.
+//!
+//! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
+//! if the end cannot be seen, and `warnings` explains why the job is not finished. `pace` has the
+//! intervals.
+
+mod interface;
+mod outages;
+mod pace;
+mod settling;
+mod visibility;
+mod warnings;
+
+pub use interface::{Answer, Question, Role, Step};
+pub use outages::Outages;
+pub use pace::{SMALL_FLEET, WATCH_INTERVAL};
+pub use settling::OnUnknown;
+pub use warnings::ENDLESS_SENDER_HINT;
+
+use crate::observe::{Disruption, Observation, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
+use pace::{
+    BACKLOG_SURVEY_INTERVAL, BUSY_REPLY_TIME_PER_WORKER, BUSY_REPLY_TIMEOUT, HOLD_NOTICE_INTERVAL,
+    Latest, RECOUNT_LEAD, is_due, poll_interval,
+};
+use settling::{Depth, JobState, Settling};
+use std::collections::VecDeque;
+use std::mem::{replace, take};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+use visibility::Visibility;
+use warnings::Warnings;
+use work_queue::base::{Fault, Kind};
+use work_queue::control::Request;
+use work_queue::queues::QueueName;
+
+/// What the pending question is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    Count,
+    /// An announcement that no reply follows, at the start of a round.
+    Announce,
+    AskBusy,
+    Look(Depth),
+    /// A count before the confirmation, which is due at this time.
+    Recount(Instant),
+}
+
+pub struct Completion {
+    role: Role,
+    queue: QueueName,
+    settling: Settling,
+    outages: Outages,
+    visibility: Visibility,
+    warnings: Warnings,
+    stage: Stage,
+    started: Instant,
+    round_started: Instant,
+    latest: Latest,
+    /// The workers on the roster, when it was last counted.
+    workers: u16,
+    /// The watcher's own worker has tasks, or no connection.
+    is_worker_busy: bool,
+    /// No survey has followed the start, or the last time that a worker said that it was busy.
+    expects_end: bool,
+    /// The latest counts have shown no waiting or delayed task.
+    was_queue_empty: bool,
+    /// The marker in the latest counts.
+    marker: Option<u64>,
+    /// A marker was written over this connection.
+    has_marked: bool,
+    /// The next round reads or announces a new marker. It helps only the workers that know it before they
+    /// lose their link.
+    spreads_marker: bool,
+    steps: VecDeque<Step>,
+}
+
+impl Completion {
+    pub fn new(role: Role, queue: QueueName, now: Instant) -> Self {
+        Self {
+            settling: Settling::new(role.on_unknown()),
+            // `worker wait` begins with a survey in any case.
+            was_queue_empty: matches!(role, Role::Wait(_)),
+            role,
+            queue,
+            outages: Outages::new(now),
+            visibility: Visibility::default(),
+            warnings: Warnings::default(),
+            stage: Stage::Count,
+            started: now,
+            round_started: now,
+            latest: Latest::default(),
+            workers: 0,
+            is_worker_busy: false,
+            expects_end: true,
+            marker: None,
+            has_marked: false,
+            spreads_marker: false,
+            steps: VecDeque::new(),
+        }
+    }
+
+    /// Removes the next step. When a round is over, that is the first question of the next.
+    pub fn next_step(&mut self, now: Instant) -> Step {
+        loop {
+            match self.steps.pop_front() {
+                Some(step) => return step,
+                None => self.start_round(now),
+            }
+        }
+    }
+
+    /// While its own worker is busy, a watcher only counts the queues. That is its evidence if the
+    /// broker restarts.
+    pub fn set_worker_busy(&mut self, is_busy: bool) {
+        self.is_worker_busy = is_busy;
+        self.expects_end |= is_busy;
+    }
+
+    /// Applies the answer to the last question, which took the time `during`.
+    pub fn handle(
+        &mut self,
+        during: Range<Instant>,
+        disruption: Disruption,
+        answer: Result<Answer, Fault>,
+    ) {
+        let now = during.end;
+        if disruption.was_lost {
+            self.outages.on_lost(during.start);
+            self.settling.on_connection_lost();
+            (self.marker, self.has_marked) = (None, false);
+        }
+        if disruption.was_unreachable || answer.as_ref().is_err_and(Fault::is_outage) {
+            self.outages.on_unreachable();
+        }
+        let applied = match answer {
+            Ok(Answer::Busy(workers)) => {
+                self.outages.on_replies(&during, &workers);
+                self.on_announced(!workers.is_empty());
+                Ok(())
+            }
+            Ok(Answer::Snapshot(snapshot)) => self.on_snapshot(&during, snapshot),
+            Err(fault) => self.on_fault(fault, now),
+        };
+        if let Err(fault) = applied {
+            self.steps.push_back(Step::End(Err(fault)));
+        }
+    }
+
+    fn start_round(&mut self, now: Instant) {
+        self.round_started = now;
+        if self.settling.is_confirmation_due(now) && !self.is_worker_busy {
+            self.look(Depth::Search);
+        } else if is_due(self.latest.announcement, WATCH_INTERVAL, now) {
+            self.announce(Stage::Announce);
+        } else {
+            self.count();
+        }
+    }
+
+    /// A survey counts too, so it comes at once if it would follow in any case.
+    fn count(&mut self) {
+        if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
+            return self.look(Depth::Survey);
+        }
+        self.count_known(Stage::Count);
+    }
+
+    fn count_known(&mut self, stage: Stage) {
+        let plan = Plan {
+            workers: Workers::Omitted,
+            scope: Scope::Known,
+            reads_senders: false,
+        };
+        self.ask(stage, Question::Observe(plan));
+    }
+
+    fn asks_busy_first(&self) -> bool {
+        let is_watcher = matches!(self.role, Role::Watcher { .. });
+        is_watcher && self.workers > SMALL_FLEET && self.settling.is_unfinished()
+    }
+
+    fn announce(&mut self, stage: Stage) {
+        let Role::Watcher { id: watcher, .. } = self.role else {
+            return self.count();
+        };
+        self.latest.announcement = Some(self.round_started);
+        let workers = self.workers;
+        let timeout = BUSY_REPLY_TIMEOUT + BUSY_REPLY_TIME_PER_WORKER * workers.into();
+        let question = Question::Announce {
+            watcher,
+            workers,
+            marker: self.marker,
+            timeout: (stage == Stage::AskBusy).then_some(timeout),
+        };
+        self.ask(stage, question);
+    }
+
+    fn look(&mut self, depth: Depth) {
+        let is_likely_finished = take(&mut self.expects_end) && !self.settling.awaits_senders();
+        let depth = if is_likely_finished {
+            Depth::Search
+        } else {
+            depth
+        };
+        let scope = match depth {
+            Depth::Survey => Scope::Known,
+            Depth::Search => Scope::Guessed,
+        };
+        let plan = Plan {
+            workers: Workers::Surveyed(REPLY_TIMEOUT),
+            scope,
+            reads_senders: self.role.on_unknown() == OnUnknown::KeepWaiting
+                && (scope > Scope::Known || self.settling.awaits_senders()),
+        };
+        self.ask(Stage::Look(depth), Question::Observe(plan));
+    }
+
+    fn ask(&mut self, stage: Stage, question: Question) {
+        self.stage = stage;
+        self.steps.push_back(Step::Ask(question));
+    }
+
+    fn on_announced(&mut self, is_any_busy: bool) {
+        match self.stage {
+            Stage::AskBusy if is_any_busy => {
+                self.expects_end = true;
+                self.on_tasks();
+            }
+            Stage::AskBusy => self.look(Depth::Survey),
+            _ => self.count(),
+        }
+    }
+
+    fn on_snapshot(&mut self, during: &Range<Instant>, seen: Box<Snapshot>) -> Result<(), Fault> {
+        self.outages.on_counts(during, &seen);
+        self.settling.on_answer(during.end);
+        if let Some(workers) = seen.roster {
+            self.workers = workers.try_into().unwrap_or(u16::MAX);
+        }
+        let marker = seen.delays.markers.first().copied();
+        if replace(&mut self.marker, marker) != marker && marker.is_some() {
+            self.latest.announcement = None;
+            self.spreads_marker = true;
+        }
+        let lacks_marker = self.marker.is_none() && seen.delays.index_fault.is_none();
+        if seen.delays.has_index && lacks_marker && !replace(&mut self.has_marked, true) {
+            self.steps.push_back(Step::Mark);
+            self.spreads_marker = true;
+        }
+        self.was_queue_empty = seen.work.ready == 0 && seen.delays.tasks() == 0;
+        match self.stage {
+            Stage::Look(depth) => return self.judge(during, depth, seen),
+            Stage::Recount(until)
+                if self.was_queue_empty && !seen.observation().has_unknown_count =>
+            {
+                self.steps.push_back(Step::Sleep { until });
+                return Ok(());
+            }
+            Stage::Recount(_) => self.settling.record_tasks(),
+            Stage::Count | Stage::Announce | Stage::AskBusy => {}
+        }
+        match self.role {
+            Role::Wait(_) if is_due(self.latest.survey, BACKLOG_SURVEY_INTERVAL, during.end) => {
+                self.look(Depth::Survey);
+            }
+            _ if !self.was_queue_empty || self.is_worker_busy => self.on_tasks(),
+            _ if self.asks_busy_first() => self.announce(Stage::AskBusy),
+            _ => self.look(Depth::Survey),
+        }
+        Ok(())
+    }
+
+    /// Ends a round that has found tasks without a survey.
+    fn on_tasks(&mut self) {
+        self.settling.record_tasks();
+        self.visibility.on_tasks();
+        self.end_round(None);
+    }
+
+    fn judge(
+        &mut self,
+        during: &Range<Instant>,
+        depth: Depth,
+        mut seen: Box<Snapshot>,
+    ) -> Result<(), Fault> {
+        let now = during.end;
+        self.latest.survey = Some(now);
+        self.outages.on_replies(during, &seen.workers);
+        self.visibility.on_snapshot(&self.role, &seen, now)?;
+        let held_until = self.outages.held_until(&seen.delays, during.start);
+        let observation = Observation {
+            held_until,
+            reconnected_at: self.role.reconnected_at(&seen, now),
+            ..seen.observation()
+        };
+        let state = self.settling.handle(during, depth, &observation);
+        // The workers that would lift the doubt may still be reconnecting.
+        seen.may_hold_delays = held_until.is_some() && !self.settling.is_recovering(now);
+        self.steps
+            .extend(self.warnings.update(&self.queue, &seen, &self.role));
+        match state {
+            JobState::Unfinished => self.end_round(None),
+            JobState::NeedsSearch => self.look(Depth::Search),
+            JobState::Settling { until }
+                if !seen.delays.found.is_empty() && until <= now + WATCH_INTERVAL =>
+            {
+                let earlier = until.checked_sub(RECOUNT_LEAD).unwrap_or(until);
+                self.steps.push_back(Step::Sleep { until: earlier });
+                self.count_known(Stage::Recount(until));
+            }
+            JobState::Settling { until } => {
+                let is_held =
+                    seen.hides_held_delays() && self.role.on_unknown() == OnUnknown::KeepWaiting;
+                if is_held && is_due(self.latest.hold_notice, HOLD_NOTICE_INTERVAL, now) {
+                    self.latest.hold_notice = Some(now);
+                    self.steps
+                        .push_back(Step::NoteHold(2 * HOLD_NOTICE_INTERVAL));
+                }
+                self.end_round(Some((now, until)));
+            }
+            JobState::Finished => {
+                if let Role::Watcher { id: watcher, .. } = self.role {
+                    let dead = seen.dead.exact();
+                    let verdict = Request::Finished { watcher, dead };
+                    self.steps.push_back(Step::Notify(verdict));
+                }
+                self.steps.push_back(Step::End(Ok(seen)));
+            }
+        }
+        Ok(())
+    }
+
+    /// `worker wait` has retried for `--retry-for` already. A watcher tries again in the next round.
+    fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
+        match self.role {
+            Role::Wait(_) => return Err(fault),
+            // The tasks that are running do not depend on the watcher.
+            Role::Watcher { .. } if self.is_worker_busy => {}
+            // The broker nacks an announcement while the node of some worker is down.
+            Role::Watcher { .. }
+                if self.stage == Stage::Announce
+                    && fault.kind == Kind::NotAccepted
+                    && !fault.is_limit() => {}
+            Role::Watcher { .. } => self.visibility.on_fault(fault, now)?,
+        }
+        if self.stage == Stage::Announce {
+            self.count();
+        } else {
+            self.settling.record_tasks();
+            self.round_started = now;
+            self.end_round(None);
+        }
+        Ok(())
+    }
+
+    /// Sleeps until the next round. `settling` is the time now, and when the settle time ends. If that
+    /// is soon, no round comes between.
+    fn end_round(&mut self, settling: Option<(Instant, Instant)>) {
+        let spreads_marker = take(&mut self.spreads_marker);
+        let interval = match self.role {
+            Role::Watcher { .. } if spreads_marker => Duration::ZERO,
+            Role::Watcher { .. } if self.workers > SMALL_FLEET => WATCH_INTERVAL,
+            _ => poll_interval(self.round_started - self.started),
+        };
+        let until = match settling {
+            Some((now, until)) if until <= now + WATCH_INTERVAL => until,
+            _ => self.round_started + interval,
+        };
+        self.steps.push_back(Step::Sleep { until });
+    }
+}
+
+#[cfg(test)]
+mod tests;

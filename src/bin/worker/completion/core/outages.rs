@@ -1,0 +1,304 @@
+//! Weighs the evidence on whether a restarted broker may be holding back delayed tasks.
+//!
+//! An outage that this observer or a worker has seen casts doubt on every delay queue for
+//! the broker's hold time. These rules lift the doubt, in this order:
+//!
+//! 1. A marker or some connection has survived the outage, so the broker did not restart.
+//! 2. The queue was not in the index when somebody had reconnected, so it was created afterwards.
+//! 3. This observer has counted the queue as empty just before the outage, and
+//!    - its delay is so long that a task which arrived after that count was not due yet, or
+//!    - it is a queue for retries, and all workers of that time are back and had none pending.
+
+use crate::completion::held_delays::ConnectionLog;
+use crate::observe::{DelayQueues, Snapshot};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::{Duration, Instant};
+use work_queue::base::milliseconds;
+use work_queue::control::{ConnectionReport, WorkerStatus};
+
+/// A count is "just before" a worker's interruption if they are at most this far apart.
+const MAX_COUNT_AGE: Duration = Duration::from_secs(5);
+
+/// A retry that was due this long before a count had left its delay queue for good.
+const TRANSIT_TIME: Duration = Duration::from_millis(500);
+
+/// The hold time of release 0.2.0, whose workers report only what remains of it.
+const EARLIER_HOLD_TIME: Duration = Duration::from_secs(185);
+
+/// This observer's key among the witnesses. No worker has an empty ID.
+const OWN: &str = "";
+
+/// What one process has reported last, by this observer's clock.
+#[derive(Debug)]
+struct Witness {
+    seen_at: Instant,
+    /// When the worker's process had started at the latest. `None` for this observer.
+    started_at: Option<Instant>,
+    connected_at: Option<Instant>,
+    indexed_delays: Option<Vec<u64>>,
+    retry_delays: Vec<u64>,
+    interruption: Option<Interruption>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Interruption {
+    /// `None` if the witness could not say.
+    number: Option<u64>,
+    began: Instant,
+    ended: Instant,
+    /// An outage that rule 1 has not refuted.
+    may_be_restart: bool,
+    retry_due: Option<Instant>,
+    /// A marker that was in the broker before.
+    marker: Option<u64>,
+}
+
+/// A count of the delay queues.
+#[derive(Clone, Debug)]
+struct Count {
+    at: Instant,
+    /// When the connection that made it was opened.
+    connected_at: Instant,
+    empty_delays: BTreeSet<Duration>,
+    workers: usize,
+}
+
+#[derive(Debug)]
+pub struct Outages {
+    own: ConnectionLog,
+    witnesses: BTreeMap<String, Witness>,
+    latest_count: Option<Count>,
+    /// The last count on the previous connection.
+    count_before: Option<Count>,
+}
+
+impl Outages {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            own: ConnectionLog::new(now),
+            witnesses: BTreeMap::new(),
+            latest_count: None,
+            count_before: None,
+        }
+    }
+
+    pub fn on_lost(&mut self, now: Instant) {
+        self.own.on_lost(now);
+        if let Some(count) = self.latest_count.take() {
+            self.count_before = Some(count);
+        }
+    }
+
+    pub fn on_unreachable(&mut self) {
+        self.own.on_unreachable();
+    }
+
+    /// Applies the counts in `snapshot`, which were made `during` this time.
+    pub fn on_counts(&mut self, during: &Range<Instant>, snapshot: &Snapshot) {
+        let now = during.end;
+        let is_first = self.own.connected_at().is_none();
+        if is_first {
+            self.own.on_connected(now, None);
+            if let Some(delays) = snapshot.delays.indexed() {
+                self.own.on_index(delays.iter().copied().collect());
+            }
+        }
+        self.own.on_marker(snapshot.delays.markers.first().copied());
+        if let Some(report) = self.own.report(now) {
+            self.record(OWN, Witness::of(&report, Vec::new(), &(now..now)));
+        }
+        let found = snapshot.delays.found.iter();
+        let empty = found.filter(|(_, counts)| counts.ready == 0);
+        // The first count on a connection may have begun before the outage that it has waited out.
+        let connected_at = self.own.connected_at().filter(|_| !is_first);
+        if let Some((connected_at, workers)) = connected_at.zip(snapshot.roster) {
+            self.latest_count = Some(Count {
+                at: during.start,
+                connected_at,
+                empty_delays: empty.map(|(delay, _)| *delay).collect(),
+                workers: workers as usize,
+            });
+        }
+    }
+
+    /// Applies what `workers` have replied `during` this time. They may exit before the next survey.
+    pub fn on_replies(&mut self, during: &Range<Instant>, workers: &[WorkerStatus]) {
+        for worker in workers.iter().filter(|worker| worker.id != OWN) {
+            let mut witness = match &worker.connection {
+                Some(report) => Witness::of(report, worker.delays_ms.clone(), during),
+                None => Witness::without_report(worker, during),
+            };
+            witness.started_at = Some(before(during.end, worker.uptime_ms));
+            self.record(&worker.id, witness);
+        }
+    }
+
+    /// Until when the broker may hold back tasks of these delay queues.
+    pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
+        self.witnesses
+            .retain(|_, witness| now < witness.seen_at + queues.hold_time());
+        let ended = self
+            .restarts(queues, now)
+            .map(|restart| restart.ended)
+            .max()?;
+        self.refute_by_survivors(ended);
+        let began = self
+            .restarts(queues, now)
+            .map(|restart| restart.began)
+            .min()?;
+        let ended = self
+            .restarts(queues, now)
+            .map(|restart| restart.ended)
+            .max()?;
+        let is_cleared = |delay: &Duration| {
+            self.is_newer(*delay, queues, ended) || self.was_empty(*delay, &(began..ended))
+        };
+        (!queues.found.keys().all(is_cleared)).then_some(ended + queues.hold_time())
+    }
+
+    fn record(&mut self, id: &str, mut witness: Witness) {
+        let earlier = self.witnesses.get(id).and_then(|it| it.interruption);
+        if let (Some(earlier), Some(latest)) = (earlier, &mut witness.interruption) {
+            if latest.number.is_some() && earlier.number == latest.number {
+                // Both reports bound the times, and one that has waited for a reconnect does so loosely.
+                *latest = Interruption {
+                    began: earlier.began.max(latest.began),
+                    ..earlier
+                };
+            }
+        }
+        self.witnesses.insert(id.to_owned(), witness);
+    }
+
+    /// The outages that may have been restarts, and are recent enough to matter.
+    fn restarts(&self, queues: &DelayQueues, now: Instant) -> impl Iterator<Item = Interruption> {
+        let all = self.witnesses.values().filter_map(|it| it.interruption);
+        let has_survived = |marker| queues.markers.contains(&marker);
+        all.filter(move |it| it.may_be_restart && !it.marker.is_some_and(has_survived))
+            .filter(move |it| now < it.ended + queues.hold_time())
+    }
+
+    /// The witnesses whose connection was alive after `time`.
+    fn seen_after(&self, time: Instant) -> impl Iterator<Item = &Witness> {
+        self.witnesses.values().filter(move |it| it.seen_at >= time)
+    }
+
+    /// Rule 1, for outages that have `ended` by this time.
+    fn refute_by_survivors(&mut self, ended: Instant) {
+        let Some(oldest) = self
+            .seen_after(ended)
+            .filter_map(|it| it.connected_at)
+            .min()
+        else {
+            return;
+        };
+        let witnesses = self.witnesses.values_mut();
+        for interruption in witnesses.filter_map(|it| it.interruption.as_mut()) {
+            interruption.may_be_restart &= interruption.began <= oldest;
+        }
+    }
+
+    /// Rule 2. A delay queue is indexed before it is created, if at all.
+    fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
+        let ms = milliseconds(delay);
+        let mut earlier = self.seen_after(ended).flat_map(|it| &it.indexed_delays);
+        queues.indexed().is_some_and(|now| now.contains(&ms))
+            && earlier.any(|delays| !delays.contains(&ms))
+    }
+
+    /// Rule 3, for a restart at some time within `outage`.
+    fn was_empty(&self, delay: Duration, outage: &Range<Instant>) -> bool {
+        let Some(count) = &self.count_before else {
+            return false;
+        };
+        if count.connected_at >= outage.start || !count.empty_delays.contains(&delay) {
+            return false;
+        }
+        if count.at + delay > outage.end {
+            return true;
+        }
+        let is_just_after =
+            |time: Instant| time < count.at + MAX_COUNT_AGE && count.at < time + MAX_COUNT_AGE;
+        let was_there = |worker: &Witness| {
+            count.at < worker.seen_at + MAX_COUNT_AGE && worker.seen_at < outage.end
+        };
+        let (mut back, mut is_for_retries) = (0, false);
+        for (id, worker) in &self.witnesses {
+            match worker
+                .interruption
+                .filter(|it| id != OWN && it.ended > count.at)
+            {
+                Some(interruption)
+                    if interruption
+                        .retry_due
+                        .is_some_and(|due| due + TRANSIT_TIME > count.at) =>
+                {
+                    return false;
+                }
+                Some(interruption) if is_just_after(interruption.began) => {
+                    // A worker that started after the count must not stand in for one that is not back.
+                    back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
+                    is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
+                }
+                // This worker is not back.
+                None if id != OWN && was_there(worker) => {
+                    return false;
+                }
+                _ => {}
+            }
+        }
+        is_for_retries && back >= count.workers
+    }
+}
+
+impl Witness {
+    /// The report was written at some time `during` the survey. Each time is rounded to the side that
+    /// proves less.
+    fn of(report: &ConnectionReport, retry_delays: Vec<u64>, during: &Range<Instant>) -> Self {
+        Self {
+            seen_at: during.start,
+            started_at: None,
+            connected_at: Some(before(during.end, report.age_ms)),
+            indexed_delays: report.indexed_delays.clone(),
+            retry_delays,
+            interruption: report.interruption.map(|it| Interruption {
+                number: Some(it.number),
+                began: before(during.start, it.began_ms_ago),
+                ended: before(during.end, it.ended_ms_ago),
+                may_be_restart: it.was_outage,
+                retry_due: it.retry_due_ms_ago.map(|ms| before(during.end, ms)),
+                marker: it.marker,
+            }),
+        }
+    }
+
+    /// A worker of an earlier release, or one that is disconnected, reports only that it has seen an
+    /// outage at some time since it started.
+    fn without_report(worker: &WorkerStatus, during: &Range<Instant>) -> Self {
+        let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
+        Self {
+            seen_at: during.start,
+            started_at: None,
+            connected_at: None,
+            indexed_delays: None,
+            retry_delays: Vec::new(),
+            interruption: (worker.delays_held_ms > 0).then(|| Interruption {
+                number: None,
+                began: before(during.start, worker.uptime_ms),
+                ended: before(during.end, since_end),
+                may_be_restart: true,
+                retry_due: Some(during.end),
+                marker: None,
+            }),
+        }
+    }
+}
+
+/// The time `ms` milliseconds before `time`, if the clock can express that.
+fn before(time: Instant, ms: u64) -> Instant {
+    time.checked_sub(Duration::from_millis(ms)).unwrap_or(time)
+}
+
+#[cfg(test)]
+mod tests;

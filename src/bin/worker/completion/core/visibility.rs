@@ -1,0 +1,79 @@
+//! Gives up when no amount of waiting would reveal the end of the job.
+
+use super::{OnUnknown, Role};
+use crate::observe::Snapshot;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind};
+
+/// How long an idle watcher may be unable to reach a verdict. Its worker may be what fills a limit.
+const BLIND_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A frozen broker can stretch two rounds over that time.
+const MIN_BLIND_ROUNDS: u32 = 5;
+
+#[derive(Default)]
+pub(super) struct Visibility {
+    /// Since when, and in how many rounds, the watcher has been unable to see the job.
+    blind: Option<(Instant, u32)>,
+}
+
+impl Visibility {
+    /// Records that the job is known to be unfinished.
+    pub fn on_tasks(&mut self) {
+        self.blind = None;
+    }
+
+    /// Judges a snapshot that includes a survey.
+    pub fn on_snapshot(&mut self, role: &Role, seen: &Snapshot, now: Instant) -> Result<(), Fault> {
+        match role {
+            Role::Wait(OnUnknown::KeepWaiting) if seen.observation().has_blind_spot() => {
+                check_permissions(seen, "; or use --management or --ignore-unknown")
+            }
+            Role::Wait(_) => Ok(()),
+            Role::Watcher { worker: own, .. } => {
+                check_permissions(seen, "")?;
+                let is_unasked = seen.alarm.is_some() || seen.observation().is_request_stuck();
+                if is_unasked || seen.workers.iter().any(|worker| worker.id == *own) {
+                    self.blind = None;
+                    return Ok(());
+                }
+                let cause = seen.survey_fault.as_ref().map_or_else(
+                    || "this worker's own reply does not arrive; see its warnings".to_owned(),
+                    Fault::to_string,
+                );
+                self.keep_trying(&cause, now)
+            }
+        }
+    }
+
+    /// Judges a watcher's failed question. Its worker reports an outage, and declares a deleted queue
+    /// again.
+    pub fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
+        if fault.is_limit() {
+            self.keep_trying(&fault.to_string(), now)
+        } else if fault.is_transient() || fault.kind == Kind::Queue {
+            Ok(())
+        } else {
+            Err(fault)
+        }
+    }
+
+    fn keep_trying(&mut self, cause: &str, now: Instant) -> Result<(), Fault> {
+        let (since, rounds) = self.blind.get_or_insert((now, 0));
+        *rounds += 1;
+        if now < *since + BLIND_TIMEOUT || *rounds < MIN_BLIND_ROUNDS {
+            return Ok(());
+        }
+        let text = format!("--until-done cannot see whether the job is finished: {cause}");
+        Err(Fault::new(Kind::NotAccepted, text))
+    }
+}
+
+fn check_permissions(snapshot: &Snapshot, remedy: &str) -> Result<(), Fault> {
+    let mut faults = snapshot.survey_fault.iter().chain(snapshot.delays.fault());
+    let Some(fault) = faults.find(|fault| fault.kind == Kind::Refused) else {
+        return Ok(());
+    };
+    let text = format!("cannot see all tasks: {fault}{remedy}");
+    Err(Fault::new(Kind::Refused, text))
+}

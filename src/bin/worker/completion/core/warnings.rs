@@ -1,0 +1,117 @@
+//! Explains to the user why the job is not finished.
+
+use super::{OnUnknown, Role, Step};
+use crate::observe::{HOLD_REASON, Senders, Snapshot};
+use std::collections::BTreeSet;
+use std::mem::replace;
+use work_queue::queues::QueueName;
+
+const HINT: &str = " (see --management and --ignore-unknown)";
+
+const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks, then going by what is visible";
+
+/// Ends the warning about a sender that is still sending.
+pub const ENDLESS_SENDER_HINT: &str =
+    "; if its input never ends, run it without a history, or use `worker wait --ignore-unknown`";
+
+/// Yields each warning once, until a snapshot has none. A frozen node changes them with every poll.
+#[derive(Default)]
+pub(super) struct Warnings {
+    printed: BTreeSet<String>,
+    /// The silent consumers and the replying workers of the previous snapshot.
+    previous: (u64, usize),
+    /// In the previous snapshot, the work queue seemed to lack a leader.
+    lacked_leader: bool,
+    /// In the previous snapshot, the history was unreadable.
+    missed_senders: bool,
+    was_backing_off: bool,
+}
+
+impl Warnings {
+    /// The new warnings for `now`.
+    pub fn update(&mut self, queue: &QueueName, now: &Snapshot, role: &Role) -> Vec<Step> {
+        let hint = match role {
+            Role::Wait(_) => HINT,
+            Role::Watcher { .. } => "",
+        };
+        let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
+        // Once, that also happens to a history that is just being created.
+        let misses_senders = matches!(now.senders, Senders::Unknown(_));
+        if !replace(&mut self.missed_senders, misses_senders) && misses_senders {
+            let text = now.senders.describe();
+            warnings.retain(|warning| Some(warning) != text.as_ref());
+        }
+        // Once, that also happens when workers exit during a survey.
+        if replace(&mut self.lacked_leader, now.may_lack_leader) && now.may_lack_leader {
+            warnings.extend(
+                now.work_fault
+                    .iter()
+                    .map(|fault| format!("{fault}; waiting")),
+            );
+        }
+        if warnings.is_empty() && about_silent.is_empty() {
+            self.printed.clear();
+        }
+        let (silent, workers) = replace(&mut self.previous, (now.silent, now.workers.len()));
+        let has_left =
+            now.silent < silent && now.lost_node.is_none() && now.workers.len() <= workers;
+        if has_left && now.stats.is_none() {
+            let text = "a consumer that did not reply has stopped consuming; if it still runs \
+                        tasks, only `worker wait --management` sees them";
+            about_silent.push(text.to_owned());
+        }
+        warnings.extend(now.lost_sender.iter().map(|name| {
+            format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
+        }));
+        // Its time and error differ from one snapshot to the next.
+        if !replace(&mut self.was_backing_off, now.is_backing_off()) {
+            warnings.extend(now.describe_backoff());
+        }
+        warnings.retain(|warning| self.printed.insert(warning.clone()));
+        about_silent.retain(|warning| self.printed.insert(warning.clone()));
+        let waits_for_hidden = role.on_unknown() == OnUnknown::KeepWaiting;
+        let step = |text: String| {
+            let is_long = text.starts_with(HOLD_REASON) || text.ends_with(AWAITS_NODE);
+            if is_long && waits_for_hidden {
+                Step::WarnAlways(text)
+            } else {
+                Step::Warn(text)
+            }
+        };
+        let about_silent = about_silent.into_iter().map(Step::WarnOfSilentConsumer);
+        warnings.into_iter().map(step).chain(about_silent).collect()
+    }
+}
+
+/// What keeps the job from being finished, and apart from that, consumers that do not reply. `hint`
+/// follows a blind spot that is waited for.
+fn warnings_for(
+    queue: &QueueName,
+    snapshot: &Snapshot,
+    on_unknown: OnUnknown,
+    hint: &str,
+) -> (Vec<String>, Vec<String>) {
+    let seen = snapshot.observation();
+    let blind = format!("waiting, because unseen tasks may remain{hint}");
+    let held = format!("waiting that long{hint}");
+    let consequence = match on_unknown {
+        _ if seen.has_unknown_count => "waiting",
+        OnUnknown::Ignore => "ignoring any unseen tasks",
+        OnUnknown::KeepWaiting if seen.has_blind_spot() => &blind,
+        OnUnknown::KeepWaiting if snapshot.hides_held_delays() => &held,
+        OnUnknown::KeepWaiting => AWAITS_NODE,
+    };
+    let mut warnings = snapshot.obstacles(queue);
+    let senders = snapshot.senders.describe().filter(|_| seen.has_senders);
+    if let Some(text) = warnings.iter_mut().find(|it| senders.as_ref() == Some(it)) {
+        text.push_str(ENDLESS_SENDER_HINT);
+    }
+    let may_hide_tasks = seen.lost_node.is_some() || snapshot.hides_held_delays();
+    let mut about_silent = Vec::new();
+    if seen.has_blind_spot() || seen.has_unknown_count || may_hide_tasks {
+        let explain = |spot| format!("{spot}; {consequence}");
+        warnings.extend(snapshot.other_blind_spots().into_iter().map(explain));
+        about_silent.extend(snapshot.describe_silent_consumers().map(explain));
+    }
+    (warnings, about_silent)
+}

@@ -1,0 +1,130 @@
+//! What one process knows about the delayed tasks that a restarted broker may hold back.
+//!
+//! Each process keeps a [`ConnectionLog`], and `core::outages` weighs the reports of all.
+
+use crate::observe::HOLD_TIME;
+use std::time::{Duration, Instant};
+use work_queue::base::milliseconds;
+use work_queue::control::{ConnectionReport, InterruptionReport};
+
+/// A time without a connection, or several that began with an outage.
+#[derive(Clone, Copy, Debug)]
+struct Interruption {
+    number: u64,
+    began: Instant,
+    ended: Instant,
+    was_outage: bool,
+    retry_due: Option<Instant>,
+    marker: Option<u64>,
+}
+
+/// The connections of one process.
+#[derive(Clone, Debug)]
+pub struct ConnectionLog {
+    /// When the current connection was opened or lost; at first, when the process started.
+    since: Instant,
+    is_connected: bool,
+    has_connected: bool,
+    is_unreachable: bool,
+    indexed_delays: Option<Vec<u64>>,
+    /// The marker that the broker was last known to have.
+    marker: Option<u64>,
+    latest: Option<Interruption>,
+}
+
+impl ConnectionLog {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            since: now,
+            is_connected: false,
+            has_connected: false,
+            is_unreachable: false,
+            indexed_delays: None,
+            marker: None,
+            latest: None,
+        }
+    }
+
+    /// When the current connection was opened.
+    pub fn connected_at(&self) -> Option<Instant> {
+        self.is_connected.then_some(self.since)
+    }
+
+    /// Whether an outage has just ended, or is recent enough to matter.
+    pub fn has_outage(&self, now: Instant) -> bool {
+        self.is_unreachable || self.recent_outage(now).is_some()
+    }
+
+    pub fn on_lost(&mut self, now: Instant) {
+        if std::mem::take(&mut self.is_connected) {
+            self.since = now;
+            self.indexed_delays = None;
+        }
+    }
+
+    /// Records that no node has accepted a connection. A failover is no outage.
+    pub fn on_unreachable(&mut self) {
+        self.is_unreachable = true;
+    }
+
+    /// Records a connection, and returns whether it ends an outage. The last pending retry of this
+    /// process is due at `retry_due`.
+    pub fn on_connected(&mut self, now: Instant, retry_due: Option<Instant>) -> bool {
+        let was_outage = std::mem::take(&mut self.is_unreachable);
+        let earlier = self.recent_outage(now);
+        if was_outage || (self.has_connected && earlier.is_none()) {
+            self.latest = Some(Interruption {
+                number: self.latest.map_or(0, |latest| latest.number + 1),
+                began: earlier.map_or(self.since, |earlier| earlier.began),
+                ended: now,
+                was_outage,
+                retry_due: retry_due.max(earlier.and_then(|earlier| earlier.retry_due)),
+                marker: earlier.map_or(self.marker, |earlier| earlier.marker),
+            });
+        }
+        (self.since, self.is_connected, self.has_connected) = (now, true, true);
+        was_outage
+    }
+
+    /// Records which delay queues the index has listed at the start of this connection.
+    pub fn on_index(&mut self, delays: Vec<u64>) {
+        self.indexed_delays.get_or_insert(delays);
+    }
+
+    /// Records a marker, if one was seen over the current connection.
+    pub fn on_marker(&mut self, marker: Option<u64>) {
+        self.marker = marker.or(self.marker);
+    }
+
+    /// For how much longer tasks may be held back, by this process's outages alone.
+    pub fn held_for(&self, now: Instant) -> Duration {
+        match self.recent_outage(now) {
+            // A worker can reply to a status request before its main connection is back.
+            _ if self.is_unreachable => HOLD_TIME,
+            Some(outage) => (outage.ended + HOLD_TIME).saturating_duration_since(now),
+            None => Duration::ZERO,
+        }
+    }
+
+    /// The facts for others, or `None` without a connection.
+    pub fn report(&self, now: Instant) -> Option<ConnectionReport> {
+        let age = |time| milliseconds(now.saturating_duration_since(time));
+        Some(ConnectionReport {
+            age_ms: age(self.connected_at()?),
+            indexed_delays: self.indexed_delays.clone(),
+            interruption: self.latest.map(|latest| InterruptionReport {
+                number: latest.number,
+                began_ms_ago: age(latest.began),
+                ended_ms_ago: age(latest.ended),
+                was_outage: latest.was_outage,
+                retry_due_ms_ago: latest.retry_due.map(age),
+                marker: latest.marker,
+            }),
+        })
+    }
+
+    fn recent_outage(&self, now: Instant) -> Option<Interruption> {
+        self.latest
+            .filter(|latest| latest.was_outage && now < latest.ended + HOLD_TIME)
+    }
+}

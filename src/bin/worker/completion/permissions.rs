@@ -1,0 +1,44 @@
+//! Checks before the first task that `--until-done` will be able to see the end of the job.
+
+use work_queue::amqp::Connection;
+use work_queue::base::refusal::is_missing;
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::{Auxiliary, QueueName};
+
+/// Fails unless the queue exists, and the user may watch it and reply to a watcher. Changes nothing.
+pub fn check_may_watch(connection: &mut Connection, queue: &QueueName) -> Result<(), Fault> {
+    let control = Auxiliary::ControlExchange.name(queue);
+    let requests = Auxiliary::Requests(0).name(queue);
+    let index = Auxiliary::DelayIndex.name(queue);
+    let channel = connection.channel()?;
+    for (writable, readable) in [
+        (control.as_str(), &control),
+        (&requests, &requests),
+        ("amq.default", &index),
+    ] {
+        channel.probe_nowait(writable, readable).map_err(explain)?;
+    }
+    // The worker would create the queue, and a mistyped name would pass for a finished job.
+    let Err(fault) = channel.inspect(queue.as_str()) else {
+        connection.spare = Some(channel);
+        return Ok(());
+    };
+    if fault
+        .reply()
+        .is_some_and(|reply| is_missing(reply, queue.as_str()))
+    {
+        let text = format!("there is no queue `{queue}`; with --until-done, send the tasks first");
+        return Err(Fault::new(Kind::Queue, text));
+    }
+    Err(explain(fault))
+}
+
+fn explain(fault: Fault) -> Fault {
+    if fault.is_transient() {
+        return fault;
+    }
+    let text = format!(
+        "--until-done needs the permissions of `worker wait`, and those to reply to it: {fault}"
+    );
+    Fault::new(fault.kind, text)
+}

@@ -1,0 +1,183 @@
+//! The command line of `worker`: the options of a worker, or a subcommand.
+
+use crate::admin::{Action, AdminCommand, AdminFlags};
+use crate::launch::broker::BrokerArgs;
+use crate::launch::remote::HOST_LIST_TIP;
+use crate::run::{self, JobsArgs, RunArgs};
+use crate::worker::WorkerArgs;
+use clap::{Arg, Parser, Subcommand, value_parser};
+use std::ffi::OsString;
+use work_queue::cli::{CommandLine, Common, GivenOption};
+use work_queue::queues::QueueName;
+
+const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
+       worker SUBCOMMAND [OPTIONS]";
+
+/// Run a command for each task in a durable queue
+///
+/// Any number of workers can share a queue. Tasks go to workers with a free slot, and only short
+/// tasks are prefetched. A task is acknowledged after its command has finished, so it is
+/// redelivered if its worker dies.
+///
+/// COMMAND runs without a shell. The task's body replaces each `{}` in its arguments; if there is no
+/// placeholder, the body is on stdin. Without COMMAND, the worker simulates work, one second per
+/// dot in the body, and the tasks leave the queue.
+#[derive(Debug, Parser)]
+#[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
+#[command(
+    disable_help_subcommand = true,
+    subcommand_help_heading = "Subcommands"
+)]
+pub struct EntryArgs {
+    #[command(subcommand)]
+    pub(super) subcommand: Option<WorkerCommand>,
+
+    #[command(flatten)]
+    pub(super) worker: WorkerArgs,
+
+    #[command(flatten)]
+    admin_flags: AdminFlags,
+
+    /// Select a job of `worker run`; `last` is this directory's latest
+    ///
+    /// A subcommand then uses the job's queue and broker. Any broker but the private one needs its URL.
+    #[arg(long, value_name = "NAME", help_heading = "Queue")]
+    pub(super) job: Option<QueueName>,
+
+    /// With --job: the options of this call.
+    #[arg(skip)]
+    pub(super) given: Vec<GivenOption>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum WorkerCommand {
+    /// Run a command for each input of a list, as a new job
+    ///
+    /// The input replaces `{}` or another placeholder, or else is the last argument. A quoted line
+    /// runs in a shell. Each job has a new queue and a history, so it can be interrupted and resumed.
+    /// Stdout has only the output of the commands. The exit code is 0 if every task succeeded, 1 if
+    /// some failed, and 75 if the job is unfinished. The options of `worker --help` for running tasks
+    /// apply too.
+    // The help of `run` leaves out --job, because --resume takes a name itself.
+    #[command(arg = Arg::new("job").long("job").value_parser(value_parser!(QueueName)).hide(true))]
+    Run(RunArgs),
+
+    /// List the jobs of `worker run`
+    ///
+    /// Without a URL, these are the jobs of the private broker, and its other work queues.
+    Jobs(JobsArgs),
+
+    #[command(flatten)]
+    Admin(AdminCommand),
+
+    /// Start a private RabbitMQ unless it is running, and print its URL
+    ///
+    /// Use it as `export AMQP_URL=$(worker broker)`. The broker runs as you, listens on loopback, and
+    /// outlives the terminal. After a stop or a reboot, the next call brings it back with the same URL
+    /// and tasks. RabbitMQ 3.10 or newer must be installed, from apt, conda-forge or Homebrew.
+    Broker(BrokerArgs),
+}
+
+impl CommandLine for EntryArgs {
+    const COMMON_OPTIONS: &str = "concurrency fields colsep lines json_lines exit_when_empty until_done \
+        timeout retries fail rate log_dir pass_url process_slot_var sshlogin url queue history quiet";
+    const FIRST_EXAMPLES: &str = concat!(
+        "  worker run gzip -kf ::: *.log          # a whole job; see `worker run -h`\n",
+        "  worker -j 4 -- gzip -kf {}             # the task replaces {}; without {}, it is on stdin\n",
+        "  worker -- ffmpeg -y -i {} {.}.mp4      # {.} no extension, {/} file name, {//} directory\n",
+        "  worker --fields -- cp {file} {folder}  # for JSON tasks, as from `new_task --csv`",
+    );
+    const GLOBAL_OPTIONS: &[&str] = &[
+        "job",
+        "retry-for",
+        "dead-letter-queue",
+        "retries",
+        "backoff",
+        "backoff-max",
+    ];
+    const STANDALONE_SUBCOMMANDS: &[&str] = &["broker"];
+    const HELP: &'static str = include_str!("help.txt");
+
+    fn common(&self) -> &Common {
+        &self.worker.common
+    }
+
+    fn mistake(&self) -> Option<String> {
+        self.job_mistake().or_else(|| match &self.subcommand {
+            Some(WorkerCommand::Run(args)) => args.mistake(),
+            _ => self.worker.mistake(),
+        })
+    }
+
+    fn tip(word: &str, subcommand: Option<&str>, arguments: &[OsString]) -> Option<String> {
+        // With a later `--`, the word after the value of -S is not meant as the command.
+        let mut options = arguments.split(|it| it == "--").next()?.windows(3);
+        let follows_hosts =
+            options.any(|it| (it[0] == "-S" || it[0] == "--sshlogin") && it[2] == word);
+        let is_host =
+            follows_hosts && !word.starts_with('-') && arguments.iter().any(|it| it == "--");
+        let tip = match subcommand {
+            Some("run") => run::tip(word, arguments),
+            // clap would only suggest --job.
+            None if word == "--jobs" => Some("for N tasks at once, write -j N"),
+            _ => is_host.then_some(HOST_LIST_TIP),
+        };
+        tip.map(str::to_owned)
+    }
+
+    fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
+        let mut given = options();
+        // `entry` resolves --job, so no program gets it as an option.
+        given.retain(|option| option.name != "job");
+        if self.job.is_some() {
+            self.given.clone_from(&given);
+        }
+        match &mut self.subcommand {
+            Some(WorkerCommand::Run(args)) => args.keep_options(given),
+            Some(WorkerCommand::Jobs(args)) => args.keep_options(given),
+            _ => self.worker.keep_options(|| given),
+        }
+    }
+
+    fn runs_commands(&self) -> bool {
+        self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
+    }
+}
+
+impl EntryArgs {
+    /// A use of `--job` that has no meaning.
+    fn job_mistake(&self) -> Option<String> {
+        self.job.as_ref()?;
+        let text = match &self.subcommand {
+            Some(WorkerCommand::Run(args)) if !args.resumes_unnamed_job() => {
+                "`run` takes --job only with a bare --resume; -q NAME names a new job, and -j N sets the slots"
+            }
+            Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
+            None if self.admin_action().is_none() => {
+                "--job needs a subcommand, as in: worker status --job last"
+            }
+            // A conflict in clap would also refuse `TASK_QUEUE`.
+            _ if self.given.iter().any(|option| option.name == "queue") => {
+                "--job cannot be used with --queue, because it selects the job's queue"
+            }
+            _ => return None,
+        };
+        Some(text.to_owned())
+    }
+
+    /// The administrative command, whether it is a subcommand or a flag.
+    pub(super) fn admin_action(&self) -> Option<Action> {
+        match &self.subcommand {
+            Some(WorkerCommand::Admin(subcommand)) => Some(subcommand.clone().into_action()),
+            _ => self.admin_flags.action(),
+        }
+    }
+
+    /// The value of `--management`.
+    pub(super) fn management(&self) -> Option<String> {
+        match &self.subcommand {
+            Some(WorkerCommand::Admin(subcommand)) => subcommand.management(),
+            _ => self.admin_flags.management.clone(),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! The entry point of the `worker` command, which chooses the program for a command line.
+
+mod administer;
+mod args;
+
+pub use args::EntryArgs;
+
+use crate::admin::{Config, ProgressDisplay};
+use crate::worker::{self, WorkerArgs};
+use crate::{launch, run};
+use administer::administer;
+use args::WorkerCommand;
+use std::env;
+use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{ExitCode, interrupt_handle, keep_hangup_ignored};
+use work_queue::output::Report;
+use work_queue::{cli, new_task};
+
+/// Acts as `new_task` if this process was started under that name, and returns its exit code. The hosts of `-S`
+/// thus need only one executable.
+pub fn run_if_new_task() -> Option<std::process::ExitCode> {
+    let name = PathBuf::from(env::args_os().next()?);
+    name.ends_with("new_task").then(|| cli::main(new_task::run))
+}
+
+/// Runs a subcommand, or a worker.
+pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let select = |name| run::select_job(name, &args.worker.common, &args.given, report);
+    let selected = args.job.as_ref().map(select).transpose()?;
+    let job = selected.as_ref().map(|common| common.work_queue().name);
+    let common = selected.as_ref().unwrap_or(&args.worker.common);
+    match (&args.subcommand, args.admin_action()) {
+        (Some(WorkerCommand::Run(args)), _) => run::run(args, job.as_ref(), common, report),
+        (Some(WorkerCommand::Jobs(args)), _) => run::list_jobs(args, job.as_ref(), common, report),
+        (Some(WorkerCommand::Broker(args)), _) => launch::broker::run(args, report),
+        (_, Some(action)) => Ok(administer(action, args, common, report)?),
+        (_, None) => {
+            let _progress = progress_of_hosts(&args.worker, report);
+            worker::run(&args.worker, report)
+        }
+    }
+}
+
+/// Shows the job's progress under `-S`, where the workers cannot show their own. The launcher reports
+/// whatever is wrong with the options.
+fn progress_of_hosts(args: &WorkerArgs, report: &Report) -> Option<ProgressDisplay> {
+    if !args.has_hosts() || !io::stderr().is_terminal() {
+        return None;
+    }
+    keep_hangup_ignored();
+    let (_handle, interrupt) = interrupt_handle();
+    let name = format!("worker {}", report.worker_id());
+    let connector = args
+        .common
+        .connector(name, RetryFor::Forever, interrupt, None);
+    let config = Config::new(
+        args.common.work_queue(),
+        args.job_queues(&args.common).ok()?,
+        connector.ok()?,
+        None,
+    );
+    ProgressDisplay::start(config.ok()?, true, report)
+}

@@ -1,0 +1,96 @@
+//! Explains why RabbitMQ has exited.
+
+use super::installation::Installation;
+use super::node::OUTPUT_FILE;
+use super::resources::{lack_of_memory, lack_of_space};
+use super::state::load;
+use rustix::process::{Resource, getrlimit};
+use std::fs;
+use std::path::Path;
+use work_queue::base::redact;
+use work_queue::task::stderr::error_line;
+
+/// An Erlang term can fill many screens.
+const MAX_CHARS: usize = 300;
+
+/// The sentence on a broker that has died after its start.
+pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
+    let Ok(Some(state)) = load(directory, host) else {
+        return "the private broker has exited".to_owned();
+    };
+    let output = read_output(directory, &state.password);
+    // A process that is killed prints nothing after the banner of its start.
+    let crash = output.lines().find(|line| line.starts_with("Crash dump"));
+    let last = crash.and(
+        output
+            .lines()
+            .rfind(|line| !line.is_empty() && Some(*line) != crash),
+    );
+    let cause = match last {
+        Some(line) => format!("has crashed: {}", shorten(line)),
+        None => "was killed, perhaps for lack of memory".to_owned(),
+    };
+    let parts = [format!("the private broker {cause}")].into_iter();
+    let parts = parts
+        .chain(lack_of_memory())
+        .chain(lack_of_space(directory));
+    parts.collect::<Vec<_>>().join("; ")
+}
+
+/// The cause of a failed start in RabbitMQ's output, and the remedies that may apply.
+pub(super) fn explain(directory: &Path, installation: &Installation, password: &str) -> String {
+    let output = read_output(directory, password);
+    let cause = first_error(&output).or_else(|| {
+        error_line(output.as_bytes()).map(|line| String::from_utf8_lossy(&line).into_owned())
+    });
+    let cause = cause.as_deref().unwrap_or("it printed nothing");
+    let mut parts = vec![shorten(cause)];
+    if installation.has_space() {
+        parts.push(format!(
+            "its scripts cannot run from a path with a space, so replace {} with an installation \
+             elsewhere on PATH",
+            installation.prefix.display()
+        ));
+    }
+    if let Some(bytes) = getrlimit(Resource::As).current {
+        let kib = bytes / 1024;
+        parts.push(format!(
+            "`ulimit -v` is {kib}, and Erlang reserves several GB of virtual memory"
+        ));
+    }
+    parts.extend(lack_of_memory());
+    parts.extend(lack_of_space(directory));
+    parts.join("; ")
+}
+
+fn read_output(directory: &Path, password: &str) -> String {
+    let output = fs::read(directory.join(OUTPUT_FILE)).unwrap_or_default();
+    let secret = [(password.to_owned(), "***".to_owned())];
+    redact(String::from_utf8_lossy(&output).into_owned(), &secret)
+}
+
+fn shorten(cause: &str) -> String {
+    let cause = cause.trim_end_matches('.');
+    cause.chars().take(MAX_CHARS).collect()
+}
+
+/// The first error of RabbitMQ's boot. Those after it are its consequences.
+fn first_error(output: &str) -> Option<String> {
+    let lines = output.lines();
+    let lines = lines.skip_while(|line| !line.contains("[error]") && *line != "BOOT FAILED");
+    // A log line begins with `TIME [LEVEL] <PROCESS>`.
+    let texts = lines.map(|line| match line.split_once("] <") {
+        Some((_, rest)) => rest.split_once('>').map_or(rest, |(_, text)| text).trim(),
+        None => line.trim(),
+    });
+    let mut texts = texts.filter(|it| it.contains(char::is_alphabetic) && *it != "BOOT FAILED");
+    let mut error = texts.next()?.to_owned();
+    // An introduction or an Erlang term continues on the next line.
+    while error.ends_with([':', ',']) && error.len() < MAX_CHARS {
+        let Some(next) = texts.next() else {
+            break;
+        };
+        error = format!("{error} {next}");
+    }
+    Some(error)
+}

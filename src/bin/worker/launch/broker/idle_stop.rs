@@ -1,0 +1,62 @@
+//! How long a broker that was started on demand may be without a connection. `timers.erl` applies it.
+
+use super::state::Directory;
+use std::fs;
+use std::path::Path;
+use std::str::FromStr;
+use std::time::Duration;
+use work_queue::base::{Fault, duration};
+
+/// Holds the seconds, or `never`. It is not in `state.json`, because it may be set before the first start.
+const FILE: &str = "idle-stop";
+
+pub(super) const DEFAULT: Duration = Duration::from_secs(60 * 60);
+
+/// The value of `--idle-stop`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum IdleStop {
+    After(Duration),
+    Never,
+}
+
+impl FromStr for IdleStop {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "never" {
+            return Ok(Self::Never);
+        }
+        match duration(text).map_err(|error| format!("{error}; or `never`"))? {
+            time if time.as_secs() == 0 => Err("it must be at least 1s, or `never`".to_owned()),
+            time => Ok(Self::After(Duration::from_secs(time.as_secs()))),
+        }
+    }
+}
+
+impl IdleStop {
+    pub fn load(directory: &Path) -> Self {
+        match fs::read_to_string(directory.join(FILE)).map(|text| text.parse()) {
+            Ok(Ok(seconds)) => Self::After(Duration::from_secs(seconds)),
+            Ok(Err(_)) => Self::Never,
+            Err(_) => Self::After(DEFAULT),
+        }
+    }
+
+    pub fn save(self, directory: &Directory) -> Result<(), Fault> {
+        match self {
+            Self::After(time) => directory.write(FILE, &time.as_secs().to_string()),
+            Self::Never => directory.write(FILE, "never"),
+        }
+    }
+
+    /// What such a broker does, to follow a subject.
+    pub fn describe(self) -> String {
+        match self {
+            Self::After(time) => format!(
+                "stops after {} without a connection",
+                humantime::format_duration(time)
+            ),
+            Self::Never => "runs until `worker broker stop`".to_owned(),
+        }
+    }
+}

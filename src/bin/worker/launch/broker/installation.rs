@@ -1,0 +1,187 @@
+//! Finds an installed RabbitMQ.
+
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use std::{env, fmt, fs};
+use work_queue::base::{Fault, Kind};
+
+/// The start of a command that installs into [`HOME_PREFIX`], where no activation is needed.
+pub(super) const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-forge";
+
+const HOME_PREFIX: &str = ".local/rabbitmq";
+
+/// The prefixes of apt and Homebrew, for a `PATH` that lacks them.
+const SYSTEM_PREFIXES: [&str; 4] = [
+    "/usr",
+    "/opt/homebrew",
+    "/usr/local",
+    "/home/linuxbrew/.linuxbrew",
+];
+
+/// The server's script below a prefix of apt, conda-forge and Homebrew. What the first two put on
+/// `PATH` is a wrapper; Debian's wants root.
+const SCRIPTS: [&str; 3] = [
+    "lib/rabbitmq/bin/rabbitmq-server",
+    "lib/rabbitmq/sbin/rabbitmq-server",
+    "sbin/rabbitmq-server",
+];
+
+const OLDEST_SERIES: (u32, u32) = (3, 10);
+
+/// A version such as `4.2.5`.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub(super) struct Version(String);
+
+impl Version {
+    /// The major and minor number. Within a series, the format of the data stays the same.
+    pub fn series(&self) -> (u32, u32) {
+        let mut numbers = self.0.split('.').map(|part| part.parse().unwrap_or(0));
+        (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub(super) struct Installation {
+    /// Erlang's programs are in `bin` below this, or on `PATH`.
+    pub prefix: PathBuf,
+    pub script: PathBuf,
+    pub version: Version,
+}
+
+impl Installation {
+    /// Finds a supported RabbitMQ. It prefers the series that wrote the data, so that a change of
+    /// `PATH` upgrades nothing.
+    pub fn find(previous: Option<&Self>) -> Result<Self, Fault> {
+        let path = env::var_os("PATH").unwrap_or_default();
+        let prefixes = (previous.map(|previous| previous.prefix.clone()).into_iter())
+            .chain(env::var_os("HOME").map(|home| Path::new(&home).join(HOME_PREFIX)))
+            .chain(env::split_paths(&path).filter_map(|bin| Some(bin.parent()?.to_owned())))
+            .chain(SYSTEM_PREFIXES.map(PathBuf::from));
+        let found = prefixes.filter_map(|prefix| Self::at(&prefix)).collect();
+        Self::choose(found, previous.map(|previous| previous.version.series()))
+    }
+
+    /// Whether this version is still installed in its place.
+    pub fn is_intact(&self) -> bool {
+        Self::at(&self.prefix).as_ref() == Some(self)
+    }
+
+    /// Whether the path has a space, which RabbitMQ's own scripts do not quote.
+    pub fn has_space(&self) -> bool {
+        self.script.to_string_lossy().contains(' ')
+    }
+
+    fn at(prefix: &Path) -> Option<Self> {
+        let prefix = prefix.canonicalize().ok()?;
+        SCRIPTS.iter().find_map(|script| {
+            let script = prefix.join(script).canonicalize().ok()?;
+            let plugins = fs::read_dir(script.parent()?.with_file_name("plugins")).ok()?;
+            let version = plugins.flatten().find_map(|plugin| {
+                let name = plugin.file_name().into_string().ok()?;
+                let version = name.strip_prefix("rabbit-")?.trim_end_matches(".ez");
+                Some(Version(version.to_owned()))
+            })?;
+            Some(Self {
+                prefix: prefix.clone(),
+                script,
+                version,
+            })
+        })
+    }
+
+    fn choose(found: Vec<Self>, preferred: Option<(u32, u32)>) -> Result<Self, Fault> {
+        let (supported, old): (Vec<_>, Vec<_>) = found
+            .into_iter()
+            .partition(|found| found.version.series() >= OLDEST_SERIES);
+        // In order: the preferred series, a newer one, an older one.
+        let best = supported.into_iter().min_by_key(|found| {
+            let series = Some(found.version.series());
+            (series != preferred, series < preferred, found.has_space())
+        });
+        best.ok_or_else(|| {
+            let problem = old.first().map_or_else(
+                || "RabbitMQ is not installed".to_owned(),
+                |old| {
+                    format!(
+                        "RabbitMQ {} in {} is too old",
+                        old.version,
+                        old.prefix.display()
+                    )
+                },
+            );
+            let (major, minor) = OLDEST_SERIES;
+            let text = format!(
+                "{problem}; install {major}.{minor} or newer with one of these lines (the first \
+                 needs no root, and also works with conda):"
+            );
+            Fault::new(Kind::Unreachable, text).with_commands(vec![
+                format!("{CONDA_CREATE} rabbitmq-server"),
+                "sudo apt install rabbitmq-server".to_owned(),
+                "brew install rabbitmq".to_owned(),
+            ])
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn install(prefix: &Path, home: &str, version: &str) {
+        let home = prefix.join(home);
+        fs::create_dir_all(home.join(format!("plugins/rabbit-{version}"))).unwrap();
+        fs::create_dir_all(home.join("sbin")).unwrap();
+        fs::write(home.join("sbin/rabbitmq-server"), "").unwrap();
+    }
+
+    #[test]
+    fn the_layout_of_each_package_is_recognized() {
+        for (home, link) in [
+            (
+                "lib/rabbitmq/lib/rabbitmq_server-4.1.2",
+                Some("lib/rabbitmq/bin"),
+            ),
+            ("lib/rabbitmq", None),
+            ("Cellar/rabbitmq/4.1.2", Some("sbin")),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let prefix = directory.path().canonicalize().unwrap();
+            install(&prefix, home, "4.1.2");
+            let script = prefix.join(home).join("sbin/rabbitmq-server");
+            if let Some(link) = link.map(|link| prefix.join(link)) {
+                fs::create_dir_all(&link).unwrap();
+                std::os::unix::fs::symlink(&script, link.join("rabbitmq-server")).unwrap();
+            }
+            let found = Installation::at(&prefix).unwrap();
+            assert_eq!((&found.script, found.version.series()), (&script, (4, 1)));
+            assert!(found.is_intact());
+            fs::remove_dir_all(prefix.join(home)).unwrap();
+            install(&prefix, home, "4.1.3");
+            assert!(!found.is_intact());
+        }
+    }
+
+    #[test]
+    fn the_series_of_the_data_is_preferred_to_a_newer_one() {
+        let chosen = |preferred| {
+            let found = ["3.9.27", "3.10.8", "4.2.5", "3.13.7"].map(|version| Installation {
+                prefix: PathBuf::new(),
+                script: PathBuf::new(),
+                version: Version(version.to_owned()),
+            });
+            Installation::choose(found.into(), preferred)
+                .unwrap()
+                .version
+                .0
+        };
+        assert_eq!(chosen(None), "3.10.8");
+        assert_eq!(chosen(Some((3, 13))), "3.13.7");
+        assert_eq!(chosen(Some((4, 1))), "4.2.5");
+    }
+}

@@ -1,0 +1,258 @@
+//! `worker broker`: a private RabbitMQ for the current user.
+//!
+//! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a
+//! restart, `address` chooses ports, `configuration` writes the settings, `node` starts and stops the
+//! processes, `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds.
+//!
+//! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker,
+//! `timers.erl` applies the `idle_stop`. They and the commands signal each other with `flags`.
+
+mod address;
+mod configuration;
+mod failure;
+mod flags;
+mod idle_stop;
+mod installation;
+mod machine;
+mod node;
+mod queues;
+mod resources;
+mod state;
+mod status;
+mod watch;
+
+pub use queues::queue_names;
+pub use state::{directory, uptime};
+pub use watch::Watch;
+
+use address::Listen;
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use flags::Flag;
+use idle_stop::IdleStop;
+use installation::{CONDA_CREATE, Installation};
+use state::{Directory, State};
+use std::io::{self, Write as _};
+use work_queue::base::private_broker::is_running;
+use work_queue::base::{ExitCode, Fault, Kind};
+use work_queue::output::{Report, stdout_fault};
+
+/// The arguments of `worker broker`.
+#[derive(Args, Clone, Debug)]
+#[command(
+    subcommand_value_name = "SUBCOMMAND",
+    subcommand_help_heading = "Subcommands"
+)]
+pub struct BrokerArgs {
+    #[command(subcommand)]
+    command: Option<BrokerCommand>,
+
+    /// Also listen on ADDRESS, unencrypted, for workers that are not started by -S
+    ///
+    /// ADDRESS is a name or an IP address of this machine, optionally with `:PORT`; `0.0.0.0` is all
+    /// addresses. Later calls keep it, until `--listen 127.0.0.1`.
+    #[arg(long, value_name = "ADDRESS")]
+    listen: Option<Listen>,
+
+    /// Only set when a broker that `worker run` has started stops itself [default: 1h]
+    ///
+    /// It stops after DUR without a connection, or `never`. The setting is remembered. This starts no
+    /// broker and prints no URL: a broker whose URL `worker broker` has printed runs until it is stopped.
+    #[arg(long, value_name = "DUR", conflicts_with = "listen")]
+    idle_stop: Option<IdleStop>,
+}
+
+/// How long a broker is wanted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Lifetime {
+    /// The user has its URL, and may use that at any time.
+    UntilStopped,
+    /// Whoever needs it starts it.
+    UntilIdle,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum BrokerCommand {
+    /// Stop the private broker; it keeps its URL and tasks
+    Stop,
+    /// Show whether it runs, and its version, directory and size; exit with 69 unless it runs
+    Status,
+}
+
+/// Starts, stops or describes the broker.
+pub fn run(args: &BrokerArgs, report: &mut Report) -> Result<ExitCode> {
+    match args.command {
+        Some(BrokerCommand::Stop) => {
+            node::stop(&Directory::lock(report)?, report)?;
+            return Ok(ExitCode::DONE);
+        }
+        Some(BrokerCommand::Status) => return Ok(status::run(report)?),
+        None => {}
+    }
+    let directory = Directory::lock(report)?;
+    if let Some(idle_stop) = args.idle_stop {
+        set_idle_stop(&directory, idle_stop, report)?;
+        return Ok(ExitCode::DONE);
+    }
+    let state = ensure_running(
+        &directory,
+        args.listen.as_ref(),
+        Lifetime::UntilStopped,
+        report,
+    )?;
+    if let Some(text) = resources::lack_of_space(directory.path()) {
+        report.warn(&text);
+    }
+    drop(directory);
+    if !state.address.is_loopback() {
+        report.warn(&format!(
+            "the broker listens on {} without encryption: others on the network can read the \
+             password and the tasks",
+            state.address.socket
+        ));
+    }
+    writeln!(io::stdout(), "{}", state.url()).map_err(|error| stdout_fault(&error))?;
+    Ok(ExitCode::DONE)
+}
+
+fn set_idle_stop(directory: &Directory, idle_stop: IdleStop, report: &Report) -> Result<(), Fault> {
+    idle_stop.save(directory)?;
+    let path = directory.path();
+    let stays = is_running(path).unwrap_or(false) && !Flag::MayStop.is_set(path);
+    let exception = if stays && idle_stop != IdleStop::Never {
+        "; the one that is running stays until `worker broker stop`"
+    } else {
+        ""
+    };
+    report.note(&format!(
+        "a broker that `worker run` starts {}{exception}",
+        idle_stop.describe()
+    ));
+    Ok(())
+}
+
+/// Starts the broker unless it is running, and returns its URL. A broker that this starts stops when it is idle.
+pub fn running_url(report: &Report) -> Result<String> {
+    let directory = Directory::lock(report)?;
+    Ok(ensure_running(&directory, None, Lifetime::UntilIdle, report)?.url())
+}
+
+/// Fails if the broker's disk is so full that it would accept no task.
+pub fn check_space(report: &Report) -> Result<(), Fault> {
+    let lack = resources::lack_of_space(&directory(report)?);
+    lack.map_or(Ok(()), |text| Err(Fault::new(Kind::InputOutput, text)))
+}
+
+/// The broker's URL, if it has ever been started.
+pub fn saved_url(report: &Report) -> Option<String> {
+    let state = state::load(&directory(report).ok()?, report.host()).ok()??;
+    Some(state.url())
+}
+
+fn ensure_running(
+    directory: &Directory,
+    listen: Option<&Listen>,
+    lifetime: Lifetime,
+    report: &Report,
+) -> Result<State> {
+    Flag::Stopped.clear(directory.path());
+    if lifetime == Lifetime::UntilStopped {
+        Flag::MayStop.clear(directory.path());
+    }
+    match directory.load()? {
+        Some(state) if node::wait_until_ready(directory, &state)? => {
+            check_running(&state, listen, report)?;
+            Ok(state)
+        }
+        saved => {
+            directory.warn_about_others(report);
+            let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
+            start(directory, saved, installation, listen, lifetime, report)
+        }
+    }
+}
+
+/// Compares a running broker with what a restart would give.
+fn check_running(state: &State, listen: Option<&Listen>, report: &Report) -> Result<(), Fault> {
+    if let Some(listen) = listen {
+        if listen.resolve(Some(&state.address), report.host())? != state.address {
+            let text = format!(
+                "the broker is running on {}; to change that, run `worker broker stop` first",
+                state.address.socket
+            );
+            return Err(Fault::new(Kind::Config, text));
+        }
+    }
+    if !state.installation.is_intact() {
+        report.warn(&format!(
+            "RabbitMQ {} was replaced or removed while the broker ran, so it may fail; let the \
+             queued tasks finish, then run `worker broker stop` and `worker broker`",
+            state.installation.version
+        ));
+    }
+    Ok(())
+}
+
+fn start(
+    directory: &Directory,
+    saved: Option<State>,
+    installation: Installation,
+    listen: Option<&Listen>,
+    lifetime: Lifetime,
+    report: &Report,
+) -> Result<State> {
+    let previous = saved.as_ref().map(|state| &state.address);
+    let address = match (listen, previous) {
+        (None, Some(address)) => address.clone(),
+        (listen, _) => listen
+            .cloned()
+            .unwrap_or_default()
+            .resolve(previous, report.host())?,
+    };
+    address.check_free()?;
+    let mut state = match saved {
+        Some(saved) => State { address, ..saved },
+        None => State::new(address, installation.clone())?,
+    };
+    let (old, new) = (state.installation.version.clone(), &installation.version);
+    let remedy = format!(
+        "to finish the tasks, run `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to \
+         discard them, remove {}",
+        directory.path().display()
+    );
+    if new.series() < old.series() {
+        let text = format!("RabbitMQ {new} cannot open the data of {old}; {remedy}");
+        return Err(Fault::new(Kind::Unreachable, text).into());
+    }
+    directory.save(&state)?;
+    let path = directory.path();
+    Flag::clear_all(path);
+    let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
+    let end = if may_stop && Flag::MayStop.set(path).is_ok() {
+        format!("it {}", IdleStop::load(path).describe())
+    } else {
+        "`worker broker stop` stops it".to_owned()
+    };
+    report.note(&format!(
+        "starting RabbitMQ {new} in {}; {end}",
+        path.display()
+    ));
+    node::start(directory, &state, &installation)?;
+    if !node::wait_until_ready(directory, &state)? {
+        let cause = failure::explain(path, &installation, &state.password);
+        let output = path.join(node::OUTPUT_FILE);
+        let output = output.display();
+        let text = if new.series() == old.series() {
+            format!("RabbitMQ has exited: {cause}; see {output}")
+        } else {
+            format!(
+                "RabbitMQ {new} cannot open the data of {old} ({cause}; see {output}); {remedy}"
+            )
+        };
+        return Err(Fault::new(Kind::Unreachable, text).into());
+    }
+    // Only now does the data belong to this version.
+    state.installation = installation;
+    directory.save(&state)?;
+    Ok(state)
+}

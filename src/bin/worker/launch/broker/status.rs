@@ -1,0 +1,61 @@
+//! `worker broker status`, which starts and writes nothing.
+
+use super::machine::Location;
+use super::state::{cannot_use, load};
+use serde_json::json;
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use work_queue::base::private_broker::is_running;
+use work_queue::base::{ExitCode, Fault, escape};
+use work_queue::output::Report;
+
+pub(super) fn run(report: &mut Report) -> Result<ExitCode, Fault> {
+    let location = Location::find(report.host())?;
+    location.warn_about_others(report);
+    let path = &location.path;
+    let is_running = is_running(path).map_err(|error| cannot_use(path, &error))?;
+    let (version, address) = load(path, report.host())?
+        .map(|state| {
+            let address = format!("{}:{}", state.address.host, state.address.socket.port());
+            (state.installation.version, address)
+        })
+        .unzip();
+    let (directory, bytes) = (path.to_string_lossy(), disk_usage(path));
+    let mut lines = match version.as_ref().zip(address.as_ref()) {
+        Some((version, address)) => vec![
+            format!("state: {}", if is_running { "running" } else { "stopped" }),
+            format!("version: RabbitMQ {version}"),
+            format!("address: {address}"),
+        ],
+        None => vec!["state: never started".to_owned()],
+    };
+    lines.push(format!("directory: {directory}"));
+    lines.push(format!("size: {:.1} MB", bytes as f64 / 1e6));
+    let lines: Vec<_> = lines.iter().map(|line| escape(line.as_bytes())).collect();
+    let fields = json!({
+        "running": is_running, "version": version, "address": address, "directory": directory,
+        "bytes": bytes,
+    });
+    report.event("broker", || Some(lines.join("\n")), || fields);
+    report.flush();
+    report.result()?;
+    if !is_running {
+        report.note("`worker broker` starts it");
+    }
+    Ok(if is_running {
+        ExitCode::DONE
+    } else {
+        ExitCode::UNAVAILABLE
+    })
+}
+
+/// The bytes that the files below `directory` take. Files that vanish meanwhile count as empty.
+fn disk_usage(directory: &Path) -> u64 {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    let sizes = entries.map(|entry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => disk_usage(&entry.path()),
+        metadata => metadata.map_or(0, |metadata| metadata.blocks() * 512),
+    });
+    sizes.sum()
+}

@@ -1,0 +1,137 @@
+//! Looks after the private broker during a run: starts it again if it dies, and explains its alarms.
+
+use super::flags::Flag;
+use super::state::Directory;
+use super::{Lifetime, failure, resources};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use work_queue::base::private_broker::is_running;
+use work_queue::base::{
+    Fault, InterruptHandle, Kind, WhenInterrupted, interrupt_handle, sleep_until, spawn,
+};
+use work_queue::output::{Report, Verbosity};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// So many restarts in a row may fail.
+const MAX_RESTARTS: u32 = 3;
+
+/// A restart has failed unless the broker then runs for this long.
+const RECOVERY_TIME: Duration = Duration::from_secs(30);
+
+const ALARMS: [Flag; 2] = [Flag::DiskAlarm, Flag::MemoryAlarm];
+
+/// Why the broker is gone for good.
+#[derive(Debug)]
+enum Loss {
+    Stopped,
+    Failed(Fault),
+}
+
+/// The watching thread ends when all clones of this are dropped.
+#[derive(Clone)]
+pub struct Watch {
+    directory: PathBuf,
+    loss: Arc<OnceLock<Loss>>,
+    _handle: InterruptHandle,
+}
+
+impl Watch {
+    /// Calls `on_loss` if the broker is stopped on purpose, or cannot be started again.
+    pub fn start(report: &Report, on_loss: impl FnOnce() + Send + 'static) -> Result<Self, Fault> {
+        let (handle, interrupt) = interrupt_handle();
+        let watch = Self {
+            directory: super::directory(report)?,
+            loss: Arc::default(),
+            _handle: handle,
+        };
+        let (directory, loss) = (watch.directory.clone(), Arc::clone(&watch.loss));
+        let report = report.for_thread(Verbosity::Normal);
+        spawn("broker watch", move || {
+            if let Some(cause) = watch_until_lost(&directory, &interrupt, &report) {
+                if matches!(cause, Loss::Stopped) {
+                    report.warn_always("`worker broker stop` was called, so this run ends");
+                }
+                let _ = loss.set(cause);
+                on_loss();
+            }
+        })?;
+        Ok(watch)
+    }
+
+    /// Whether sending would wait for the user.
+    pub fn refuses_tasks(&self) -> bool {
+        self.loss.get().is_some() || ALARMS.iter().any(|alarm| alarm.is_set(&self.directory))
+    }
+
+    /// Replaces the `errors` that follow from the loss of the broker with its cause. A stop is no error.
+    pub fn explain(&self, errors: &mut Vec<anyhow::Error>) {
+        let Some(loss) = self.loss.get() else {
+            return;
+        };
+        errors.retain(|error| !error.downcast_ref().is_some_and(Fault::is_transient));
+        if let Loss::Failed(fault) = loss {
+            errors.push(fault.clone().into());
+        }
+    }
+}
+
+/// Returns `None` when the run is over.
+fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
+    let (mut restarts, mut restarted_at) = (0, Instant::now());
+    let mut last_error = None;
+    let mut explained = None;
+    loop {
+        sleep_until(Instant::now() + POLL_INTERVAL, interrupt).ok()?;
+        if Flag::Stopped.is_set(path) {
+            return Some(Loss::Stopped);
+        }
+        if is_running(path).unwrap_or(true) {
+            let alarm = ALARMS.into_iter().find(|alarm| alarm.is_set(path));
+            match alarm.filter(|_| alarm != explained) {
+                Some(Flag::DiskAlarm) => report.warn_always(&resources::describe_disk_alarm(path)),
+                Some(_) => report.warn_always(&resources::describe_memory_alarm()),
+                None => {}
+            }
+            explained = alarm.or(explained);
+            continue;
+        }
+        let was_idle = Flag::Idle.is_set(path);
+        if was_idle || restarted_at.elapsed() >= RECOVERY_TIME {
+            restarts = 0;
+        }
+        let error = last_error.take();
+        let cause = error.unwrap_or_else(|| failure::explain_exit(path, report.host()));
+        if restarts == MAX_RESTARTS {
+            let text = format!("the private broker failed after {MAX_RESTARTS} restarts: {cause}");
+            return Some(Loss::Failed(Fault::new(Kind::Unreachable, text)));
+        }
+        if restarts == 0 && !was_idle {
+            report.warn_always(&format!("{cause}; starting it again"));
+        }
+        last_error = restart(report).err().map(|error| format!("{error:#}"));
+        (restarts, restarted_at) = (restarts + 1, Instant::now());
+    }
+}
+
+/// Starts the broker with the lifetime that it had, unless another command has started or stopped it meanwhile.
+fn restart(report: &Report) -> anyhow::Result<()> {
+    let directory = Directory::lock(report)?;
+    let path = directory.path();
+    if Flag::Stopped.is_set(path) {
+        return Ok(());
+    }
+    // A new broker would have another URL, and none of the tasks.
+    anyhow::ensure!(
+        directory.load()?.is_some(),
+        "{} was removed",
+        path.display()
+    );
+    let lifetime = if Flag::MayStop.is_set(path) || Flag::Idle.is_set(path) {
+        Lifetime::UntilIdle
+    } else {
+        Lifetime::UntilStopped
+    };
+    super::ensure_running(&directory, None, lifetime, report).map(drop)
+}

@@ -1,0 +1,30 @@
+//! Passes the notices of a `worker run` on to its worker, through a pipe that the worker inherits.
+
+use anyhow::Result;
+use crossbeam_channel::{Sender, unbounded};
+use rustix::io::{FdFlags, fcntl_setfd};
+use std::fs::File;
+use std::io::Write as _;
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::process::Command;
+use work_queue::base::spawn;
+use work_queue::output::marked::NOTICES_VARIABLE;
+use work_queue::output::sink::Notice;
+
+/// Returns the worker's end, which must stay open until `command` has started, and the sender of notices.
+/// Dropping the sender closes the pipe. A thread writes, because a frozen worker must not block the agent.
+pub(super) fn attach(command: &mut Command) -> Result<(OwnedFd, Sender<Notice>)> {
+    let (reader, writer) = rustix::pipe::pipe()?;
+    fcntl_setfd(&writer, FdFlags::CLOEXEC)?;
+    command.env(NOTICES_VARIABLE, reader.as_raw_fd().to_string());
+    let ((sender, notices), mut writer) = (unbounded(), File::from(writer));
+    spawn("notices", move || {
+        for notice in notices {
+            let line = serde_json::to_string::<Notice>(&notice).unwrap_or_default() + "\n";
+            if writer.write_all(line.as_bytes()).is_err() {
+                return;
+            }
+        }
+    })?;
+    Ok((reader, sender))
+}

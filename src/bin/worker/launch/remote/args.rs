@@ -1,0 +1,106 @@
+//! The options of `worker -S`.
+
+use super::host::{Host, HostList, merged};
+use clap::{ArgGroup, Args, ValueHint};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use work_queue::base::{Fault, Kind, read_bounded, strip_bom};
+
+/// The advice for hosts that the shell has split into several words.
+pub const HOST_LIST_TIP: &str = "-S takes one word; write -S node1,node2 or -S 'node[1-3]'";
+
+/// A scheduler's file has a line for each CPU.
+const MAX_FILE_KIB: u64 = 4096;
+
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("hosts").multiple(true))]
+pub struct RemoteArgs {
+    /// Run this worker on each of HOSTS through ssh, as in `node1,8/node2`
+    ///
+    /// HOSTS are separated by commas or spaces, and `node[01-03,07]` is a range. `8/node2` gives that host
+    /// eight slots, and `:` is this machine. The worker copies itself to each host, and runs there in the
+    /// same directory, with the same options and TASK_ variables. A broker on this machine's loopback
+    /// address is reached through ssh. A lost host is tried again while the job lasts.
+    #[arg(short = 'S', long, value_name = "HOSTS", group = "hosts", value_hint = ValueHint::Hostname)]
+    sshlogin: Vec<HostList>,
+
+    /// Like -S, with the hosts in FILE; `#` starts a comment
+    #[arg(long, visible_alias = "slf", value_name = "FILE", group = "hosts", value_hint = ValueHint::FilePath)]
+    sshloginfile: Vec<PathBuf>,
+
+    /// With -S: work in DIR on the hosts, and create it if necessary
+    ///
+    /// A relative DIR starts at each host's home. `.` is this directory's place below the home.
+    #[arg(long, alias = "wd", value_name = "DIR", requires = "hosts", value_parser = workdir, value_hint = ValueHint::DirPath)]
+    pub(super) workdir: Option<OsString>,
+
+    /// With -S: give the hosts this machine's value of the variable NAME; may be repeated
+    #[arg(long, value_name = "NAME", requires = "hosts", value_delimiter = ',', value_parser = variable_name)]
+    pub(super) env: Vec<String>,
+}
+
+impl RemoteArgs {
+    pub fn has_hosts(&self) -> bool {
+        !self.sshlogin.is_empty() || !self.sshloginfile.is_empty()
+    }
+
+    /// Whether `word` continues the last name of `-S`, as `node2` does after `-S node{1..3}`.
+    pub fn is_next_host(&self, word: &str) -> bool {
+        let stem = |name: &str| {
+            name.trim_end_matches(|c: char| c.is_ascii_digit())
+                .to_owned()
+        };
+        let last = self.sshlogin.last().and_then(|list| list.0.last());
+        last.is_some_and(|host| stem(&host.name) == stem(word) && stem(word) != word)
+    }
+
+    /// Each host once. Reads the files.
+    pub(super) fn hosts(&self) -> Result<Vec<Host>, Fault> {
+        let mut hosts: Vec<Host> = self
+            .sshlogin
+            .iter()
+            .flat_map(|list| list.0.clone())
+            .collect();
+        for path in &self.sshloginfile {
+            hosts.extend(read_hosts(path).map_err(|why| {
+                let text = format!("cannot use --sshloginfile {}: {why}", path.display());
+                Fault::new(Kind::Config, text)
+            })?);
+        }
+        Ok(merged(hosts))
+    }
+}
+
+fn read_hosts(path: &Path) -> Result<Vec<Host>, String> {
+    let bytes = read_bounded(path, MAX_FILE_KIB).map_err(|error| error.to_string())?;
+    let text = String::from_utf8_lossy(strip_bom(&bytes)?).replace("\r\n", "\n");
+    let mut hosts = Vec::new();
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let line = line.split('#').next().unwrap_or_default();
+        hosts.extend(HostList::parse(line).map_err(|why| format!("line {number}: {why}"))?);
+    }
+    if hosts.is_empty() {
+        return Err("it names no host".to_owned());
+    }
+    Ok(hosts)
+}
+
+fn workdir(text: &str) -> Result<OsString, &'static str> {
+    match text {
+        "" => Err("it must name a directory"),
+        "..." => Err("temporary directories are not supported; call mktemp in the command"),
+        "~" => Ok("./".into()),
+        _ => Ok(text
+            .strip_prefix("~/")
+            .map_or_else(|| text.into(), |rest| format!("./{rest}").into())),
+    }
+}
+
+fn variable_name(name: &str) -> Result<String, &'static str> {
+    if name.is_empty() || name == "_" || name.contains('=') {
+        return Err(
+            "it must be the name of a variable; to set one, write NAME=VALUE worker --env NAME",
+        );
+    }
+    Ok(name.to_owned())
+}

@@ -1,0 +1,53 @@
+//! The launcher's requests to the queue's workers, through the broker. They run on a thread, since the broker
+//! may be as unreachable as the hosts.
+
+use std::time::Duration;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::spawn;
+use work_queue::control::{Client, Request, Survey, WorkerState, WorkerStatus};
+use work_queue::queues::QueueName;
+
+/// How long a worker may take to reply. One that is slower is found by a later survey.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) struct Fleet {
+    pub connector: Connector,
+    pub queue: QueueName,
+}
+
+impl Fleet {
+    /// Reports how many workers have a slot and no task for it, or `None` if they cannot be asked. Workers
+    /// that `-S` has not started count too.
+    pub fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {
+        let mut client = self.client();
+        let _ = spawn("survey", move || {
+            let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT);
+            report(survey.ok().as_ref().map(free_workers));
+        });
+    }
+
+    /// Tells a lost host's worker to give up its tasks, in case it can still reach the broker.
+    pub fn dismiss(&self, host: &str, pid: u32) {
+        let (mut client, target) = (self.client(), format!("{host}:{pid}").parse());
+        if let Ok(target) = target {
+            let request = Request::Dismiss { target };
+            let _ = spawn("dismissal", move || drop(client.notify(&request)));
+        }
+    }
+
+    fn client(&self) -> Client {
+        Client::new(self.connector.without_retries(), self.queue.clone())
+    }
+}
+
+fn free_workers(survey: &Survey) -> usize {
+    let is_free = |worker: &&WorkerStatus| {
+        worker.state == WorkerState::Active && worker.running + worker.prefetched < worker.slots
+    };
+    // While tasks are waiting, a free slot is only a gap between two of them.
+    survey
+        .workers()
+        .filter(is_free)
+        .filter(|_| !survey.saw_movement)
+        .count()
+}

@@ -1,0 +1,350 @@
+//! The launcher's main loop. It passes events to the supervisor, and carries out its actions.
+
+mod frames;
+
+use super::abandoned::Abandoned;
+use super::fleet::Fleet;
+use super::host::Host;
+use super::job::{Config, Job};
+use super::keeper::Keeper;
+use super::notice::Notice;
+use super::outcomes::Outcomes;
+use super::output::{Output, Transcript};
+use super::protocol::{Predecessor, Request};
+use super::renewal::revoke_on_suspend;
+use super::session::Session;
+use super::supervisor::{Action, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
+use super::tunnel::Tunnel;
+use anyhow::{Context as _, Result};
+use crossbeam_channel::{Sender, bounded};
+use signal_hook::consts::{SIGUSR1, SIGUSR2};
+use signal_hook::iterator::Signals;
+use std::collections::HashMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Instant;
+use work_queue::base::{
+    ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn,
+};
+use work_queue::output::Report;
+use work_queue::output::sink::{self, OutcomeSink};
+
+enum Input {
+    Signal(Request),
+    /// A notice from a host's session with this serial number.
+    Session(usize, u64, Notice),
+    FreeWorkers(Option<usize>),
+    /// `worker run` has a notice.
+    Wake,
+}
+
+/// A host's current session.
+struct Connection {
+    serial: u64,
+    session: Session,
+    tunnel: Tunnel,
+    transcript: Transcript,
+    /// How many outcomes of this session `worker run` has recorded.
+    recorded: u64,
+    /// How many of these the worker has been told of.
+    receipted: u64,
+}
+
+struct Launcher<'a> {
+    job: Arc<Job>,
+    hosts: &'a [Host],
+    connections: Vec<Option<Connection>>,
+    /// Each host's latest worker.
+    workers: Vec<Option<Predecessor>>,
+    last_serial: u64,
+    abandoned: Abandoned,
+    keeper: Option<Arc<Keeper>>,
+    /// The host that has started on each machine.
+    machines: HashMap<String, usize>,
+    fleet: Fleet,
+    supervisor: Supervisor,
+    output: Output<'a>,
+    /// Present under `worker run`.
+    outcomes: Option<Outcomes<'a>>,
+    outbox: Sender<Input>,
+}
+
+/// Runs a worker on each host until the job is over. `sink` is that of a `worker run`.
+pub fn run(
+    config: &Config,
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> Result<ExitCode> {
+    let hosts = config.args.hosts()?;
+    let mut job = Job::new(config, &hosts, report)?;
+    job.run = sink.map(|sink| sink.settings().clone());
+    let job = Arc::new(job);
+    // A worker would only see that its tunnel closes.
+    if let Some(fault) = job.check_tunnel_targets() {
+        report.warn(&fault.to_string());
+    }
+    // No frames are queued, so a slow reader of stdout holds back the hosts.
+    let (outbox, inbox) = bounded(0);
+    let interrupt = forward_signals(&outbox)?;
+    revoke_on_suspend()?;
+    let name = format!("worker {} (-S)", report.worker_id());
+    let mut launcher = Launcher {
+        supervisor: Supervisor::new(
+            hosts.len(),
+            Settings {
+                // The ledger of `worker run` knows what has failed, even on a lost host.
+                counts_failures: config.settings.counts_failures && sink.is_none(),
+                ..config.settings
+            },
+            Link {
+                silence_timeout: job.silence_timeout(),
+                lease: job.lease(),
+                is_tunnelled: job.is_tunnelled(),
+            },
+        ),
+        fleet: Fleet {
+            connector: job.connector(config.common, name, interrupt)?,
+            queue: config.common.work_queue().name,
+        },
+        keeper: job
+            .has_tunnel()
+            .then(|| Keeper::start(job.lease()))
+            .and_then(Result::ok)
+            .map(Arc::new),
+        job,
+        hosts: &hosts,
+        connections: hosts.iter().map(|_| None).collect(),
+        workers: vec![None; hosts.len()],
+        last_serial: 0,
+        abandoned: Abandoned::default(),
+        machines: HashMap::new(),
+        output: Output::new(report),
+        outcomes: sink.map(|sink| {
+            let outbox = outbox.clone();
+            Outcomes::new(sink, Box::new(move || send_soon(&outbox, Input::Wake)))
+        }),
+        outbox,
+    };
+    let mut next_tick = Instant::now() + TICK;
+    loop {
+        // The next frame may carry the acknowledgement of a task that could not be recorded.
+        if launcher.pass_on_notices().is_break() {
+            return Ok(ExitCode::NOT_ACCEPTED);
+        }
+        launcher.perform_actions();
+        if let Some(exit) = launcher.supervisor.outcome() {
+            return Ok(launcher.finish(exit)?);
+        }
+        let announcement = launcher.outcomes.as_ref().and_then(Outcomes::wakes_at);
+        match inbox.recv_deadline(announcement.map_or(next_tick, |at| at.min(next_tick))) {
+            Ok(Input::Signal(request)) => launcher.on_signal(&request),
+            Ok(Input::Session(index, serial, notice)) => launcher.on_notice(index, serial, notice),
+            Ok(Input::FreeWorkers(count)) => launcher.supervisor.on_free_workers(count),
+            Ok(Input::Wake) => {}
+            Err(_) if Instant::now() < next_tick => {}
+            Err(_) => {
+                launcher.supervisor.on_tick();
+                launcher.abandoned.release_expired();
+                next_tick = Instant::now() + TICK;
+            }
+        }
+        // Workers would acknowledge tasks whose output is lost. Ctrl+C on `| tee log` is no error,
+        // but `worker run` must then leave the tasks for `--resume`.
+        if let Some(fault) = launcher.output.failure() {
+            if !launcher.supervisor.was_signalled() || sink.is_some() {
+                return Err(fault.clone().into());
+            }
+        }
+    }
+}
+
+/// Does not block on the inbox. In a signal's handler, that would keep the last signal from ending this process.
+fn send_soon(outbox: &Sender<Input>, input: Input) {
+    let outbox = outbox.clone();
+    let _ = spawn("input", move || drop(outbox.send(input)));
+}
+
+fn forward_signals(outbox: &Sender<Input>) -> Result<WhenInterrupted> {
+    let stops = outbox.clone();
+    let interrupt = on_signal(SignalEscalation::WORKER, move || {
+        send_soon(&stops, Input::Signal(Request::Stop));
+    })?;
+    let signals = Signals::new([SIGUSR1, SIGUSR2]);
+    let mut signals = signals.context("cannot install the signal handlers")?;
+    let outbox = outbox.clone();
+    spawn("slot signals", move || {
+        for signal in signals.forever() {
+            let _ = outbox.send(Input::Signal(match signal {
+                SIGUSR1 => Request::AddSlot,
+                _ => Request::RemoveSlot,
+            }));
+        }
+    })?;
+    Ok(interrupt)
+}
+
+impl Launcher<'_> {
+    fn on_signal(&mut self, request: &Request) {
+        if *request == Request::Stop {
+            self.output.on_stop();
+        }
+        self.supervisor.on_request(request);
+    }
+
+    fn on_notice(&mut self, index: usize, serial: u64, notice: Notice) {
+        if self.connections[index]
+            .as_ref()
+            .is_none_or(|open| open.serial != serial)
+        {
+            return;
+        }
+        let event = match notice {
+            Notice::Waiting => Some(Event::Ping),
+            Notice::Connecting(allowance) => Some(Event::Connecting(allowance)),
+            Notice::Copying(bytes) => {
+                self.output.on_copy(self.hosts[index].label(), bytes);
+                Some(Event::Ping)
+            }
+            Notice::Frame(frame) => self.on_frame(index, frame),
+            Notice::Failed(failure) => Some(Event::Failed(failure)),
+        };
+        self.record_outcomes(index);
+        if let Some(event) = event {
+            self.supervisor.on_event(index, event);
+        }
+    }
+
+    fn record_outcomes(&mut self, index: usize) {
+        let (Some(outcomes), Some(connection)) = (&mut self.outcomes, &mut self.connections[index])
+        else {
+            return;
+        };
+        // A task is not finished until its JSON event is written.
+        let messages = connection.transcript.messages.drain(..);
+        for (message, stdout) in messages.filter(|_| self.output.failure().is_none()) {
+            connection.recorded += u64::from(outcomes.pass(&message, &stdout));
+        }
+    }
+
+    /// Tells all hosts what `worker run` has decided. Breaks if that can record nothing more.
+    fn pass_on_notices(&mut self) -> ControlFlow<()> {
+        let notices = self.outcomes.as_mut().map(Outcomes::take_notices);
+        for notice in notices.into_iter().flatten() {
+            match notice {
+                sink::Notice::Closed => return ControlFlow::Break(()),
+                sink::Notice::Halt(_) => self.supervisor.on_halt(),
+                _ => {}
+            }
+            for connection in self.connections.iter().flatten() {
+                connection.session.send(Request::Notice(notice.clone()));
+            }
+        }
+        // A receipt lets its worker start the next task, so it must follow a halt.
+        for connection in self.connections.iter_mut().flatten() {
+            if connection.receipted < connection.recorded && self.job.sends_receipts() {
+                connection.receipted = connection.recorded;
+                let receipt = sink::Notice::Recorded(connection.recorded);
+                connection.session.send(Request::Notice(receipt));
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn perform_actions(&mut self) {
+        while let Some((index, action)) = self.supervisor.next_action() {
+            let host = self.hosts[index].label();
+            match action {
+                Action::Connect => self.connect(index),
+                Action::Send(request) => {
+                    if let Some(connection) = &self.connections[index] {
+                        connection.session.send(request);
+                    }
+                }
+                Action::Abandon => self.abandon(index),
+                Action::Disconnect => {
+                    if let Some(connection) = self.connections[index].take() {
+                        self.output.abandon(connection.transcript);
+                    }
+                }
+                Action::CountFree => {
+                    let outbox = self.outbox.clone();
+                    self.fleet
+                        .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
+                }
+                Action::Announce(change, text) => self.output.announce(host, change, &text),
+                Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
+                Action::Relay(text) => self.output.report().warn(&format!("{host}: {text}")),
+                Action::Note(text) => self.output.report().note(&format!("{host}: {text}")),
+            }
+        }
+    }
+
+    fn abandon(&mut self, index: usize) {
+        let Some(connection) = self.connections[index].take() else {
+            return;
+        };
+        let host = &self.hosts[index];
+        let pid = self.workers[index].as_ref().map(|worker| worker.pid);
+        if let Some(pid) = pid.filter(|_| !self.job.is_tunnelled()) {
+            self.fleet.dismiss(&host.name, pid);
+            if self.outcomes.is_none() {
+                let text = "the output of its last tasks may be missing, as it reaches the broker directly";
+                let note = format!("{}: {text}", host.label());
+                self.output.report().note(&note);
+            }
+        }
+        self.output.abandon(connection.transcript);
+        let ends = (connection.session, connection.tunnel);
+        self.abandoned
+            .hold((index, pid), ends, self.job.lease(), self.keeper.as_deref());
+    }
+
+    fn connect(&mut self, index: usize) {
+        self.last_serial += 1;
+        let (serial, outbox) = (self.last_serial, self.outbox.clone());
+        let listener =
+            Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
+        match Session::start(
+            &self.job,
+            &self.hosts[index],
+            self.workers[index].clone(),
+            listener,
+        ) {
+            Ok(session) => {
+                for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
+                    session.send(request);
+                }
+                self.connections[index] = Some(Connection {
+                    serial,
+                    tunnel: Tunnel::new(session.emitter()),
+                    session,
+                    transcript: Transcript::new(&self.job.mark),
+                    recorded: 0,
+                    receipted: 0,
+                });
+            }
+            Err(error) => {
+                let failure = Failure::transient(format!("{error:#}"));
+                self.supervisor.on_event(index, Event::Failed(failure));
+            }
+        }
+    }
+
+    fn finish(mut self, exit: Exit) -> Result<ExitCode, Fault> {
+        self.perform_actions();
+        if !self.supervisor.is_finished() {
+            self.abandoned.leave_to_keeper();
+        }
+        self.output.print_totals();
+        let Some(error) = exit.error else {
+            return Ok(exit.code);
+        };
+        self.output.close_line();
+        let kind = if self.supervisor.has_found_no_host() {
+            Kind::NoHost
+        } else {
+            Kind::Relayed(exit.code)
+        };
+        Err(Fault::new(kind, error))
+    }
+}

@@ -1,0 +1,91 @@
+//! Passes the outcomes of all hosts to the sink of a `worker run`, and keeps the hosts up to date with it.
+
+use super::protocol::Request;
+use super::uplink::Message;
+use crossbeam_channel::Receiver;
+use rangemap::RangeSet;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+use work_queue::output::SpillBuffer;
+use work_queue::output::sink::{Notice, OutcomeSink, Receipt, Waker};
+
+/// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
+/// message to every host.
+const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// So many ranges fit in one request.
+const MAX_RANGES: usize = 1000;
+
+pub(super) struct Outcomes<'a> {
+    sink: &'a dyn OutcomeSink,
+    notices: Receiver<Notice>,
+    /// The notices so far, for hosts that start later.
+    standing: Vec<Notice>,
+    unannounced: RangeSet<u64>,
+    next_announcement: Instant,
+}
+
+impl<'a> Outcomes<'a> {
+    pub fn new(sink: &'a dyn OutcomeSink, wake: Waker) -> Self {
+        Self {
+            notices: sink.subscribe(wake),
+            sink,
+            standing: Vec::new(),
+            unannounced: RangeSet::new(),
+            next_announcement: Instant::now(),
+        }
+    }
+
+    /// The first requests of a session. The receipt ends the list of finished inputs.
+    pub fn greeting(&self) -> impl Iterator<Item = Request> {
+        let notices = finished(&self.sink.finished()).into_iter();
+        let notices = notices.chain([Notice::Recorded(0)]);
+        notices.chain(self.standing.clone()).map(Request::Notice)
+    }
+
+    /// Returns whether the message was an outcome, and is recorded.
+    pub fn pass(&mut self, message: &Message, stdout: &SpillBuffer) -> bool {
+        let outcome = match message {
+            Message::Outcome(outcome) => outcome,
+            Message::Progress(progress) => {
+                self.sink.report(progress, stdout);
+                return false;
+            }
+        };
+        let is_recorded = self.sink.record(outcome, stdout) == Receipt::Recorded;
+        if let Some(position) = outcome
+            .position
+            .filter(|_| is_recorded && outcome.ending.is_final())
+        {
+            self.unannounced
+                .insert(position..position.saturating_add(1));
+        }
+        is_recorded
+    }
+
+    /// When [`Self::take_notices`] has finished inputs to announce.
+    pub fn wakes_at(&self) -> Option<Instant> {
+        (!self.unannounced.is_empty()).then_some(self.next_announcement)
+    }
+
+    /// What all hosts must be told now.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        let (mut notices, now) = (Vec::new(), Instant::now());
+        if self.wakes_at().is_some_and(|at| at <= now) {
+            self.next_announcement = now + ANNOUNCEMENT_INTERVAL;
+            notices = finished(&Vec::from_iter(std::mem::take(&mut self.unannounced)));
+        }
+        for notice in self.notices.try_iter() {
+            if !self.standing.contains(&notice) {
+                self.standing.push(notice.clone());
+                notices.push(notice);
+            }
+        }
+        notices
+    }
+}
+
+fn finished(positions: &[Range<u64>]) -> Vec<Notice> {
+    let chunks = positions.chunks(MAX_RANGES);
+    chunks.map(|it| Notice::Finished(it.to_vec())).collect()
+}

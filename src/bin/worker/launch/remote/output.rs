@@ -1,0 +1,320 @@
+//! Merges the output of several workers, so that it looks like one worker's.
+//!
+//! Only whole lines are printed. The workers' own messages are marked: those get the host's name, and the
+//! output of commands passes unchanged.
+
+use super::supervisor::{Change, Reason};
+use super::uplink::Message;
+use memchr::memrchr;
+use serde_json::json;
+use std::fs::File;
+use std::io::{self, Seek as _, Write};
+use std::mem;
+use work_queue::base::Fault;
+use work_queue::output::marked::{Piece, Splitter, Tag};
+use work_queue::output::{Report, SpillBuffer, Totals};
+
+/// How many bytes of one stream wait in memory. The start of a longer line moves to a temporary file.
+const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
+
+/// A stream of one worker, up to the bytes that cannot be printed yet.
+#[derive(Default)]
+struct Pending {
+    spilled: Option<File>,
+    bytes: Vec<u8>,
+    /// The worker is in the middle of a task's output, so whole lines wait too.
+    is_held: bool,
+}
+
+impl Pending {
+    /// Appends `chunk`, and takes the whole lines.
+    fn push(&mut self, chunk: &[u8]) -> Self {
+        self.bytes.extend_from_slice(chunk);
+        let is_large = self.bytes.len() >= MEMORY_LIMIT;
+        if self.is_held && !is_large {
+            return Self::default();
+        }
+        let end = match memrchr(b'\n', &self.bytes) {
+            Some(newline) => newline + 1,
+            // Without a temporary file, a torn line is better than a lost one.
+            None if is_large && self.spill().is_err() => self.bytes.len(),
+            None => return Self::default(),
+        };
+        let rest = self.bytes.split_off(end);
+        Self {
+            spilled: self.spilled.take(),
+            bytes: mem::replace(&mut self.bytes, rest),
+            is_held: false,
+        }
+    }
+
+    /// Takes the whole lines that were held.
+    fn release(&mut self) -> Self {
+        self.is_held = false;
+        self.push(&[])
+    }
+
+    fn spill(&mut self) -> io::Result<()> {
+        let file = match &mut self.spilled {
+            Some(file) => file,
+            none => none.insert(tempfile::tempfile()?),
+        };
+        while !self.bytes.is_empty() {
+            let count = file.write(&self.bytes)?;
+            self.bytes.drain(..count);
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Stream {
+    Stdout,
+    Stderr,
+}
+
+const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
+
+/// What one worker has sent. The arrays have an element for each [`Stream`].
+pub(super) struct Transcript {
+    splitters: [Splitter; 2],
+    pending: [Pending; 2],
+    /// The task whose stdout is arriving.
+    task: Option<(Message, SpillBuffer)>,
+    /// The messages for `worker run` whose stdout has arrived, until the launcher takes them.
+    pub messages: Vec<(Message, SpillBuffer)>,
+    /// The worker has printed that it waits for tasks.
+    has_waited: bool,
+    /// The worker has given up a task.
+    pub has_given_up: bool,
+    /// The failed attempts, and the warnings about consumers that do not reply, until the launcher takes them.
+    pub failures: u32,
+    pub silent_consumers: Vec<String>,
+    /// `None` until the worker stops, and if it has failed to start.
+    pub reason: Option<Reason>,
+    pub error: Option<String>,
+    pub lacks_program: bool,
+}
+
+impl Transcript {
+    pub fn new(mark: &str) -> Self {
+        Self {
+            splitters: STREAMS.map(|_| Splitter::new(mark)),
+            pending: Default::default(),
+            task: None,
+            messages: Vec::new(),
+            has_waited: false,
+            has_given_up: false,
+            failures: 0,
+            silent_consumers: Vec::new(),
+            reason: None,
+            error: None,
+            lacks_program: false,
+        }
+    }
+}
+
+/// The launcher's stdout or stderr.
+#[derive(Default)]
+struct Sink {
+    /// A worker has exited after a line without a newline.
+    is_line_open: bool,
+}
+
+impl Sink {
+    fn write(&mut self, mut to: impl Write, spilled: Option<File>, bytes: &[u8]) -> io::Result<()> {
+        self.close_line(&mut to)?;
+        if let Some(mut file) = spilled {
+            file.rewind()?;
+            io::copy(&mut file, &mut to)?;
+        }
+        self.is_line_open = !bytes.ends_with(b"\n");
+        to.write_all(bytes)?;
+        to.flush()
+    }
+
+    fn close_line(&mut self, mut to: impl Write) -> io::Result<()> {
+        if mem::take(&mut self.is_line_open) {
+            to.write_all(b"\n")?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) struct Output<'a> {
+    report: &'a mut Report,
+    stdout: Sink,
+    stderr: Sink,
+    has_waited: bool,
+    has_copied: bool,
+    /// The signals so far. The launcher explains them, instead of each worker.
+    stops: u32,
+    /// The sum of the workers that have exited.
+    totals: Option<Totals>,
+    has_lost_worker: bool,
+}
+
+impl<'a> Output<'a> {
+    pub fn new(report: &'a mut Report) -> Self {
+        Self {
+            report,
+            stdout: Sink::default(),
+            stderr: Sink::default(),
+            has_waited: false,
+            has_copied: false,
+            stops: 0,
+            totals: None,
+            has_lost_worker: false,
+        }
+    }
+
+    /// The report, for a message of the launcher.
+    pub fn report(&mut self) -> &Report {
+        self.close_line();
+        self.report
+    }
+
+    /// Completes an unterminated line on stderr.
+    pub fn close_line(&mut self) {
+        let _ = self.stderr.close_line(io::stderr());
+    }
+
+    /// Reports what has become of a host.
+    pub fn announce(&mut self, host: &str, change: Change, text: &str) {
+        let line = format!("{host}: {text}");
+        match change {
+            Change::Returned => self.report().note(&line),
+            _ => self.report().warn_always(&line),
+        }
+        self.report
+            .json_event(change.into(), || json!({ "host": host, "reason": text }));
+        self.report.flush();
+    }
+
+    pub fn on_copy(&mut self, host: &str, bytes: usize) {
+        if !mem::replace(&mut self.has_copied, true) {
+            let size = bytes.div_ceil(1_000_000);
+            self.report().note(&format!(
+                "copying the worker ({size} MB) to {host}, and to any other host that lacks it"
+            ));
+        }
+    }
+
+    pub fn on_stop(&mut self) {
+        self.stops += 1;
+        let text = match self.stops {
+            1 => "stopping after the running tasks; Ctrl+C again returns them to the queue",
+            2 => "terminating the running commands; Ctrl+C again kills them",
+            _ => "killing the running commands",
+        };
+        self.report().note(text);
+    }
+
+    /// See [`Report::output_loss`].
+    pub fn failure(&self) -> Option<&Fault> {
+        self.report.output_loss()
+    }
+
+    /// Prints what `chunk` completes.
+    pub fn receive(&mut self, host: &str, from: &mut Transcript, stream: Stream, chunk: &[u8]) {
+        for piece in from.splitters[stream as usize].push(chunk) {
+            match piece {
+                Piece::Output(bytes) => match (stream, &mut from.task) {
+                    (Stream::Stdout, Some((_, output))) => output.push(&bytes),
+                    _ => self.print(stream, from.pending[stream as usize].push(&bytes)),
+                },
+                Piece::Message(tag, text) => self.on_message(host, from, stream, tag, text),
+            }
+        }
+    }
+
+    fn on_message(
+        &mut self,
+        host: &str,
+        from: &mut Transcript,
+        stream: Stream,
+        tag: Tag,
+        text: String,
+    ) {
+        match tag {
+            Tag::Note if self.stops > 0 => {}
+            Tag::Note => self.report().note(&format!("{host}: {text}")),
+            Tag::Warning => self.report().warn_always(&format!("{host}: {text}")),
+            Tag::Error => from.error = Some(text),
+            Tag::Totals => {
+                let totals = serde_json::from_str(&text).unwrap_or_default();
+                self.totals.get_or_insert_default().add(totals);
+            }
+            Tag::NoProgram => from.lacks_program = true,
+            Tag::GaveUp => from.has_given_up = true,
+            Tag::Failed => from.failures += 1,
+            Tag::SilentConsumer => from.silent_consumers.push(text),
+            Tag::Stopped => from.reason = text.parse().ok(),
+            Tag::Begin => from.pending[stream as usize].is_held = true,
+            Tag::Task => {
+                let message = serde_json::from_str(&text).ok();
+                from.task = message.zip(Some(SpillBuffer::default()));
+            }
+            Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
+                Some(task) => from.messages.push(task),
+                None => self.print(stream, from.pending[stream as usize].release()),
+            },
+            Tag::Waiting => {
+                from.has_waited = true;
+                if !mem::replace(&mut self.has_waited, true) {
+                    let line = Pending::default().push((text + "\n").as_bytes());
+                    self.print(Stream::Stdout, line);
+                }
+            }
+        }
+    }
+
+    /// Prints the rest of a worker that has exited, and returns its error message.
+    pub fn finish(&mut self, from: &mut Transcript) -> Option<String> {
+        for stream in STREAMS {
+            let mut rest = mem::take(&mut from.pending[stream as usize]);
+            rest.bytes.extend(from.splitters[stream as usize].finish());
+            self.print(stream, rest);
+        }
+        from.has_waited = false;
+        from.error.take()
+    }
+
+    /// Prints the whole lines of a worker that is lost. Its totals are unknown.
+    pub fn abandon(&mut self, mut from: Transcript) {
+        for stream in STREAMS {
+            self.print(stream, from.pending[stream as usize].release());
+        }
+        self.has_lost_worker |= from.has_waited;
+    }
+
+    pub fn print_totals(&mut self) {
+        if let Some(totals) = self.totals.take() {
+            let caveat = self
+                .has_lost_worker
+                .then_some("; lost workers are not counted");
+            let line = format!("{totals}{}", caveat.unwrap_or_default());
+            self.report().line_on_stderr(&line);
+        }
+    }
+
+    fn print(&mut self, stream: Stream, lines: Pending) {
+        let Pending { spilled, bytes, .. } = lines;
+        if spilled.is_none() && bytes.is_empty() {
+            return;
+        }
+        match stream {
+            Stream::Stdout => {
+                let write = |stdout: &mut _| self.stdout.write(stdout, spilled, &bytes);
+                if let Err(error) = self.report.on_stdout(write) {
+                    self.report.output_failed(&error);
+                }
+            }
+            // A failure of stderr cannot be reported anywhere.
+            Stream::Stderr => {
+                let write = || self.stderr.write(io::stderr(), spilled, &bytes);
+                let _ = self.report.bar().suspend(write);
+            }
+        }
+    }
+}

@@ -1,0 +1,329 @@
+//! Decides, without I/O, which hosts are tried, when the job is over, and with what result.
+//!
+//! The rules, in the order in which they apply:
+//!
+//! 1. A host has failed if it is silent for too long while it connects, or for seconds once the job is ending.
+//!    Otherwise its `silence` counts only when another worker is free to take over, or the others have stopped.
+//! 2. A host that has failed is named once. It is tried again if it has worked before or the cause may
+//!    pass. A worker that exits by itself is not restarted.
+//! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit.
+//! 4. The job lasts while a worker runs. Without one, it lasts while a host is on its first try or
+//!    may come back, unless a worker has exited normally or a signal has arrived.
+//! 5. A loss or an error stands until the host's next worker exits normally, or another one does that
+//!    could have taken its tasks. Meanwhile a lost host gets one more try, unless a worker was asked to stop.
+//! 6. The job succeeds only if no loss or error stands, and no task may have failed under `--fail`.
+//!
+//! Time advances only in ticks, which the launcher withholds while it has input to handle. So a host
+//! never seems silent because our stdout is blocked or this process was suspended.
+
+mod endings;
+mod interface;
+mod silence;
+mod suspension;
+mod verdict;
+
+pub use interface::{Action, Change, Event, Exit, Failure, Link, Reason, Settings};
+
+use super::protocol::Request;
+use silence::Takeover;
+use std::collections::VecDeque;
+use std::mem;
+use std::time::Duration;
+use suspension::{Absence, ConsumerReport};
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{Backoff, ExitCode, rounded};
+
+pub(super) const TICK: Duration = Duration::from_millis(250);
+
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
+
+/// How long the end of a finished job waits for a worker's next sign of life.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same after a signal, when giving up on a host terminates its tasks.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A short `--heartbeat` does not make a login any faster.
+const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A host is back once its worker has run this long. One that fails sooner keeps its backoff.
+const RECOVERY_TIME: Duration = Duration::from_secs(2);
+
+/// How long a worker that has learnt of the loss of its launcher may take to end its commands and requeue their tasks.
+pub(super) const REQUEUE_TIME: Duration = Duration::from_secs(7);
+
+pub(super) const LOGIN_HINT: &str =
+    "if the host is up, check that its login scripts, such as ~/.bashrc, start no other shell";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Connecting,
+    Running,
+    Waiting { until: Duration },
+    Over,
+}
+
+/// The end of a worker that may have left tasks behind.
+#[derive(Clone, Copy)]
+struct Trouble {
+    /// The worker's exit code, or `None` if it was lost.
+    code: Option<ExitCode>,
+    /// When its tasks are back in the queue.
+    requeued_at: Duration,
+    /// The try that follows a loss has not failed.
+    has_retry: bool,
+}
+
+/// Whether a task has failed for good on any worker.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum GivenUp {
+    No,
+    /// A worker's last output has not arrived.
+    Unknown,
+    Yes,
+}
+
+struct HostState {
+    phase: Phase,
+    started_at: Duration,
+    heard_at: Duration,
+    printed_at: Duration,
+    backoff: Backoff,
+    /// The user has been told of the current failure of this host.
+    is_named: bool,
+    was_lost: bool,
+    /// The user has been told that this host is silent.
+    is_silent: bool,
+    /// The worker on this host has exited because the queue was empty, although the job may go on.
+    has_left_idle: bool,
+    is_dismissed: bool,
+    trouble: Option<Trouble>,
+    absence: Absence,
+}
+
+pub(super) struct Supervisor {
+    settings: Settings,
+    link: Link,
+    takeover: Takeover,
+    hosts: Vec<HostState>,
+    now: Duration,
+    /// When a worker last ran.
+    active_at: Duration,
+    /// When a worker found the job finished.
+    finished_at: Option<Duration>,
+    /// When a worker last exited that will not take over from a silent host.
+    retired_at: Duration,
+    signals: u32,
+    /// The normal exit that counts for the job.
+    result: Option<Exit>,
+    /// A worker has exited on request.
+    was_asked_to_stop: bool,
+    given_up: GivenUp,
+    consumer_reports: Vec<ConsumerReport>,
+    actions: VecDeque<(usize, Action)>,
+}
+
+impl Supervisor {
+    pub fn new(hosts: usize, settings: Settings, link: Link) -> Self {
+        let host = |_| HostState {
+            phase: Phase::Connecting,
+            started_at: Duration::ZERO,
+            heard_at: Duration::ZERO,
+            printed_at: Duration::ZERO,
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+            is_named: false,
+            was_lost: false,
+            is_silent: false,
+            has_left_idle: false,
+            is_dismissed: false,
+            trouble: None,
+            absence: Absence::default(),
+        };
+        Self {
+            settings,
+            link,
+            takeover: Takeover::default(),
+            hosts: (0..hosts).map(host).collect(),
+            now: Duration::ZERO,
+            active_at: Duration::ZERO,
+            finished_at: None,
+            retired_at: Duration::ZERO,
+            signals: 0,
+            result: None,
+            was_asked_to_stop: false,
+            given_up: GivenUp::No,
+            consumer_reports: Vec::new(),
+            actions: (0..hosts).map(|host| (host, Action::Connect)).collect(),
+        }
+    }
+
+    pub fn next_action(&mut self) -> Option<(usize, Action)> {
+        self.actions.pop_front()
+    }
+
+    pub fn was_signalled(&self) -> bool {
+        self.signals > 0
+    }
+
+    /// Whether a worker has found the job finished.
+    pub fn is_finished(&self) -> bool {
+        self.finished_at.is_some()
+    }
+
+    pub fn on_event(&mut self, index: usize, event: Event) {
+        if !matches!(event, Event::Failed(_)) {
+            self.on_heard(index);
+        }
+        let host = &mut self.hosts[index];
+        match event {
+            Event::Ping => {}
+            Event::Connecting(allowance) => host.heard_at += allowance,
+            Event::Suspended(outage) => self.on_return(outage),
+            Event::PredecessorGone => {
+                host.absence.end();
+                host.absence.on_lost(self.now);
+                if let Some(trouble) = &mut host.trouble {
+                    trouble.requeued_at = trouble.requeued_at.min(self.now);
+                }
+            }
+            Event::Output => host.printed_at = self.now,
+            Event::Started => (host.phase, host.started_at) = (Phase::Running, self.now),
+            Event::NotStarted(failure) => {
+                host.phase = Phase::Connecting;
+                self.on_broken_session(index, &failure);
+            }
+            Event::Exited(exit, reason) => self.on_exit(index, exit, reason),
+            Event::Terminated(failure) => self.on_failure(index, &failure, MIN_BACKOFF),
+            Event::Failed(failure) => self.on_broken_session(index, &failure),
+        }
+    }
+
+    /// Notes that a worker has given up a task.
+    pub fn on_given_up(&mut self) {
+        self.given_up = GivenUp::Yes;
+    }
+
+    /// Passes a signal on to all running workers.
+    pub fn on_request(&mut self, request: &Request) {
+        self.signals += u32::from(*request == Request::Stop);
+        for index in 0..self.hosts.len() {
+            match self.hosts[index].phase {
+                Phase::Running => self.act(index, Action::Send(request.clone())),
+                _ if self.was_signalled() => self.disconnect(index),
+                _ => {}
+            }
+        }
+    }
+
+    /// Ends the job as a signal does. The workers learn of that from `worker run`.
+    pub fn on_halt(&mut self) {
+        self.signals += 1;
+        for index in 0..self.hosts.len() {
+            if self.hosts[index].phase != Phase::Running {
+                self.disconnect(index);
+            }
+        }
+    }
+
+    pub fn on_tick(&mut self) {
+        self.now += TICK;
+        self.check_consumer_reports();
+        let ending = match self.finished_at {
+            Some(_) => Some(EXIT_TIMEOUT),
+            None => self.was_signalled().then_some(DRAIN_TIMEOUT),
+        };
+        let timeout = ending.unwrap_or(self.link.silence_timeout.max(MIN_LOGIN_TIMEOUT));
+        for index in 0..self.hosts.len() {
+            let host = &mut self.hosts[index];
+            let is_late = self.now > host.heard_at + timeout;
+            match host.phase {
+                Phase::Connecting if is_late => {
+                    let reason = format!("no response for {}; {LOGIN_HINT}", rounded(timeout));
+                    self.on_broken_session(index, &Failure::transient(reason));
+                }
+                Phase::Running if is_late && ending.is_some() => {
+                    let reason = format!("no response for {}", rounded(timeout));
+                    self.on_broken_session(index, &Failure::transient(reason));
+                }
+                Phase::Running => {
+                    if !host.is_silent {
+                        self.active_at = self.now;
+                    }
+                    if host.is_named && self.now >= host.started_at + RECOVERY_TIME {
+                        host.is_named = false;
+                        host.backoff.reset();
+                        self.act(
+                            index,
+                            Action::Announce(Change::Returned, "working again".to_owned()),
+                        );
+                    }
+                    if ending.is_none() {
+                        self.check_silence(index);
+                    }
+                    self.dismiss_if_late(index);
+                }
+                Phase::Waiting { until } if self.now >= until => {
+                    (host.phase, host.heard_at) = (Phase::Connecting, self.now);
+                    self.act(index, Action::Connect);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The job's result, once it is over.
+    pub fn outcome(&mut self) -> Option<Exit> {
+        if self.hosts.iter().any(|host| self.prolongs_job(host)) {
+            return None;
+        }
+        self.skip_idle_hosts();
+        self.recall_suspensions();
+        Some(self.verdict())
+    }
+
+    fn prolongs_job(&self, host: &HostState) -> bool {
+        let may_retry = match self.settings.retry_for {
+            RetryFor::Forever => true,
+            RetryFor::AtMost(limit) => self.now < self.active_at + limit,
+        };
+        let has_retry = host.trouble.is_some_and(|trouble| trouble.has_retry);
+        match host.phase {
+            Phase::Running => true,
+            Phase::Over => false,
+            _ if has_retry && !self.was_asked_to_stop && may_retry => true,
+            _ if host.is_named => host.was_lost && self.result.is_none() && may_retry,
+            _ => self.result.is_none() || self.settings.has_max_tasks,
+        }
+    }
+
+    /// Gives up the hosts that have no worker.
+    fn skip_idle_hosts(&mut self) {
+        for index in 0..self.hosts.len() {
+            let HostState {
+                phase, is_named, ..
+            } = self.hosts[index];
+            if phase == Phase::Connecting && !is_named {
+                let text = "not started: the job ended while it was connecting";
+                self.act(index, Action::Note(text.to_owned()));
+            }
+            if phase != Phase::Running {
+                self.disconnect(index);
+            }
+        }
+    }
+
+    fn act(&mut self, index: usize, action: Action) {
+        self.actions.push_back((index, action));
+    }
+
+    fn disconnect(&mut self, index: usize) {
+        let phase = mem::replace(&mut self.hosts[index].phase, Phase::Over);
+        if matches!(phase, Phase::Connecting | Phase::Running) {
+            self.act(index, Action::Disconnect);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,102 @@
+//! One end of the connections that a session carries between a worker and the broker.
+//!
+//! The launcher holds the broker's end itself, rather than leaving it to `ssh -R`. So it decides when a
+//! silent host's tasks are requeued, it prints a task's output before the broker gets its acknowledgement,
+//! and a shared ssh connection is left as it was.
+
+use super::protocol::{MAX_CHUNK, Packet};
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use std::collections::HashMap;
+use std::io::{self, Read as _, Write as _};
+use std::net::{Shutdown, TcpStream};
+use std::sync::Arc;
+use work_queue::base::spawn;
+
+/// A worker needs fewer than ten, and each of its commands one or two.
+const MAX_CONNECTIONS: usize = 2000;
+
+/// Sends a packet to the other end, and may block. Fails once the session has ended.
+pub(super) type Emit = Arc<dyn Fn(Packet) -> io::Result<()> + Send + Sync>;
+
+/// Dropping this closes all connections, after what has been received for them.
+pub(super) struct Tunnel {
+    emit: Emit,
+    /// The bytes that wait for each socket. AMQP's own windows limit them.
+    connections: HashMap<u32, Sender<Vec<u8>>>,
+}
+
+impl Tunnel {
+    pub fn new(emit: Emit) -> Self {
+        Self {
+            emit,
+            connections: HashMap::new(),
+        }
+    }
+
+    /// Carries the socket that `connect` returns. Never blocks.
+    pub fn open(
+        &mut self,
+        id: u32,
+        connect: impl FnOnce() -> io::Result<TcpStream> + Send + 'static,
+    ) {
+        let (sender, chunks) = unbounded();
+        let (emit, has_room) = (
+            Arc::clone(&self.emit),
+            self.connections.len() < MAX_CONNECTIONS,
+        );
+        self.connections.insert(id, sender);
+        // Without a thread, the worker's attempt to connect times out.
+        let _ = spawn("tunnel out", move || {
+            let socket = if has_room {
+                connect()
+            } else {
+                Err(io::ErrorKind::OutOfMemory.into())
+            };
+            if socket
+                .and_then(|socket| carry(id, socket, &chunks, &emit))
+                .is_err()
+            {
+                let _ = emit(Packet::Close(id));
+            }
+        });
+    }
+
+    pub fn close_all(&mut self) {
+        self.connections.clear();
+    }
+
+    /// Takes a packet from the other end. Never blocks.
+    pub fn receive(&mut self, packet: Packet) {
+        match packet {
+            Packet::Data(id, bytes) => drop(self.connections.get(&id).map(|it| it.send(bytes))),
+            Packet::Close(id) => drop(self.connections.remove(&id)),
+            Packet::Open(..) => {}
+        }
+    }
+}
+
+/// Writes `chunks` to the socket, while another thread reads from it.
+fn carry(
+    id: u32,
+    mut socket: TcpStream,
+    chunks: &Receiver<Vec<u8>>,
+    emit: &Emit,
+) -> io::Result<()> {
+    socket.set_nodelay(true)?;
+    let (mut reader, emit) = (socket.try_clone()?, Arc::clone(emit));
+    let reading = spawn("tunnel in", move || {
+        let mut buffer = vec![0; MAX_CHUNK];
+        while let Ok(count @ 1..) = reader.read(&mut buffer) {
+            if emit(Packet::Data(id, buffer[..count].to_vec())).is_err() {
+                // Closing a socket with unread bytes could discard what was written to it.
+                let _ = io::copy(&mut reader, &mut io::sink());
+            }
+        }
+        let _ = emit(Packet::Close(id));
+    });
+    reading.map_err(io::Error::other)?;
+    // The reader reports a broken connection.
+    let _ = chunks.iter().try_for_each(|chunk| socket.write_all(&chunk));
+    let _ = socket.shutdown(Shutdown::Write);
+    Ok(())
+}

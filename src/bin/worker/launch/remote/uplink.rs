@@ -1,0 +1,128 @@
+//! The sink of a worker that `worker run -S` has started. Outcomes go to the launcher through stdout, and its
+//! notices arrive from the agent through a pipe, as JSON lines.
+
+use super::job::Hosted;
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use serde::{Deserialize, Serialize};
+use std::cell::RefCell;
+use std::env;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, BufWriter, Write as _};
+use std::ops::Range;
+use std::os::fd::RawFd;
+use work_queue::base::{Fault, Kind, spawn};
+use work_queue::output::marked::{NOTICES_VARIABLE, Tag};
+use work_queue::output::sink::{
+    JobSettings, Live, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
+};
+use work_queue::output::{Report, SpillBuffer, Verbosity};
+
+/// What precedes a piece of a task's stdout.
+#[derive(Deserialize, Serialize)]
+pub(super) enum Message {
+    Progress(Progress),
+    Outcome(TaskOutcome),
+}
+
+pub struct Uplink {
+    settings: JobSettings,
+    needs_receipts: bool,
+    report: Report,
+    finished: RefCell<Vec<Range<u64>>>,
+    /// The pipe, until the worker subscribes.
+    pipe: RefCell<Option<BufReader<File>>>,
+    notices: (Sender<Notice>, Receiver<Notice>),
+}
+
+impl Uplink {
+    /// Waits for the list of finished inputs. Returns `None` in the worker of a plain `worker -S`.
+    pub fn open(hosted: &Hosted, report: &Report) -> Result<Option<Self>, Fault> {
+        let Some(mut settings) = hosted.run.clone() else {
+            return Ok(None);
+        };
+        let lost = |why: String| Fault::new(Kind::Lost, format!("cannot hear the launcher: {why}"));
+        let mut pipe = BufReader::new(open_pipe().map_err(|error| lost(error.to_string()))?);
+        let mut finished = Vec::new();
+        loop {
+            match read_notice(&mut pipe) {
+                Some(Notice::Finished(positions)) => finished.extend(positions),
+                Some(_) => break,
+                None => return Err(lost("the session has ended".to_owned())),
+            }
+        }
+        if hosted.has_peers && settings.live == Live::WithOneSlot {
+            settings.live = Live::Never;
+        }
+        Ok(Some(Self {
+            needs_receipts: Hosted::needs_receipts(hosted.is_tunnelled, &settings),
+            settings,
+            report: report.for_thread(Verbosity::Quiet),
+            finished: RefCell::new(finished),
+            pipe: RefCell::new(Some(pipe)),
+            notices: unbounded(),
+        }))
+    }
+
+    fn write(&self, message: &Message, output: &SpillBuffer) -> io::Result<()> {
+        let mut stdout = BufWriter::new(io::stdout().lock());
+        let message = serde_json::to_string(message)?;
+        writeln!(stdout, "{}", self.report.tagged(Tag::Task, &message))?;
+        output.copy_to(&mut stdout)?;
+        writeln!(stdout, "{}", self.report.tagged(Tag::End, ""))?;
+        stdout.flush()
+    }
+}
+
+impl OutcomeSink for Uplink {
+    fn settings(&self) -> &JobSettings {
+        &self.settings
+    }
+
+    fn finished(&self) -> Vec<Range<u64>> {
+        self.finished.take()
+    }
+
+    fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
+        let (sender, notices) = self.notices.clone();
+        if let Some(mut pipe) = self.pipe.take() {
+            let reading = spawn("notices", move || {
+                for notice in std::iter::from_fn(|| read_notice(&mut pipe)).chain([Notice::Closed])
+                {
+                    let _ = sender.send(notice);
+                    wake();
+                }
+            });
+            if reading.is_err() {
+                let _ = self.notices.0.send(Notice::Closed);
+            }
+        }
+        notices
+    }
+
+    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
+        match self.write(&Message::Outcome(outcome.clone()), stdout) {
+            Ok(()) if !self.needs_receipts => return Receipt::Recorded,
+            Ok(()) => {}
+            Err(_) => drop(self.notices.0.send(Notice::Closed)),
+        }
+        Receipt::Pending
+    }
+
+    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+        // The next outcome notices that the launcher is gone.
+        let _ = self.write(&Message::Progress(progress.clone()), stdout);
+    }
+}
+
+/// Opens the inherited pipe anew, so that commands do not inherit it.
+fn open_pipe() -> io::Result<File> {
+    let number = env::var(NOTICES_VARIABLE).map_err(io::Error::other)?;
+    let descriptor: RawFd = number.parse().map_err(io::Error::other)?;
+    let pipe = File::open(format!("/dev/fd/{descriptor}"))?;
+    nix::unistd::close(descriptor)?;
+    Ok(pipe)
+}
+
+fn read_notice(pipe: &mut BufReader<File>) -> Option<Notice> {
+    serde_json::from_str(&pipe.lines().next()?.ok()?).ok()
+}

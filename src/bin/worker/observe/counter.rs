@@ -1,0 +1,211 @@
+//! Counts the work queue and its auxiliary queues. Nothing is published, so no alarm blocks that.
+
+use super::count::Count;
+use super::delays::DelayFinder;
+use super::plan::{Plan, Workers};
+use super::presence::{Presence, Scope};
+use super::readers::readers;
+use super::snapshot::Snapshot;
+use std::collections::BTreeSet;
+use std::mem::{replace, take};
+use std::time::Duration;
+use work_queue::amqp::{Connection, Declared};
+use work_queue::base::{Fault, Kind};
+use work_queue::control::WorkerStatus;
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly, verify_zeros};
+
+/// The most dead-letter queues that are counted.
+const MAX_DEAD_LETTER_QUEUES: usize = 32;
+
+/// The queues of a job, as far as the command line names them.
+#[derive(Clone, Debug)]
+pub struct JobQueues {
+    pub work: QueueName,
+    pub dead_letters: QueueName,
+    /// The delays that follow from `--retries`, `--backoff` and `--backoff-max`.
+    pub retry_delays: Vec<Duration>,
+}
+
+/// Remembers the auxiliary queues that workers have reported, also after those workers exit.
+pub(super) struct Counter {
+    work: QueueName,
+    pub delays: DelayFinder,
+    dead_letter_queues: BTreeSet<String>,
+    /// The queues that list workers.
+    lists: Presence,
+    dead: Presence,
+    has_counted: bool,
+}
+
+impl Counter {
+    pub fn new(queues: &JobQueues) -> Self {
+        Self {
+            work: queues.work.clone(),
+            delays: DelayFinder::new(&queues.work, &queues.retry_delays),
+            dead_letter_queues: BTreeSet::from([queues.dead_letters.as_str().to_owned()]),
+            lists: Presence::default(),
+            dead: Presence::default(),
+            has_counted: false,
+        }
+    }
+
+    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    pub fn remember_queues(&mut self, worker: &WorkerStatus) {
+        self.lists.expect(&Auxiliary::Roster.name(&self.work));
+        self.delays.hint(worker);
+        let queue = &worker.dead_letter_queue;
+        if queue.parse::<QueueName>().is_ok()
+            && self.dead_letter_queues.len() < MAX_DEAD_LETTER_QUEUES
+        {
+            self.dead_letter_queues.insert(queue.clone());
+        }
+    }
+
+    /// The number of queues that the command line and the workers have named.
+    pub fn named_queues(&self) -> usize {
+        self.dead_letter_queues.len() + self.delays.hinted()
+    }
+
+    /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in
+    /// which a failed task passes through them. The snapshot has no replies.
+    ///
+    /// Far from the broker, the tasks are counted while the index is read again. That is repeated if the
+    /// index has changed.
+    pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
+        let scope = plan.scope;
+        let knows_index =
+            replace(&mut self.has_counted, true) && self.delays.index.content.indexed().is_some();
+        let counts_early = knows_index && connection.hide_latency();
+        let (work, mut lists) = (self.work.clone(), take(&mut self.lists));
+        let mut index = self.delays.index.clone();
+        let mut workers = Snapshot::default();
+        let ((counted, ()), early) = connection.overlap(
+            |connection| {
+                connection.overlap(
+                    |connection| count_workers(connection, &work, &mut lists, scope, &mut workers),
+                    |connection| index.update(connection, scope),
+                )
+            },
+            |connection| counts_early.then(|| self.count_tasks(connection, plan)),
+        );
+        let is_covered = index.adds_nothing_to(&self.delays.index.content);
+        (self.delays.index, self.lists) = (index, lists);
+        counted?;
+        let tasks = match early {
+            Some(tasks) if is_covered => tasks?,
+            _ => self.count_tasks(connection, plan)?,
+        };
+        Ok(Snapshot {
+            roster: workers.roster,
+            paused: workers.paused,
+            unlisted: workers.unlisted,
+            delays: tasks.delays.with_index(&self.delays.index.content),
+            ..tasks
+        })
+    }
+
+    fn count_tasks(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
+        let scope = plan.scope;
+        let mut snapshot = Snapshot {
+            delays: self.delays.count(connection, scope)?,
+            ..Snapshot::default()
+        };
+        let (work, dead) = (&self.work, &self.dead_letter_queues);
+        let (counts, counted) = connection.overlap(
+            |connection| match plan.workers {
+                Workers::Surveyed(_) => work_queue(connection, work),
+                // No verdict rests on these zeros: a survey follows them, and checks its own.
+                Workers::Omitted => unverified_work_queue(connection, work),
+            },
+            |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
+        );
+        match counts {
+            Ok(work) => snapshot.work = work,
+            Err(fault) if fault.is_unavailable() => snapshot.work_fault = Some(fault),
+            Err(fault) => return Err(fault),
+        }
+        if snapshot.remaining() > 0 {
+            self.delays.on_tasks();
+        }
+        counted.map(|()| snapshot)
+    }
+}
+
+/// Counts the consumers of the queues that list workers, as far as permissions and nodes allow.
+fn count_workers(
+    connection: &Connection,
+    work: &QueueName,
+    presence: &mut Presence,
+    mut scope: Scope,
+    snapshot: &mut Snapshot,
+) -> Result<(), Fault> {
+    let consumers = |counted: Result<Option<Declared>, Fault>| match counted {
+        Ok(found) => Ok(Some(found.unwrap_or_default().consumers)),
+        Err(_) if connection.is_alive() => Ok(None),
+        Err(fault) => Err(fault),
+    };
+    let roster = Auxiliary::Roster.name(work);
+    if scope == Scope::Known && presence.is_due(&roster, scope) {
+        snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
+        // Without a roster, only the marks tell paused workers from none.
+        if snapshot.roster.is_none_or(|workers| workers == 0) {
+            scope = Scope::Listed;
+        }
+    }
+    let marks = [Auxiliary::Paused, Auxiliary::Unlisted].map(|mark| mark.name(work));
+    let counts = presence.count_all(connection, marks.iter().map(String::as_str), scope);
+    let totals = [&mut snapshot.paused, &mut snapshot.unlisted];
+    for (total, counted) in totals.into_iter().zip(counts) {
+        *total = consumers(counted)?.unwrap_or(0).into();
+    }
+    Ok(())
+}
+
+fn count_dead(
+    connection: &Connection,
+    queues: &BTreeSet<String>,
+    presence: &mut Presence,
+    scope: Scope,
+    snapshot: &mut Snapshot,
+) -> Result<(), Fault> {
+    let mut total = 0;
+    let all = presence.count_all(connection, queues.iter().map(String::as_str), scope);
+    for (queue, counted) in queues.iter().zip(all) {
+        match counted {
+            Ok(found) => {
+                let counts = found.unwrap_or_default();
+                total += u64::from(counts.ready);
+                snapshot.has_dead_reader |= readers(connection, queue, counts) > 0;
+            }
+            Err(fault) if !connection.is_alive() => return Err(fault),
+            Err(fault) => snapshot.dead_fault = Some(fault),
+        }
+    }
+    snapshot.dead = if snapshot.dead_fault.is_none() && !snapshot.has_dead_reader {
+        Count::Exactly(total)
+    } else {
+        Count::AtLeast(total)
+    };
+    Ok(())
+}
+
+/// The counts of the work queue, which must exist.
+pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+    verify_zeros(connection, name, unverified_work_queue(connection, name)?)
+}
+
+fn unverified_work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
+    inspect_briefly(connection, name.as_str())?.ok_or_else(|| {
+        let text = format!("queue `{name}` does not exist; the next new_task or worker creates it");
+        Fault::new(Kind::Queue, text)
+    })
+}
+
+/// The number of workers that have registered as paused, as far as permissions and nodes allow.
+pub fn paused_workers(connection: &Connection, work: &QueueName) -> Result<u32, Fault> {
+    match inspect_briefly(connection, &Auxiliary::Paused.name(work)) {
+        Ok(found) => Ok(found.unwrap_or_default().consumers),
+        Err(_) if connection.is_alive() => Ok(0),
+        Err(fault) => Err(fault),
+    }
+}

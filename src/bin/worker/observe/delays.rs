@@ -1,0 +1,177 @@
+//! Finds the delay queues of a work queue.
+
+use super::delay_index::DelayIndex;
+use super::delay_queues::DelayQueues;
+use super::hold::hold_time;
+use super::presence::Scope;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::base::{Fault, Kind, milliseconds};
+use work_queue::control::WorkerStatus;
+use work_queue::queues::{Destination, GUESSED_DELAYS, QueueName, inspect_all};
+
+/// How often a repeated search guesses delays. Each wrong guess leaves a line in the broker's log.
+const GUESS_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most delays that workers can suggest.
+const MAX_HINTS: usize = 1000;
+
+/// Combines the index, the command line, the workers' hints and guesses. All are in milliseconds.
+pub struct DelayFinder {
+    work: QueueName,
+    /// Delays whose queues are indexed or have been seen.
+    known: BTreeSet<u64>,
+    /// Delays that workers are configured with, whose queues may appear at any time.
+    hints: BTreeSet<u64>,
+    guessed_at: Option<Instant>,
+    pub(super) index: DelayIndex,
+    has_seen_failure: bool,
+    may_sweep: bool,
+    /// [`round_delays`] were tried since tasks were last seen, because the index was unavailable.
+    has_swept: bool,
+}
+
+impl DelayFinder {
+    pub fn new(work: &QueueName, retry_delays: &[Duration]) -> Self {
+        Self {
+            work: work.clone(),
+            known: BTreeSet::new(),
+            hints: retry_delays.iter().copied().map(milliseconds).collect(),
+            guessed_at: None,
+            index: DelayIndex::new(work),
+            has_seen_failure: false,
+            may_sweep: false,
+            has_swept: false,
+        }
+    }
+
+    /// Adds the delays that a worker has reported. After the first failure, the index is likely to exist.
+    pub fn hint(&mut self, worker: &WorkerStatus) {
+        if worker.holds_tasks() {
+            self.on_tasks();
+        }
+        let room = MAX_HINTS.saturating_sub(self.hints.len());
+        self.hints.extend(worker.delays_ms.iter().take(room));
+        if worker.failed > 0
+            && worker.settling == 0
+            && !std::mem::replace(&mut self.has_seen_failure, true)
+        {
+            self.index.expect();
+        }
+    }
+
+    /// Records that the job goes on, so that further delay queues may appear.
+    pub(super) fn on_tasks(&mut self) {
+        self.has_swept = false;
+    }
+
+    pub fn hinted(&self) -> usize {
+        self.hints.len()
+    }
+
+    /// The scope for a command that shows the counts repeatedly.
+    pub fn usual_scope(&self) -> Scope {
+        match self.guessed_at {
+            Some(at) if at.elapsed() < GUESS_INTERVAL => Scope::Listed,
+            _ => Scope::Guessed,
+        }
+    }
+
+    /// Finds the delay queues and counts their tasks.
+    pub fn search(&mut self, connection: &mut Connection) -> Result<DelayQueues, Fault> {
+        self.search_in(connection, self.usual_scope())
+    }
+
+    /// Makes the next search that guesses try round delays too, if the index is unavailable. That
+    /// takes too long for display, but a verdict depends on it.
+    pub fn allow_sweep(&mut self) {
+        self.may_sweep = true;
+    }
+
+    pub fn search_in(
+        &mut self,
+        connection: &mut Connection,
+        scope: Scope,
+    ) -> Result<DelayQueues, Fault> {
+        self.index.update(connection, scope);
+        self.count(connection, scope)
+    }
+
+    /// Counts the queues, with the index as it was last read.
+    pub(super) fn count(
+        &mut self,
+        connection: &Connection,
+        scope: Scope,
+    ) -> Result<DelayQueues, Fault> {
+        let mut queues = self.index.content.clone();
+        queues.broker_hold_time = Some(hold_time(connection));
+        self.known.extend(&queues.listed);
+        let mut candidates = self.known.clone();
+        if scope >= Scope::Listed {
+            candidates.extend(&self.hints);
+        }
+        let is_guessing = scope == Scope::Guessed;
+        if is_guessing {
+            candidates.extend(GUESSED_DELAYS.map(milliseconds));
+            candidates.extend(self.known.iter().copied().flat_map(successors));
+        }
+        let is_sweeping =
+            is_guessing && self.may_sweep && !self.has_swept && queues.has_lost_index();
+        if is_sweeping {
+            candidates.extend(round_delays());
+        }
+        let mut tried = BTreeSet::from([0]);
+        while !candidates.is_subset(&tried) {
+            let batch = &candidates - &tried;
+            self.count_batch(connection, &batch, &mut queues)?;
+            tried.extend(batch);
+            if is_guessing {
+                candidates.extend(self.known.iter().copied().flat_map(successors));
+            }
+        }
+        if is_guessing {
+            self.guessed_at = Some(Instant::now());
+        }
+        self.has_swept |= is_sweeping && queues.count_fault.is_none();
+        Ok(queues)
+    }
+
+    fn count_batch(
+        &mut self,
+        connection: &Connection,
+        delays: &BTreeSet<u64>,
+        queues: &mut DelayQueues,
+    ) -> Result<(), Fault> {
+        let name = |ms: &u64| Destination::Delay(Duration::from_millis(*ms)).queue(&self.work);
+        let counts = inspect_all(connection, delays.iter().map(name));
+        for (ms, counted) in delays.iter().zip(counts) {
+            match counted {
+                Ok(Some(counts)) => {
+                    queues.found.insert(Duration::from_millis(*ms), counts);
+                    self.known.insert(*ms);
+                }
+                Err(fault) if fault.is_unavailable() => queues.count_fault = Some(fault),
+                Err(fault) if fault.kind != Kind::Refused => return Err(fault),
+                Err(fault) if self.known.contains(ms) || self.hints.contains(ms) => {
+                    queues.count_fault = Some(fault);
+                }
+                Ok(None) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Backoff doubles a delay, and a publisher adds 1 ms to avoid an unusable queue.
+fn successors(ms: u64) -> impl Iterator<Item = u64> {
+    [ms.checked_mul(2), ms.checked_add(1)].into_iter().flatten()
+}
+
+/// Whole seconds up to a minute, minutes up to an hour, hours up to a day, and days up to a week.
+fn round_delays() -> impl Iterator<Item = u64> {
+    let units = [(1000, 60), (60_000, 60), (3_600_000, 24), (86_400_000, 7)];
+    units
+        .into_iter()
+        .flat_map(|(unit, most)| (1..=most).map(move |count| count * unit))
+}

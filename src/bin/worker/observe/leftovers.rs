@@ -1,0 +1,42 @@
+//! Counts what a job has left in the broker, with few requests and without asking any worker.
+
+use super::delays::DelayFinder;
+use super::presence::Scope;
+use work_queue::amqp::Connection;
+use work_queue::base::Fault;
+use work_queue::queues::{QueueName, inspect_briefly, inspect_work_queue};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Leftovers {
+    /// The waiting tasks, and those in the delay queues of the index.
+    pub tasks: u64,
+    pub dead: u64,
+    /// The consumers, which may hold further tasks.
+    pub consumers: u32,
+}
+
+impl Leftovers {
+    /// Returns `None` if the queue does not exist.
+    pub fn count(connection: &mut Connection, work: &QueueName) -> Result<Option<Self>, Fault> {
+        // In the order in which a retry moves, so that it is never missed.
+        let delays = DelayFinder::new(work, &[]).search_in(connection, Scope::Listed)?;
+        let Some(counts) = inspect_work_queue(connection, work)? else {
+            return Ok(None);
+        };
+        let dead = inspect_briefly(connection, work.dead_letters().as_str())?;
+        Ok(Some(Self {
+            tasks: delays.tasks() + u64::from(counts.ready),
+            dead: dead.unwrap_or_default().ready.into(),
+            consumers: counts.consumers,
+        }))
+    }
+
+    /// Whether no task is waiting or delayed, and no worker may be running one.
+    pub fn has_no_tasks(self) -> bool {
+        self.tasks == 0 && self.consumers == 0
+    }
+
+    pub fn is_empty(self) -> bool {
+        self == Self::default()
+    }
+}

@@ -1,0 +1,166 @@
+//! Takes snapshots of a queue and its workers.
+
+use super::counter::{Counter, JobQueues};
+use super::pause::PauseReader;
+use super::plan::{Plan, Workers};
+use super::presence::Scope;
+use super::snapshot::{PauseState, Senders, Snapshot};
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::{Fault, Kind, concurrently};
+use work_queue::control::{Client, Request, Survey, WorkerStatus};
+use work_queue::history::{RecentSenders, SENDER_TIMEOUT, recent_senders};
+use work_queue::queues::QueueName;
+
+/// A consumer near the broker counts as silent this long after the last reply of any other.
+pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
+
+pub struct Observer {
+    work: QueueName,
+    client: Client,
+    counter: Counter,
+    pause: PauseReader,
+    /// False once the user is known to lack the permission.
+    may_read_history: bool,
+    /// When the senders were last read, and which were still sending.
+    active_senders: Option<(Instant, Vec<String>)>,
+    lost_sender: Option<String>,
+    /// Whether this process feeds a sender's pipe, so that the sender must not be awaited.
+    pub feeds: fn(&str) -> bool,
+}
+
+impl Observer {
+    pub fn new(queues: &JobQueues, connector: &Connector) -> Self {
+        let mut client = Client::new(connector.without_retries(), queues.work.clone());
+        client.leave_unlisted_to_caller();
+        Self {
+            work: queues.work.clone(),
+            client,
+            counter: Counter::new(queues),
+            pause: PauseReader::default(),
+            may_read_history: true,
+            active_senders: None,
+            lost_sender: None,
+            feeds: |_| false,
+        }
+    }
+
+    /// Makes searches as thorough as a verdict needs them.
+    pub fn prepare_for_verdict(&mut self) {
+        self.counter.delays.allow_sweep();
+    }
+
+    /// The client that queries the workers.
+    pub fn client(&mut self) -> &mut Client {
+        &mut self.client
+    }
+
+    /// Adds the delay queues and the dead-letter queue that `worker` uses.
+    pub fn remember_queues(&mut self, worker: &WorkerStatus) {
+        self.counter.remember_queues(worker);
+    }
+
+    /// A snapshot for display, with the pause.
+    pub fn snapshot(&mut self, connection: &mut Connection) -> Result<Snapshot, Fault> {
+        let plan = Plan {
+            workers: Workers::Surveyed(REPLY_TIMEOUT),
+            scope: self.counter.delays.usual_scope(),
+            reads_senders: false,
+        };
+        let mut snapshot = self.observe(connection, plan)?;
+        snapshot.pause = self.pause_state(connection, &snapshot.workers);
+        Ok(snapshot)
+    }
+
+    /// Reads senders, workers and queues. Near the broker it does so in this order, and with one channel
+    /// at a time. Far from it, the three overlap.
+    pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
+        let overlaps = connection.hide_latency();
+        let reads_senders = plan.reads_senders && self.may_read_history;
+        let Self {
+            work,
+            client,
+            counter,
+            feeds,
+            ..
+        } = self;
+        let mut read_and_ask = || {
+            // RabbitMQ 4.3 closes the connection of a client that reads a stream too soon after a restart.
+            let for_history = reads_senders.then(|| client.connection().map(|it| it.share()));
+            let read = || for_history.map(|it| recent_senders(&mut it?, work, *feeds));
+            let mut ask = || match plan.workers {
+                Workers::Surveyed(timeout) => Some(client.broadcast(&Request::Status, timeout)),
+                Workers::Omitted => None,
+            };
+            if overlaps {
+                concurrently(read, ask)
+            } else {
+                (read(), ask())
+            }
+        };
+        let mut count = || counter.count(connection, plan);
+        let ((senders, survey), mut counted) = if overlaps {
+            concurrently(read_and_ask, count)
+        } else {
+            (read_and_ask(), count())
+        };
+        let named_queues = self.counter.named_queues();
+        for worker in survey.iter().flatten().flat_map(Survey::workers) {
+            self.counter.remember_queues(worker);
+        }
+        // The counts must cover the queues that a worker has named for the first time.
+        if counted.is_ok()
+            && plan.scope > Scope::Known
+            && self.counter.named_queues() > named_queues
+        {
+            counted = self.counter.count(connection, plan);
+        }
+        let mut snapshot = counted.inspect_err(|_| self.counter.delays.index.forget())?;
+        match survey {
+            Some(Err(fault)) if fault.kind == Kind::Interrupted => return Err(fault),
+            Some(survey) => snapshot.add_survey(survey, &self.work),
+            None => {}
+        }
+        snapshot.senders = senders.map_or_else(Senders::default, |read| self.judge_senders(read));
+        snapshot.lost_sender = self.lost_sender.take();
+        Ok(snapshot)
+    }
+
+    /// The senders that are still sending.
+    pub fn senders(&mut self) -> Senders {
+        let connection = self.client.connection();
+        let read =
+            connection.and_then(|connection| recent_senders(connection, &self.work, self.feeds));
+        self.judge_senders(read)
+    }
+
+    pub fn pause_state(
+        &mut self,
+        connection: &mut Connection,
+        workers: &[WorkerStatus],
+    ) -> PauseState {
+        self.pause.read(connection, &self.work, workers)
+    }
+
+    fn judge_senders(&mut self, read: Result<RecentSenders, Fault>) -> Senders {
+        match read {
+            Ok(RecentSenders { active, finished }) => {
+                let earlier = self
+                    .active_senders
+                    .replace((Instant::now(), active.clone()));
+                // After a longer gap, a sender's last message may be too old to have been read.
+                let earlier = earlier.filter(|(at, _)| at.elapsed() < SENDER_TIMEOUT / 2);
+                let mut earlier = earlier.into_iter().flat_map(|(_, names)| names);
+                self.lost_sender =
+                    earlier.find(|name| !active.contains(name) && !finished.contains(name));
+                Senders::Active(active)
+            }
+            Err(fault) if fault.kind == Kind::Refused => {
+                self.may_read_history = false;
+                Senders::default()
+            }
+            Err(fault) => Senders::Unknown(fault),
+        }
+    }
+}

@@ -1,0 +1,60 @@
+//! Reads whether the queue is paused.
+
+use super::snapshot::PauseState;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::control::{WorkerState, WorkerStatus, stream};
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
+
+/// How long the pause state is cached, because reading it replays all cancellations.
+const MAX_AGE: Duration = Duration::from_secs(5);
+
+#[derive(Default)]
+pub(super) struct PauseReader(Option<CachedPause>);
+
+struct CachedPause {
+    state: PauseState,
+    read_at: Instant,
+    /// Whether a worker was paused at the time. A change invalidates the cache.
+    any_paused: bool,
+}
+
+impl PauseReader {
+    pub fn read(
+        &mut self,
+        connection: &mut Connection,
+        work: &QueueName,
+        workers: &[WorkerStatus],
+    ) -> PauseState {
+        let any_paused = workers
+            .iter()
+            .any(|worker| worker.state == WorkerState::Paused);
+        self.0.take_if(|cached| {
+            cached.any_paused != any_paused || cached.read_at.elapsed() >= MAX_AGE
+        });
+        let cached = self.0.get_or_insert_with(|| CachedPause {
+            state: read_pause(connection, work),
+            read_at: Instant::now(),
+            any_paused,
+        });
+        cached.state.clone()
+    }
+}
+
+/// Reads the stream. That may take long, so it is cut short only while a node does not respond.
+fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
+    let stream = Auxiliary::Stream.name(work);
+    let work = work.clone();
+    let read = move |connection: &mut Connection| stream::pause_state(connection, &work);
+    let pause = match inspect_briefly(connection, &stream) {
+        Ok(None) => Some(Ok(None)),
+        Ok(Some(_)) if connection.has_stalls() => connection.request_briefly(&stream, read),
+        Ok(Some(_)) => Some(read(connection)),
+        Err(_) => None,
+    };
+    match pause {
+        Some(Ok(Some(pause))) => PauseState::Paused(pause),
+        Some(Ok(None)) => PauseState::NotPaused,
+        Some(Err(_)) | None => PauseState::Unknown,
+    }
+}

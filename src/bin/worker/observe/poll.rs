@@ -1,0 +1,73 @@
+//! Repeats an observation across lost connections.
+
+use work_queue::amqp::connector::Connector;
+use work_queue::amqp::{Connection, OptionalConnection};
+use work_queue::base::{Fault, Kind, is_interrupted};
+
+/// What has happened to the connection.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Disruption {
+    pub was_lost: bool,
+    /// No node has accepted a connection.
+    pub was_unreachable: bool,
+}
+
+/// A connection that is opened on first use and reopened after a transient error.
+pub struct Poller<'a> {
+    connector: &'a Connector,
+    connection: OptionalConnection,
+    disruption: Disruption,
+}
+
+impl<'a> Poller<'a> {
+    pub fn new(connector: &'a Connector) -> Self {
+        Self {
+            connector,
+            connection: OptionalConnection::default(),
+            disruption: Disruption::default(),
+        }
+    }
+
+    /// What has happened since the last call.
+    pub fn take_disruption(&mut self) -> Disruption {
+        std::mem::take(&mut self.disruption)
+    }
+
+    /// Calls `observe` until it succeeds, fails permanently, or `--retry-for` has passed.
+    pub fn poll<T>(
+        &mut self,
+        warn: &dyn Fn(&str),
+        mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let route = &self.connector.options.route;
+        // Any connection of this process may have met the limit, and left a blind spot.
+        let mut observe = |connection: &mut Connection| {
+            connection.hide_latency();
+            route.within_channel_limit(|| observe(connection))
+        };
+        if let Some(connection) = self.connection.current() {
+            match observe(connection) {
+                Some(Err(_)) if is_interrupted(&self.connector.options.when_interrupted) => {
+                    return Err(Fault::interrupted());
+                }
+                Some(Err(fault)) if fault.is_transient() => {
+                    warn(&format!("{fault}; reconnecting"));
+                    self.disruption.was_lost = true;
+                }
+                Some(result) => return result,
+                None => {}
+            }
+            self.connection.discard();
+        }
+        let first_step = |mut connection| {
+            let at_limit = || Fault::new(Kind::Lost, "the broker has refused a channel");
+            let observation = observe(&mut connection).ok_or_else(at_limit)??;
+            self.connection = OptionalConnection::new(connection);
+            Ok(observation)
+        };
+        self.connector.connect_with(None, first_step, |fault| {
+            self.disruption.was_unreachable |= fault.is_outage();
+            warn(&format!("{fault}; retrying"));
+        })
+    }
+}

@@ -1,0 +1,25 @@
+//! Detects commands that hold dead letters, which no count of the broker includes meanwhile.
+//!
+//! Such a command always has a consumer on the queue. That needs no permission beyond reading the
+//! letters, and no further object in the broker.
+
+use work_queue::amqp::{Connection, Declared};
+use work_queue::queues::{Auxiliary, inspect_briefly};
+
+/// How many of the consumers in `counts`, those of the dead-letter queue `queue`, may be holding
+/// letters. Workers whose work queue this is do not count: they take the letters for good.
+pub fn readers(connection: &Connection, queue: &str, counts: Declared) -> u32 {
+    if counts.consumers == 0 {
+        return 0;
+    }
+    let consumers_of = |list: Auxiliary| {
+        let found = inspect_briefly(connection, &list.name(queue));
+        found.ok().flatten().unwrap_or_default().consumers
+    };
+    let workers = match consumers_of(Auxiliary::Roster) {
+        0 => 0,
+        // Paused workers do not consume.
+        all => all.saturating_sub(consumers_of(Auxiliary::Paused)),
+    };
+    counts.consumers.saturating_sub(workers)
+}

@@ -1,0 +1,255 @@
+//! The file of a ledger. It is only appended to, or replaced as a whole.
+
+use super::syncer::Syncer;
+use super::{Entry, Ledger, format, legacy};
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tempfile::NamedTempFile;
+use work_queue::base::Table;
+use work_queue::output::SpillBuffer;
+
+const FILE: &str = "ledger";
+
+/// The file is rewritten when it has this many bytes more than twice of what is needed.
+const SLACK: u64 = 1024 * 1024;
+
+/// How many bytes are allocated ahead, at least. When the disk is full, that is room for the entries of about
+/// three thousand running tasks.
+const RESERVE: u64 = 64 * 1024;
+
+/// Whether further tasks may start.
+pub enum Room {
+    Enough,
+    /// The reserve cannot be extended, or a sync has failed.
+    Low(io::Error),
+}
+
+pub struct Journal {
+    directory: PathBuf,
+    file: Arc<File>,
+    /// The size of the whole entries.
+    end: u64,
+    /// The size up to which the disk has allocated the file.
+    allocated: u64,
+    /// The size at which the file is next considered for rewriting.
+    limit: u64,
+    /// One more than the offset of each held entry.
+    offsets: Table<u64>,
+    /// The size of the outputs that are still held.
+    held_bytes: u64,
+    syncer: Syncer,
+}
+
+impl Journal {
+    /// Restores the ledger of the job in `directory`, without changing anything there.
+    pub fn read(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<()> {
+        match File::open(directory.join(FILE)) {
+            Ok(file) => {
+                format::replay(&mut BufReader::new(file), |entry, _| ledger.apply(entry))?;
+                Ok(())
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                legacy::read(directory, batch, |entry, _, _| {
+                    ledger.apply(entry);
+                    Ok(())
+                })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Restores the ledger, and opens its file for a session. The caller holds the job's lock.
+    pub fn open(directory: &Path, batch: &str, ledger: &mut Ledger) -> io::Result<Self> {
+        let path = directory.join(FILE);
+        if !path.try_exists()? && legacy::exists(directory) {
+            replace(directory, |to| {
+                legacy::read(directory, batch, |entry, size, output| {
+                    write_entry(to, entry, size, |to| io::copy(output, to).map(drop))
+                })
+            })?;
+        }
+        legacy::remove(directory);
+        let mut options = File::options();
+        options.read(true).write(true).create(true).mode(0o600);
+        let file = Arc::new(options.open(path)?);
+        let mut offsets = Table::default();
+        let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
+            ledger.apply(entry);
+            if let Entry::Held(position, _) = entry {
+                offsets.set(*position, offset + 1);
+            }
+        })?;
+        file.set_len(end)?;
+        let mut journal = Self {
+            directory: directory.to_owned(),
+            syncer: Syncer::start(Arc::clone(&file), directory)?,
+            file,
+            end,
+            allocated: end,
+            limit: 2 * end + SLACK,
+            offsets,
+            held_bytes: 0,
+        };
+        for entry in ledger.entries() {
+            if let Entry::Held(position, _) = entry {
+                let (_, size) = journal.held(position)?;
+                journal.held_bytes += size;
+            }
+        }
+        Ok(journal)
+    }
+
+    /// Deletes the ledger of an earlier job in `directory`.
+    pub fn remove(directory: &Path) {
+        let _ = std::fs::remove_file(directory.join(FILE));
+        legacy::remove(directory);
+    }
+
+    /// Appends an entry. `output` is stored if the entry says that it is held.
+    pub fn append(&mut self, entry: &Entry, output: &SpillBuffer) -> io::Result<()> {
+        let size = match entry {
+            Entry::Held(position, _) => {
+                let (size, mut file) = (output.size()?, &*self.file);
+                file.seek(SeekFrom::Start(self.end))?;
+                let mut to = BufWriter::new(file);
+                write_entry(&mut to, entry, size, |to| output.copy_to(to))?;
+                to.flush()?;
+                self.offsets.set(*position, self.end + 1);
+                self.held_bytes += size;
+                format::line(entry, size).len() as u64 + size + 1
+            }
+            Entry::Settled(..) => {
+                let line = format::line(entry, 0);
+                self.file.write_all_at(line.as_bytes(), self.end)?;
+                line.len() as u64
+            }
+        };
+        self.end += size;
+        self.syncer.request();
+        Ok(())
+    }
+
+    /// The output that is held for `position`, and its size.
+    pub fn held(&self, position: u64) -> io::Result<(impl Read + use<'_>, u64)> {
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "held output is missing");
+        let offset = self.offsets.get(position).checked_sub(1);
+        let mut file = &*self.file;
+        file.seek(SeekFrom::Start(offset.ok_or_else(damaged)?))?;
+        let mut reader = BufReader::new(file);
+        let (_, size) = format::read_line(&mut reader)?.ok_or_else(damaged)?;
+        Ok((reader.take(size), size))
+    }
+
+    /// Records that a held output of this size is printed.
+    pub fn release(&mut self, size: u64) {
+        self.held_bytes = self.held_bytes.saturating_sub(size);
+    }
+
+    /// Keeps the file small, and allocates room for the next entries. `ledger` has applied all entries.
+    pub fn maintain(&mut self, ledger: &Ledger) -> Room {
+        if self.end > self.limit {
+            self.compact(ledger, SLACK);
+        }
+        if self.allocated < self.end + RESERVE {
+            match fallocate(
+                &*self.file,
+                FallocateFlags::KEEP_SIZE,
+                self.end,
+                2 * RESERVE,
+            ) {
+                Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Room::Low(error.into()),
+                // Not every file system can allocate ahead.
+                _ => self.allocated = self.end + 2 * RESERVE,
+            }
+        }
+        self.syncer.take_error().map_or(Room::Enough, Room::Low)
+    }
+
+    /// Frees the reserve, and waits for the disk.
+    pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
+        self.compact(ledger, RESERVE);
+        self.file.set_len(self.end)?;
+        self.allocated = self.end;
+        self.syncer.sync()
+    }
+
+    /// Rewrites the file if that frees most of it. Without room for a copy, the file stays as it is.
+    fn compact(&mut self, ledger: &Ledger, slack: u64) {
+        if self.end > 2 * self.held_bytes + slack {
+            let _ = self.rewrite(ledger);
+        }
+        self.limit = 2 * self.end + SLACK;
+    }
+
+    fn rewrite(&mut self, ledger: &Ledger) -> io::Result<()> {
+        self.syncer.sync()?;
+        let file = replace(&self.directory, |to| {
+            ledger.entries().try_for_each(|entry| match entry {
+                Entry::Held(position, _) => {
+                    let (mut output, size) = self.held(position)?;
+                    write_entry(to, &entry, size, |to| io::copy(&mut output, to).map(drop))
+                }
+                Entry::Settled(..) => to.write_all(format::line(&entry, 0).as_bytes()),
+            })
+        })?;
+        self.file = Arc::new(file);
+        self.syncer.set_file(Arc::clone(&self.file));
+        self.end = self.file.metadata()?.len();
+        self.allocated = self.end;
+        self.index()
+    }
+
+    /// Finds the held outputs of a rewritten file. A second table of offsets would double the memory.
+    fn index(&mut self) -> io::Result<()> {
+        (self.offsets, self.held_bytes) = (Table::default(), 0);
+        let (mut reader, mut offset) = (BufReader::new(&*self.file), 0);
+        reader.rewind()?;
+        while let Some((entry, size)) = format::read_line(&mut reader)? {
+            let start = offset;
+            offset += format::line(&entry, size).len() as u64;
+            if let Entry::Held(position, _) = entry {
+                self.offsets.set(position, start + 1);
+                self.held_bytes += size;
+                offset += size + 1;
+                reader.seek_relative((size + 1).try_into().map_err(io::Error::other)?)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn write_entry<W: Write>(
+    to: &mut W,
+    entry: &Entry,
+    size: u64,
+    write_output: impl FnOnce(&mut W) -> io::Result<()>,
+) -> io::Result<()> {
+    to.write_all(format::line(entry, size).as_bytes())?;
+    if matches!(entry, Entry::Held(..)) {
+        write_output(to)?;
+        to.write_all(format::END_OF_OUTPUT)?;
+    }
+    Ok(())
+}
+
+/// Replaces the ledger's file in one step, so that a crash leaves the old or the new one.
+fn replace(
+    directory: &Path,
+    write: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>,
+) -> io::Result<File> {
+    let new = NamedTempFile::new_in(directory)?;
+    let mut to = BufWriter::new(new.as_file());
+    write(&mut to)?;
+    to.flush()?;
+    drop(to);
+    new.as_file().sync_data()?;
+    let file = new.persist(directory.join(FILE))?;
+    // Some file systems cannot sync a directory.
+    let _ = File::open(directory).and_then(|directory| directory.sync_all());
+    Ok(file)
+}

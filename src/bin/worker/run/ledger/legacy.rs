@@ -1,0 +1,101 @@
+//! Reads the two files in which release 0.4.0 kept what a ledger holds.
+//!
+//! `succeeded` has a task ID per line. Under `--keep-order`, `spool` has these entries:
+//!
+//! ```text
+//! printed FIRST END       the tasks from FIRST up to END, exclusive, are printed
+//! held NUMBER SIZE        SIZE bytes of output follow; `dead` instead of `held` for a dead letter
+//! ```
+
+use super::format::read_text;
+use super::{Entry, MAX_RANGE};
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
+use std::path::Path;
+use work_queue::base::Table;
+use work_queue::output::sink::Ending;
+use work_queue::task::position_of_id;
+
+const SUCCESSES: &str = "succeeded";
+const SPOOL: &str = "spool";
+
+pub(super) fn exists(directory: &Path) -> bool {
+    directory.join(SUCCESSES).exists()
+}
+
+pub(super) fn remove(directory: &Path) {
+    for name in [SUCCESSES, SPOOL] {
+        let _ = fs::remove_file(directory.join(name));
+    }
+}
+
+/// Passes an entry for each input to `restore`, with the size and the bytes of its held output.
+pub(super) fn read(
+    directory: &Path,
+    batch: &str,
+    mut restore: impl FnMut(&Entry, u64, &mut dyn Read) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut successes = Table::default();
+    if let Some(mut log) = open(&directory.join(SUCCESSES))? {
+        while let Some(id) = read_text(&mut log)? {
+            if let Some(position) = position_of_id(&id, batch) {
+                successes.set(position, true);
+            }
+        }
+    }
+    if let Some(mut spool) = open(&directory.join(SPOOL))? {
+        for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
+            // Without a logged success the task was not acknowledged, and runs again, or it was dropped.
+            if !successes.set(position, false) {
+                continue;
+            }
+            spool.seek(SeekFrom::Start(offset))?;
+            restore(
+                &Entry::Held(position, Ending::Done),
+                size,
+                &mut (&mut spool).take(size),
+            )?;
+        }
+    }
+    successes.iter_from(0).try_for_each(|(position, _)| {
+        restore(&Entry::settled(position, Ending::Done), 0, &mut io::empty())
+    })
+}
+
+/// The offset and the size of each output that is held and not printed.
+fn unprinted(spool: &mut BufReader<File>) -> io::Result<Table<(u64, u64)>> {
+    let (length, mut held) = (spool.get_ref().metadata()?.len(), Table::default());
+    while let Some(line) = read_text(spool)? {
+        let offset = spool.stream_position()?;
+        match parse(&line) {
+            // Only a rewritten file has long ranges, and no held output precedes them.
+            Some(("printed", first, end)) => {
+                for position in first..end.min(first.saturating_add(MAX_RANGE)) {
+                    held.set(position, (0, 0));
+                }
+            }
+            Some((kind, position, size)) if size <= length.saturating_sub(offset) => {
+                if kind == "held" {
+                    held.set(position, (offset, size));
+                }
+                spool.seek(SeekFrom::Start(offset + size))?;
+            }
+            _ => break,
+        }
+    }
+    Ok(held)
+}
+
+fn parse(line: &str) -> Option<(&str, u64, u64)> {
+    let (kind, numbers) = line.split_once(' ')?;
+    let (first, second) = numbers.split_once(' ')?;
+    Some((kind, first.parse().ok()?, second.parse().ok()?))
+}
+
+fn open(path: &Path) -> io::Result<Option<BufReader<File>>> {
+    match File::open(path) {
+        Ok(file) => Ok(Some(BufReader::new(file))),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}

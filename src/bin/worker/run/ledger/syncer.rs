@@ -1,0 +1,73 @@
+//! Writes a ledger to disk in groups, on a thread of its own, so that no task waits for the disk.
+
+use crossbeam_channel::{Receiver, Sender, bounded};
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread;
+use std::time::Duration;
+use work_queue::base::spawn;
+use work_queue::output::stdout_file;
+
+/// How long an entry waits for others. This leaves a slow disk most of the second that is promised.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Syncer {
+    file: Arc<Mutex<Arc<File>>>,
+    requests: Sender<()>,
+    errors: Receiver<io::Error>,
+}
+
+impl Syncer {
+    /// `directory` holds the file, whose name must reach the disk too.
+    pub fn start(file: Arc<File>, directory: &Path) -> io::Result<Self> {
+        let file = Arc::new(Mutex::new(file));
+        let ((requests, pending), (report, errors)) = (bounded(1), bounded(1));
+        let (shared, mut directory) = (Arc::clone(&file), File::open(directory).ok());
+        let started = spawn("ledger", move || {
+            while pending.recv().is_ok() {
+                thread::sleep(INTERVAL);
+                let _ = pending.try_recv();
+                if let Err(error) = sync(&shared) {
+                    let _ = report.try_send(error);
+                }
+                // Some file systems cannot sync a directory.
+                let _ = directory.take().map(|directory| directory.sync_all());
+            }
+        });
+        started.map_err(io::Error::other)?;
+        Ok(Self {
+            file,
+            requests,
+            errors,
+        })
+    }
+
+    pub fn set_file(&self, file: Arc<File>) {
+        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = file;
+    }
+
+    /// Asks for a sync soon.
+    pub fn request(&self) {
+        let _ = self.requests.try_send(());
+    }
+
+    pub fn sync(&self) -> io::Result<()> {
+        sync(&self.file)
+    }
+
+    pub fn take_error(&self) -> Option<io::Error> {
+        self.errors.try_recv().ok()
+    }
+}
+
+/// A redirected stdout comes first: after a power cut, the ledger must not claim output that the file has lost.
+fn sync(file: &Mutex<Arc<File>>) -> io::Result<()> {
+    if let Some(stdout) = stdout_file() {
+        // A failure of stdout is reported by the next write.
+        let _ = stdout.sync_data();
+    }
+    let file = Arc::clone(&file.lock().unwrap_or_else(PoisonError::into_inner));
+    file.sync_data()
+}

@@ -1,0 +1,103 @@
+//! The thread that sends a job's list while the worker runs.
+
+use super::broker::{Broker, work_queue};
+use super::sink::{LedgerSink, SIGNAL_DELAY};
+use super::store::Job;
+use crate::launch::broker::Watch;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{
+    Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn,
+};
+use work_queue::new_task::List;
+use work_queue::output::{Report, Verbosity};
+
+/// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The number of published tasks, and why they are not the whole list.
+pub(super) type Sent = (u64, Result<(), Fault>);
+
+pub(super) struct Sending {
+    result: Receiver<Sent>,
+    /// Gives up the list, if that is a pipe.
+    stop_pipe: Option<Sender<()>>,
+}
+
+impl Sending {
+    /// Records in the job when the whole list has been sent.
+    ///
+    /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
+    /// unless there is a second signal or the private broker refuses it, because only a whole list lets the job
+    /// succeed later.
+    pub fn start(
+        list: List,
+        job: &Job,
+        sink: LedgerSink,
+        broker: &Broker,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let may_stall = list.may_stall();
+        let (stop, requests) = unbounded();
+        let stop_pipe = may_stall.then(|| stop.clone());
+        let signalled = on_signal(SignalEscalation::BESIDE_WORKER, move || {
+            let _ = stop.send(());
+        })?;
+        let (handle, interrupt) = interrupt_handle();
+        let watch = broker.watch.clone();
+        spawn("list stop", move || {
+            let _ = requests.recv();
+            if !may_stall {
+                await_second_request(&requests, watch.as_ref());
+            }
+            drop(handle);
+        })?;
+        let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
+        let (mut job, mut report) = (job.clone(), report.for_thread(Verbosity::Normal));
+        let (sender, result) = bounded(1);
+        spawn("list", move || {
+            let queue = work_queue(&job.name);
+            let record = |count| {
+                if may_stall {
+                    sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
+                }
+                job.record.sent = Some(count);
+                // The end of the session saves the record again, and reports an error.
+                let _ = job.save();
+                sink.set_length(count);
+                Ok(())
+            };
+            let _ = sender.send(list.send(queue, &connector, &mut report, record));
+        })?;
+        Ok(Self { result, stop_pipe })
+    }
+
+    pub fn is_finished(&self) -> bool {
+        !self.result.is_empty()
+    }
+
+    /// Waits for the thread, after the worker has ended.
+    pub fn finish(self, report: &Report) -> Sent {
+        let result = self.result.recv_timeout(GRACE).or_else(|_| {
+            match &self.stop_pipe {
+                Some(stop) => stop.send(()).unwrap_or(()),
+                None => report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops that"),
+            }
+            self.result.recv()
+        });
+        result.unwrap_or((
+            0,
+            Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
+        ))
+    }
+}
+
+/// Returns at the next request, or as soon as the list would wait for a broker that needs the user.
+fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
+    while !watch.is_some_and(Watch::refuses_tasks) {
+        if requests.recv_timeout(SIGNAL_DELAY) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The consuming connection: declares the work queue, starts consumers and settles deliveries.
+
+use super::core::{Ack, Counts, Input};
+use crossbeam_channel::Receiver;
+use std::cell::Cell;
+use std::time::Duration;
+use work_queue::amqp::{
+    AckMode, AckToken, BrokerVersion, Channel, Connection, ConsumeOptions, ConsumerEvent,
+    Consuming, Declared, Delivery, Prefetch,
+};
+use work_queue::base::{Fault, Kind, refusal};
+use work_queue::queues::{
+    Declare, KnownQueue, QueueType, WorkQueue, consumer_timeout, inspect, verify_zeros,
+};
+
+/// From this version on, a task requeued to a quorum queue keeps its position and does not count
+/// towards the delivery limit.
+const FIRST_WITH_FREE_REQUEUE: BrokerVersion = (4, 3);
+
+/// An open connection to the work queue.
+pub struct QueueConnection<'a> {
+    connection: &'a mut Connection,
+    queue: &'a WorkQueue,
+    /// The queue's actual type, as far as it is known.
+    queue_type: Option<QueueType>,
+    /// Channels without a consumer that still have unsettled deliveries.
+    retired: Vec<Channel>,
+    /// The previous count was not all zeros, so the queue had a leader then.
+    had_leader: Cell<bool>,
+}
+
+impl<'a> QueueConnection<'a> {
+    pub fn new(
+        connection: &'a mut Connection,
+        queue: &'a WorkQueue,
+        queue_type: Option<QueueType>,
+    ) -> Self {
+        Self {
+            connection,
+            queue,
+            queue_type,
+            retired: Vec::new(),
+            had_leader: Cell::new(false),
+        }
+    }
+
+    /// The underlying connection, for components that open their own channel.
+    pub fn amqp(&mut self) -> &mut Connection {
+        self.connection
+    }
+
+    pub fn queue_type(&self) -> Option<QueueType> {
+        self.queue_type
+    }
+
+    /// Opens a channel and declares the queue.
+    pub fn open_channel(&mut self) -> Result<(Channel, KnownQueue), Fault> {
+        let (channel, known) = self.queue.open(self.connection)?;
+        self.queue_type = known.queue_type.or(self.queue_type);
+        Ok((channel, known))
+    }
+
+    /// Describes the declared queue to the core.
+    pub fn opened(&self, known: &KnownQueue) -> Input {
+        Input::Opened {
+            has_unknown_arguments: known.has_unknown_arguments,
+            requeue_is_free: self.is_quorum()
+                && self.connection.version() >= FIRST_WITH_FREE_REQUEUE,
+        }
+    }
+
+    /// Keeps a channel open until its deliveries are settled.
+    pub fn retire(&mut self, channel: Channel) {
+        self.retired.push(channel);
+        self.retired.retain(Channel::has_unsettled);
+    }
+
+    /// Starts a consumer. Returns `None` if the attempt closed the channel and must be repeated.
+    pub fn subscribe<'s>(
+        &'s mut self,
+        channel: &'s Channel,
+        prefetch: Prefetch,
+        ack: Ack,
+    ) -> Result<Option<Subscription<'s, 'a>>, Fault> {
+        let mut options = ConsumeOptions::new(prefetch);
+        if ack == Ack::Auto {
+            options.ack_mode = AckMode::Automatic;
+        } else {
+            let assumed_type = self.queue_type.unwrap_or(QueueType::Quorum);
+            options.timeout = consumer_timeout(assumed_type, self.connection.version());
+        }
+        match channel.consume(self.connection, self.queue.name.as_str(), options) {
+            Ok(consumer) => Ok(Some(Subscription {
+                owner: self,
+                consumer,
+            })),
+            // With `--no-declare`, this is the first sign that the queue is classic.
+            Err(fault) if options.timeout.is_some() && is_timeout_refused(&fault) => {
+                self.queue_type = Some(QueueType::Classic);
+                Ok(None)
+            }
+            Err(fault) => Err(self.explain_missing(fault, " just after it was declared")),
+        }
+    }
+
+    /// A subscription that receives nothing, but can settle and count.
+    pub fn without_consumer<'s>(&'s mut self, channel: &'s Channel) -> Subscription<'s, 'a> {
+        Subscription {
+            consumer: channel.without_consumer(self.connection),
+            owner: self,
+        }
+    }
+
+    fn is_quorum(&self) -> bool {
+        self.queue_type == Some(QueueType::Quorum)
+    }
+
+    /// [`verify_zeros`] takes a channel, which a worker saves if it has just seen its own consumer in
+    /// a count.
+    fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
+        let had_leader = self.had_leader.replace(!counts.is_blank());
+        if self.is_quorum() && !had_leader {
+            return verify_zeros(self.connection, &self.queue.name, counts);
+        }
+        Ok(counts)
+    }
+
+    /// Treats a deleted work queue as a lost connection, so that reconnecting declares it again.
+    fn explain_missing(&self, fault: Fault, when: &str) -> Fault {
+        let name = &self.queue.name;
+        let is_missing = |reply| refusal::is_missing(reply, name.as_str());
+        if self.queue.declare == Declare::Yes && fault.reply().is_some_and(is_missing) {
+            return Fault::new(Kind::Lost, format!("queue `{name}` was deleted{when}"));
+        }
+        fault
+    }
+}
+
+/// A consumer of the work queue. After it is cancelled, it can still settle and count.
+pub struct Subscription<'s, 'a> {
+    owner: &'s mut QueueConnection<'a>,
+    consumer: Consuming<'s>,
+}
+
+impl Subscription<'_, '_> {
+    /// Waits up to `timeout` for the consumer or for `inbox`.
+    pub fn wait<T>(&mut self, inbox: &Receiver<T>, timeout: Duration) -> ConsumerEvent<T> {
+        self.consumer.wait(inbox, timeout)
+    }
+
+    /// Returns an event of the consumer that has already arrived.
+    pub fn try_receive<T>(&mut self) -> Option<ConsumerEvent<T>> {
+        self.consumer.try_delivery()
+    }
+
+    /// Cancels the consumer, and returns the deliveries that arrived before the broker's reply.
+    pub fn cancel(&mut self) -> Result<Vec<Delivery>, Fault> {
+        self.consumer.cancel()
+    }
+
+    pub fn acknowledge(&mut self, tokens: &[AckToken]) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.ack_all(tokens.iter().copied()))?;
+        self.owner.retired.retain(Channel::has_unsettled);
+        Ok(())
+    }
+
+    pub fn requeue(&self, token: AckToken) -> Result<(), Fault> {
+        self.on_each_channel(|channel| channel.requeue(token))
+    }
+
+    /// Calls `settle` for every channel, even after an error. Channels ignore foreign tokens.
+    fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
+        let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
+        channels.map(settle).fold(Ok(()), Result::and)
+    }
+
+    /// Counts the tasks in these delay queues, and then in the work queue. Returns `None` if a
+    /// count may be false.
+    pub fn count(&self, delay_queues: &[String]) -> Result<Option<Counts>, Fault> {
+        match self.try_count(delay_queues) {
+            Err(fault) if fault.is_unavailable() => Ok(None),
+            counts => counts.map(Some),
+        }
+    }
+
+    fn try_count(&self, delay_queues: &[String]) -> Result<Counts, Fault> {
+        let mut delayed = 0_u32;
+        for queue in delay_queues {
+            delayed = delayed.saturating_add(self.count_delayed(queue)?);
+        }
+        // On the consumer's channel, the reply arrives after all earlier deliveries.
+        let found = self
+            .consumer
+            .channel()
+            .count(self.owner.queue.name.as_str());
+        let found = found.map_err(|fault| self.owner.explain_missing(fault, ""))?;
+        let found = self.owner.verified(found)?;
+        Ok(Counts {
+            ready: found.ready,
+            delayed,
+            consumers: found.consumers,
+            includes_cancelled: self.owner.is_quorum(),
+        })
+    }
+
+    /// Counts a delay queue without opening a channel, which `max-channels` may not allow. If the
+    /// queue was deleted, the consumer's channel closes and the idle worker reconnects.
+    fn count_delayed(&self, queue: &str) -> Result<u32, Fault> {
+        match self.consumer.channel().count(queue) {
+            Ok(found) => Ok(found.ready),
+            Err(fault) if fault.kind == Kind::Queue => {
+                Err(Fault::new(Kind::Lost, fault.to_string()))
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Finds out why the broker cancelled the consumer.
+    pub fn explain_cancellation(&mut self) -> Result<String, Fault> {
+        let WorkQueue { name, declare, .. } = self.owner.queue;
+        let reason = match (inspect(self.owner.connection, name.as_str())?, declare) {
+            (None, Declare::Yes) => "was deleted; declaring it again",
+            (None, Declare::No) => "was deleted; checking whether it exists again",
+            (Some(_), _) => "moved to another node; consuming again",
+        };
+        Ok(format!(
+            "the broker cancelled the consumer: queue `{name}` {reason}"
+        ))
+    }
+}
+
+/// Whether the queue's type does not support the consumer argument `x-consumer-timeout`.
+pub(super) fn is_timeout_refused(fault: &Fault) -> bool {
+    let reply = fault.reply();
+    reply.is_some_and(|reply| reply.code == 406 && reply.text.contains("x-consumer-timeout"))
+}

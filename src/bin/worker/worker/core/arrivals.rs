@@ -1,0 +1,124 @@
+//! Classifies deliveries. A new task waits for a slot. A redelivered task is merged with its
+//! original, skipped, counted or dead-lettered.
+
+use super::recently_finished::is_same_task;
+use super::settlement::AttemptReport;
+use super::tasks::{Held, IN_SLOT, Stage};
+use super::{Ack, Disposition, Event, Job, TaskEvent, Worker};
+use std::time::Duration;
+use work_queue::amqp::AckToken;
+use work_queue::task::headers;
+
+/// A task with this delivery count on a quorum queue is dead-lettered before the queue discards it
+/// silently, which RabbitMQ 4.0 and later do at 20 by default. The margin is for workers that die
+/// before the dead letter is confirmed.
+const MAX_DELIVERY_COUNT: u64 = 15;
+
+/// How long a stuck task is held. By default the broker revokes a delivery after 30 minutes.
+const MAX_STUCK_AGE: Duration = Duration::from_secs(20 * 60);
+
+impl Worker {
+    pub(super) fn on_delivery(&mut self, job: Job, token: AckToken) {
+        self.estimator.record_delivery(&job.task);
+        self.consumer.delivered(token);
+        self.exit.on_delivery(&job.task, job.redelivered, self.now);
+        // The redelivered flag is not enough: a killed broker may forget a delivery, and 4.3 counts
+        // no redelivery after cancelling the consumer itself.
+        let may_be_repeat = job.redelivered
+            || self.recently_finished.expects_any(self.now)
+            || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
+        let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
+        let held = Held::new(job, token, self.now);
+        if self.finished_inputs.has(&held.job.task) {
+            self.skip_finished(held);
+        } else if self.settings.ack != Ack::After || !needs_check {
+            self.put(Stage::Ready, held);
+        } else if !self.merge_duplicate(&held) {
+            self.classify_redelivery(held);
+        }
+    }
+
+    /// Merges a delivery with the same task in progress, and returns whether there was one. The
+    /// task continues with the new token. The old one was revoked or is a copy, and is acknowledged.
+    pub(super) fn merge_duplicate(&mut self, new: &Held) -> bool {
+        // Tasks without a unique ID may only look the same.
+        if !new.job.task.has_generated_id() {
+            return false;
+        }
+        let is_original = |held: &Held| {
+            // A task that is being replaced by a copy must not absorb that copy.
+            let is_replaced = !held.settlement.disposition.ends_attempt() && held.token.is_some();
+            !is_replaced && is_same_task(&held.job.task, &new.job.task)
+        };
+        let Some(original) = self.tasks.in_progress().find(|held| is_original(held)) else {
+            return false;
+        };
+        let old = std::mem::replace(&mut original.token, new.token);
+        self.acknowledge(old.into_iter().collect());
+        true
+    }
+
+    /// Chooses the stage of a task that may have been delivered before.
+    pub(super) fn classify_redelivery(&mut self, mut held: Held) {
+        let count = redeliveries(&held.job);
+        // One redelivery is no evidence: any crash or restart causes that.
+        let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
+        held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
+        let task = &held.job.task;
+        let may_be_original =
+            |other: &Held| other.token.is_none() && is_same_task(&other.job.task, task);
+        if !self.stop.allows_starts() {
+            self.put(Stage::Ready, held);
+        } else if self.tasks.iter(IN_SLOT).any(may_be_original) {
+            self.put(Stage::Duplicate, held);
+        } else if self.recently_finished.take(self.now, task) {
+            self.report_task(&held, TaskEvent::Skipped);
+            let text = "already done; acknowledged without running it again";
+            self.report(Event::Note(format!("{text}: {}", task.line())));
+            self.queue_ack(held);
+        } else if let Some(report) = self.redelivery_limit_report(&held) {
+            self.settle(held, Disposition::DeadLetter, report);
+        } else if self.counts_redeliveries() && headers::uncounted(task, held.job.redelivered) > 0 {
+            let text = format!("redelivery {count}: {}", task.line());
+            self.report(Event::Detail(text));
+            self.settle(held, Disposition::CountRedelivery, AttemptReport::default());
+        } else if count > 0 {
+            self.put(Stage::Redelivered, held);
+        } else {
+            self.put(Stage::Ready, held);
+        }
+    }
+
+    /// Runs a stuck task again, or requeues it if it has been held too long.
+    pub(super) fn retry_stuck(&mut self, held: Held) {
+        if held.delivered_at + MAX_STUCK_AGE <= self.now {
+            self.requeue(held);
+        } else if let Some(report) = self.redelivery_limit_report(&held) {
+            self.settle(held, Disposition::DeadLetter, report);
+        } else {
+            self.put(Stage::Redelivered, held);
+        }
+    }
+
+    /// The report for the dead letter, if the task was redelivered too often.
+    fn redelivery_limit_report(&self, held: &Held) -> Option<AttemptReport> {
+        let count = redeliveries(&held.job);
+        let limit = u64::from(self.settings.max_redeliveries);
+        let delivery_count = headers::count(&held.job.task, headers::DELIVERY_COUNT);
+        let is_near_queue_limit = delivery_count >= MAX_DELIVERY_COUNT && !self.tally.cannot_copy;
+        if limit == 0 || (count < limit && !is_near_queue_limit) {
+            return None;
+        }
+        let reason = format!("was returned {count} times: its workers died or returned it");
+        Some(AttemptReport::not_run(reason))
+    }
+
+    /// Whether redeliveries are counted, which requires publishing copies.
+    pub(super) fn counts_redeliveries(&self) -> bool {
+        self.settings.max_redeliveries > 0 && !self.tally.cannot_copy
+    }
+}
+
+fn redeliveries(job: &Job) -> u64 {
+    headers::redeliveries(&job.task, job.redelivered)
+}

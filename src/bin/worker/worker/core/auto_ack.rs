@@ -1,0 +1,52 @@
+//! Returns the tasks that a stopping worker with `--ack auto` has not run.
+//!
+//! The broker has sent such a worker the whole queue, whatever the prefetch, and has forgotten it.
+//! Requeueing has no effect, so the worker publishes a copy of each task.
+
+use super::consumer::Phase;
+use super::settlement::AttemptReport;
+use super::tasks::{Held, SETTLING, Stage, WAITING};
+use super::{Disposition, PublishOutcome, TaskEvent, Worker};
+use work_queue::base::counted;
+
+impl Worker {
+    /// Publishes the waiting tasks in order, once no more can arrive or start.
+    pub(super) fn republish_waiting(&mut self) {
+        let has_stopped = matches!(self.phase(), Phase::Stopped | Phase::Disconnected);
+        if has_stopped && self.may_start().is_err() && !self.tally.cannot_copy {
+            for held in self.tasks.take_all(WAITING) {
+                self.republish(held);
+            }
+        }
+    }
+
+    pub(super) fn republish(&mut self, held: Held) {
+        self.settle(held, Disposition::Release, AttemptReport::default());
+    }
+
+    pub(super) fn on_republished(&mut self, held: Held, outcome: PublishOutcome) {
+        match outcome {
+            PublishOutcome::Confirmed(_) => {
+                // A long queue may take longer than one timeout.
+                self.stop.restart_confirm_timeout();
+                self.report_task(&held, TaskEvent::Returned);
+                return;
+            }
+            PublishOutcome::Refused(fault) | PublishOutcome::Undecided(fault) => {
+                self.warn_once("cannot return tasks to the queue: ", &fault.to_string());
+            }
+            PublishOutcome::Withdrawn => {}
+        }
+        self.stop_copying();
+        self.put(Stage::Ready, held);
+    }
+
+    /// Gives up the tasks that have no confirmed copy.
+    pub(super) fn report_lost_tasks(&mut self) {
+        let lost = self.tasks.take_all(WAITING).len() + self.tasks.take_all(SETTLING).len();
+        if lost > 0 {
+            let tasks = counted(lost as u64, "prefetched task");
+            self.warn(format!("{tasks} lost (--ack auto)"));
+        }
+    }
+}

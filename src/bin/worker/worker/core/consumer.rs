@@ -1,0 +1,303 @@
+//! Starts, sizes and replaces the worker's consumer.
+//!
+//! `basic.qos` applies only to new consumers, and deliveries to an earlier consumer do not count
+//! towards the prefetch of the next. So the worker replaces its consumer when:
+//!
+//! - a slot is free but the prefetch is used up by postponed or slowly settling tasks;
+//! - the concurrency or the state of the circuit breaker changes, or tasks no longer run alone;
+//! - `--prefetch auto` wants another count. For a lower count, the new consumer starts once the
+//!   prefetched tasks have started or were released.
+
+mod state;
+
+pub(super) use state::{Consumer, Phase};
+
+use super::long_tasks::LongTasks;
+use super::prefetch::Estimator;
+use super::readiness::Readiness;
+use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
+use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
+use std::num::NonZeroU16;
+use std::time::Duration;
+use strum::VariantArray as _;
+use work_queue::amqp::{AckToken, Prefetch};
+use work_queue::base::Fault;
+
+/// Larger batches of acknowledgements or results would save little.
+const MAX_BATCH: usize = 1000;
+
+impl Worker {
+    /// The prefetch count for the consumer that is being started.
+    pub fn prefetch(&self) -> Prefetch {
+        u16::try_from(self.consumer.limit).unwrap_or(0).into()
+    }
+
+    /// How many unsettled tasks the worker may hold across all its consumers.
+    fn capacity(&self) -> usize {
+        match self.settings.prefetch {
+            _ if self.takes_one_at_a_time() => 1,
+            _ if self.estimator.is_enabled() => self.settings.slots + self.consumer.sized_for,
+            Prefetch::AtMost(count) => count.get().into(),
+            Prefetch::Unlimited => usize::MAX,
+        }
+    }
+
+    fn takes_one_at_a_time(&self) -> bool {
+        self.health.is_probing() || self.admission.follows_lone_task
+    }
+
+    /// The size of a full batch of acknowledgements or results: half of the spare capacity, so that
+    /// new deliveries arrive before the prefetched tasks run out.
+    pub(super) fn batch_size(&self) -> usize {
+        (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
+    }
+
+    pub(super) fn on_opened(&mut self, has_unknown_arguments: bool, requeue_is_free: bool) {
+        self.consumer.requeue_is_free = requeue_is_free;
+        self.exit
+            .on_opened(self.settings.loss_detection_time, requeue_is_free, self.now);
+        // With `x-single-active-consumer`, replacing the consumer would activate another worker
+        // while a task still runs here.
+        if has_unknown_arguments && self.settings.prefetch_mode == PrefetchMode::AutoUnlessOrdered {
+            self.estimator = Estimator::new(PrefetchMode::Fixed);
+            self.long_tasks = LongTasks::default();
+        }
+        self.size_consumer();
+    }
+
+    /// Changes the number of slots. A fixed prefetch keeps its margin above that number.
+    pub(super) fn on_concurrency(&mut self, slots: NonZeroU16) {
+        let previous = u16::try_from(self.settings.slots).unwrap_or(u16::MAX);
+        if slots.get() == previous {
+            return;
+        }
+        if let Prefetch::AtMost(count) = &mut self.settings.prefetch {
+            *count = slots.saturating_add(count.get().saturating_sub(previous));
+        }
+        self.settings.slots = slots.get().into();
+        self.prepared.forget_from(self.settings.slots);
+        self.consumer.request_resize();
+        self.report(Event::Concurrency {
+            slots: self.settings.slots,
+        });
+    }
+
+    pub(super) fn consume(&mut self, on: ConsumeOn) {
+        // A new channel is opened in any case, for counting and settling.
+        if on == ConsumeOn::Same && !self.may_consume() {
+            self.readiness.on_withheld(on, self.now);
+            return;
+        }
+        self.exit.restart_check();
+        if on == ConsumeOn::New || self.remaining_deliveries() > 0 {
+            self.size_consumer();
+            self.consumer.start(on);
+            self.act(Action::Consume(on));
+        }
+    }
+
+    /// Chooses the prefetch count of a new consumer. The broker ignores what earlier consumers
+    /// hold. A few surplus short tasks do no harm, but long ones are limited to the free slots.
+    fn size_consumer(&mut self) {
+        self.estimator.on_consumer_requested(self.now);
+        self.consumer.sized_for = self.estimator.target();
+        self.consumer.needs_resize = false;
+        let has_long_tasks = self.estimator.is_enabled()
+            && (self.long_tasks.blocks_prefetch() || !self.estimator.tasks_are_short());
+        let occupied = if has_long_tasks { self.running() } else { 0 };
+        let wanted = self.capacity().saturating_sub(occupied);
+        self.consumer.limit = match wanted.min(self.remaining_deliveries()) {
+            usize::MAX => usize::MAX,
+            limit => limit.clamp(1, u16::MAX.into()),
+        };
+    }
+
+    pub(super) fn on_consuming(&mut self) {
+        let Phase::Starting(on) = self.consumer.phase else {
+            return;
+        };
+        self.consumer.phase = Phase::Consuming;
+        self.estimator.on_consumer_started(self.now);
+        if self.readiness.is_withheld() || on == ConsumeOn::New {
+            // Finished tasks can be redelivered only from now on, however long a hold has lasted.
+            self.recently_finished.connected(self.now);
+            // Time without a consumer is not idle time: there may have been work.
+            self.exit.reset_idle_timer(self.now);
+        }
+        if self.readiness.on_consuming(on) {
+            self.announce();
+        }
+    }
+
+    pub(super) fn on_consumer_withheld(&mut self) {
+        if let Phase::Starting(on) = self.consumer.phase {
+            self.consumer.phase = Phase::Stopped;
+            self.readiness.on_withheld(on, self.now);
+        }
+    }
+
+    pub(super) fn announce_if_due(&mut self) {
+        if self.readiness.take_due(self.is_paused(), self.now) {
+            self.announce();
+        }
+    }
+
+    fn announce(&mut self) {
+        self.exit.reset_idle_timer(self.now);
+        self.tally.unacknowledged = 0;
+        let is_first = !std::mem::replace(&mut self.tally.has_consumed, true);
+        self.report(Event::Consuming { is_first });
+    }
+
+    pub(super) fn cancel_consumer(&mut self) {
+        if self.consumer.phase == Phase::Consuming {
+            self.consumer.phase = Phase::Cancelling;
+            self.act(Action::CancelConsumer);
+        }
+    }
+
+    /// Cancels a consumer with the wrong prefetch count, and starts the next when it is needed.
+    pub(super) fn adjust_consumer(&mut self) {
+        match self.consumer.phase {
+            Phase::Consuming if self.has_wrong_prefetch() => self.cancel_consumer(),
+            Phase::Stopped if self.needs_consumer() => self.consume(ConsumeOn::Same),
+            _ => {}
+        }
+    }
+
+    fn has_wrong_prefetch(&self) -> bool {
+        let consumer = &self.consumer;
+        let stalled = self
+            .tasks
+            .count(&[Stage::PublishingSlowly, Stage::Withdrawing])
+            + self.tasks.count(POSTPONED);
+        let fills_all_slots = self.estimator.is_enabled() && !self.takes_one_at_a_time();
+        let wanted = if fills_all_slots {
+            self.settings.slots
+        } else {
+            0
+        };
+        let is_too_low = self.settings.ack == Ack::After
+            && self.needs_task()
+            && consumer.is_starved(stalled, wanted);
+        let is_too_high = self.long_tasks.blocks_prefetch()
+            && (self.tasks.has(STARTABLE) || (self.is_full() && consumer.credit() > 0));
+        is_too_low
+            || is_too_high
+            || consumer.needs_resize
+            || self.estimator.target() != consumer.sized_for
+    }
+
+    fn needs_consumer(&self) -> bool {
+        let always_consumes = !self.estimator.is_enabled() && !self.exit.is_confirming_empty();
+        always_consumes
+            || self.readiness.is_withheld()
+            || self.needs_task()
+            || self.estimator.target() > self.consumer.sized_for
+    }
+
+    /// Whether a slot is free and no task is waiting for it.
+    fn needs_task(&self) -> bool {
+        !self.is_full() && !self.tasks.has(STARTABLE)
+    }
+
+    /// How many more deliveries `--max-tasks` allows: tasks that could still start, plus
+    /// redeliveries of tasks that are in progress here.
+    fn remaining_deliveries(&mut self) -> usize {
+        if !self.budget.is_limited() {
+            return usize::MAX;
+        }
+        let remaining = self.budget.remaining().saturating_sub(self.prefetched());
+        let redeliveries = self.tasks.in_progress().filter(|held| held.token.is_none());
+        remaining.saturating_add(redeliveries.count())
+    }
+
+    /// Cancels the consumer if these acknowledgements would let unwanted tasks in.
+    pub(super) fn before_acknowledging(&mut self, tokens: &[AckToken]) {
+        for token in tokens {
+            self.consumer.settled(*token);
+        }
+        if self.consumer.credit() > self.remaining_deliveries() {
+            self.cancel_consumer();
+        }
+    }
+
+    /// Requeues waiting tasks after the broker has cancelled the consumer. Running tasks can still
+    /// be acknowledged; the broker ignores the acknowledgement of a delivery that it has revoked.
+    pub(super) fn on_consumer_cancelled(&mut self, reason: String) {
+        self.consumer.phase = Phase::Stopped;
+        self.consumer.is_counting = false;
+        self.exit.restart_check();
+        self.long_tasks.forget_other_consumers();
+        if self.settings.ack != Ack::Auto {
+            for held in self.tasks.take_all(WAITING) {
+                self.nack(held.token);
+            }
+        }
+        if !self.is_stopping() {
+            self.send_acks();
+            self.warn(reason);
+            self.consume(ConsumeOn::New);
+        }
+    }
+
+    /// Drops waiting tasks, and the acknowledgement tokens of all others.
+    fn invalidate_deliveries(&mut self) {
+        self.tasks.take_all(WAITING);
+        for mut held in self.tasks.take_all(&[Stage::AckPending]) {
+            held.token = None;
+            self.queue_ack(held);
+        }
+        for held in self.tasks.in_progress() {
+            held.token = None;
+            // The redelivery of a task without a unique ID cannot be matched with its copy.
+            let has_pending_copy = held.settlement.number > 0 && held.settlement.reply.is_none();
+            if has_pending_copy && !held.job.task.has_generated_id() {
+                self.actions
+                    .push_back(Action::Withdraw(held.settlement.number));
+            }
+        }
+    }
+
+    pub(super) fn on_connection_lost(&mut self, fault: Fault) {
+        // A broker that has closed the connection itself has also requeued its deliveries.
+        if self.settings.ack == Ack::After && fault.reply().is_none() && self.has_consumed() {
+            let held = self.tasks.iter(Stage::VARIANTS);
+            let delivered = held.filter(|held| held.token.is_some());
+            self.exit
+                .on_deliveries_lost(delivered.map(|held| &*held.job.task), self.now);
+        }
+        let detection_time = match fault.reply() {
+            Some(_) => Duration::ZERO,
+            None => self.settings.loss_detection_time,
+        };
+        self.exit.on_connection_lost(detection_time, self.now);
+        self.consumer = Consumer::default();
+        self.readiness = Readiness::default();
+        self.exit.restart_check();
+        self.long_tasks.forget_other_consumers();
+        self.recently_finished.disconnected(self.now);
+        // With `--ack auto` the broker redelivers nothing, so the worker keeps its tasks.
+        if self.settings.ack != Ack::Auto {
+            self.invalidate_deliveries();
+        }
+        if self.is_stopping() {
+            self.stop.record_connection_loss(fault);
+        } else if fault.is_transient() {
+            self.report(Event::Disconnected {
+                reason: fault.to_string(),
+            });
+            self.warn(match self.running() {
+                0 => format!("{fault}; reconnecting"),
+                1 => format!("{fault}; reconnecting; 1 running task continues"),
+                count => format!("{fault}; reconnecting; {count} running tasks continue"),
+            });
+            self.act(Action::Connect);
+        } else {
+            self.fail(fault);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

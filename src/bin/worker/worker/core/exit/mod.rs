@@ -1,0 +1,307 @@
+//! When the worker exits by itself: keep going, count the queue, watch the job, or stop?
+//!
+//! [`ExitWatch`] receives what happens to the worker, with its current [`Situation`], and returns
+//! [`Decision`]s. Only an idle worker exits. The rules apply in this order:
+//!
+//! 1. A worker of `worker run` stops when the run has an outcome for every input.
+//! 2. `--idle-timeout` stops a consumer that has had no task for that time, unless it awaits
+//!    `lost_deliveries`.
+//! 3. `--exit-when-empty` stops the worker when the queue is confirmed to be `empty`, and none of its
+//!    own `retries` is pending.
+//! 4. `--until-done` stops it on the verdict of the watcher that an `election` has chosen.
+
+mod election;
+mod empty;
+mod lost_deliveries;
+mod retries;
+
+use super::consumer::Phase;
+use super::{Counts, ExitSettings, Occupation, StopReason};
+use crate::completion::held_delays::ConnectionLog;
+use crate::observe::{HOLD_TIME, describe_hold};
+use election::Election;
+pub use election::{DISTANT, watcher_id};
+use empty::EmptyCheck;
+use lost_deliveries::LostDeliveries;
+use retries::Retries;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+use work_queue::task::Task;
+
+/// Something that the worker must do.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    /// Count the work queue and these delay queues.
+    Count(Vec<String>),
+    CancelConsumer,
+    /// Start the consumer again that was cancelled for the final count.
+    Consume,
+    Watch(Occupation),
+    StopWatching,
+    LongWait(String),
+    Stop(StopReason),
+}
+
+/// The facts about the worker that the rules depend on.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Situation {
+    pub now: Instant,
+    pub phase: Phase,
+    /// No task is running, startable or being settled.
+    pub is_idle: bool,
+    pub has_consumed: bool,
+    pub is_stopping: bool,
+    pub is_paused: bool,
+    /// The worker would notice the end of the job: it consumes, or lacks a consumer only because of
+    /// `worker pause`, the circuit breaker or an unreadable stream.
+    pub follows_queue: bool,
+    /// No count is pending, and it is clear whether one would include this consumer.
+    pub may_count: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct ExitWatch {
+    is_complete: bool,
+    idle_timeout: Option<Duration>,
+    /// The start of the period that `--idle-timeout` measures.
+    idle_since: Option<Instant>,
+    /// With `--exit-when-empty`.
+    empty_check: Option<EmptyCheck>,
+    /// With `--until-done`.
+    election: Option<Election>,
+    retries: Retries,
+    connections: ConnectionLog,
+    hold_time: Duration,
+    lost_deliveries: LostDeliveries,
+    decisions: VecDeque<Decision>,
+}
+
+impl ExitWatch {
+    pub fn new(settings: &ExitSettings, now: Instant) -> Self {
+        Self {
+            is_complete: false,
+            idle_timeout: settings.idle_timeout,
+            idle_since: None,
+            empty_check: settings.exit_when_empty.then(EmptyCheck::default),
+            election: settings.until_done.map(Election::new),
+            retries: Retries::default(),
+            connections: ConnectionLog::new(now),
+            hold_time: HOLD_TIME,
+            lost_deliveries: LostDeliveries::default(),
+            decisions: VecDeque::new(),
+        }
+    }
+
+    /// Removes the next pending decision.
+    pub fn poll(&mut self) -> Option<Decision> {
+        self.decisions.pop_front()
+    }
+
+    /// Whether the consumer was cancelled in order to confirm that the queue is empty.
+    pub fn is_confirming_empty(&self) -> bool {
+        self.empty_check
+            .as_ref()
+            .is_some_and(EmptyCheck::is_confirming)
+    }
+
+    /// The number of dead letters in the verdict of `--until-done`, if they could be counted.
+    pub fn dead_letters(&self) -> Option<u64> {
+        self.election.as_ref()?.dead_letters()
+    }
+
+    pub fn watcher_id(&self) -> Option<u64> {
+        self.election.as_ref().map(Election::id)
+    }
+
+    pub fn connections(&self) -> &ConnectionLog {
+        &self.connections
+    }
+
+    /// Restarts `--idle-timeout`: there was work, or the worker could not have received any.
+    pub fn reset_idle_timer(&mut self, now: Instant) {
+        self.idle_since = Some(now);
+    }
+
+    /// Discards the counts so far, because the consumer has changed.
+    pub fn restart_check(&mut self) {
+        if let Some(check) = &mut self.empty_check {
+            check.restart();
+        }
+    }
+
+    pub fn on_delivery(&mut self, task: &Task, redelivered: bool, now: Instant) {
+        self.lost_deliveries.on_delivery(task, redelivered);
+        self.retries.on_broker_activity(now);
+        if !redelivered {
+            self.retries.on_arrival(task, now);
+        }
+    }
+
+    /// Records that the broker has confirmed a copy of `task` in `delay_queue`.
+    pub fn on_retry(&mut self, delay_queue: String, task: &Task, due: Instant) {
+        self.retries.expect(delay_queue, task, due);
+        self.on_delay_queue();
+    }
+
+    /// Records that the job has a delay queue.
+    pub fn on_delay_queue(&mut self) {
+        if let Some(election) = &mut self.election {
+            election.on_delay_queue();
+        }
+    }
+
+    pub fn set_hold_time(&mut self, time: Duration) {
+        self.hold_time = time;
+    }
+
+    pub fn on_round_trip(&mut self, round_trip: Duration) {
+        if let Some(election) = &mut self.election {
+            election.on_round_trip(round_trip);
+        }
+    }
+
+    /// Records a connection that was lost with these unsettled tasks, unknown to the broker.
+    pub fn on_deliveries_lost<'a>(&mut self, tasks: impl Iterator<Item = &'a Task>, now: Instant) {
+        self.lost_deliveries.add(tasks, now);
+    }
+
+    /// Records a lost connection. The broker was alive at most `detection_time` earlier.
+    pub fn on_connection_lost(&mut self, detection_time: Duration, now: Instant) {
+        if let Some(alive) = now.checked_sub(detection_time) {
+            self.retries.on_broker_activity(alive);
+        }
+        self.connections.on_lost(now);
+    }
+
+    pub fn on_index(&mut self, delays: Vec<u64>) {
+        self.connections.on_index(delays);
+    }
+
+    /// Records that a broker limit leaves no room for optional connections.
+    pub fn on_limit(&mut self) {
+        if let Some(election) = &mut self.election {
+            election.on_limit();
+        }
+    }
+
+    /// Records that no node has accepted a connection.
+    pub fn on_unreachable(&mut self) {
+        self.connections.on_unreachable();
+    }
+
+    pub fn on_connected(&mut self, now: Instant) {
+        let retry_due = self.retries.last_due();
+        if let Some(election) = &mut self.election {
+            election.on_connected(now);
+        }
+        if !self.connections.on_connected(now, retry_due) {
+            return self.retries.on_broker_activity(now);
+        }
+        if retry_due.is_some() && self.empty_check.is_some() {
+            self.retries.on_outage(now + self.hold_time);
+            let reason = describe_hold(self.hold_time);
+            let text = format!("{reason}, so --exit-when-empty stays at least that long");
+            self.decisions.push_back(Decision::LongWait(text));
+        }
+    }
+
+    /// Records a new channel. The broker notices a lost connection within `loss_detection_time`.
+    pub fn on_opened(
+        &mut self,
+        loss_detection_time: Duration,
+        requeue_is_free: bool,
+        now: Instant,
+    ) {
+        self.lost_deliveries
+            .start_timers(loss_detection_time, requeue_is_free, now);
+    }
+
+    /// Applies counts that include `others` consumers of other workers.
+    pub fn on_counts(&mut self, counts: Counts, others: usize, situation: Situation) {
+        self.retries.on_broker_activity(situation.now);
+        self.lost_deliveries.expire(situation.now);
+        if let Some(election) = &mut self.election {
+            election.on_counts(others);
+        }
+        let check = self.empty_check.as_mut();
+        let Some(check) = check.filter(|it| it.is_counting() && !situation.is_stopping) else {
+            return;
+        };
+        if counts.delayed == 0 {
+            self.retries.on_delay_queues_empty(situation.now);
+        }
+        let may_hide_tasks = others > 0 && self.lost_deliveries.are_possible();
+        self.decisions
+            .extend(check.on_counts(counts, may_hide_tasks, situation));
+    }
+
+    pub fn on_counts_unknown(&mut self) {
+        if let Some(check) = &mut self.empty_check {
+            check.on_counts_unknown();
+        }
+    }
+
+    /// Records the announcement of a watcher that works for this many workers.
+    pub fn on_watched(&mut self, watcher: u64, workers: u16, marker: Option<u64>, now: Instant) {
+        self.connections.on_marker(marker);
+        if let Some(election) = &mut self.election {
+            self.decisions
+                .extend(election.on_announcement(watcher, workers, now));
+        }
+    }
+
+    pub fn on_verdict(&mut self, watcher: u64, dead: Option<u64>, situation: Situation) {
+        if let Some(election) = &mut self.election {
+            self.decisions
+                .extend(election.on_verdict(watcher, dead, situation));
+        }
+    }
+
+    pub fn on_complete(&mut self) {
+        self.is_complete = true;
+    }
+
+    /// Applies all rules but the election to an idle worker.
+    pub fn check_idle(&mut self, situation: Situation) {
+        let timeout = self.idle_timeout_at(situation);
+        if self.is_complete && situation.phase != Phase::Disconnected {
+            self.decisions.push_back(Decision::Stop(StopReason::Done));
+        } else if timeout.is_some_and(|at| at <= situation.now) {
+            self.decisions.push_back(Decision::Stop(StopReason::Idle));
+        } else if let Some(check) = &mut self.empty_check {
+            self.decisions.extend(check.step(&self.retries, situation));
+        }
+    }
+
+    /// When [`Self::check_idle`] has something to do.
+    pub fn idle_deadline(&self, situation: Situation) -> Option<Instant> {
+        let check = self.empty_check.as_ref();
+        let deadlines = [
+            check.and_then(|check| check.deadline(situation)),
+            self.idle_timeout_at(situation),
+        ];
+        let earliest = deadlines.into_iter().flatten().min();
+        earliest.filter(|_| situation.is_idle)
+    }
+
+    /// Starts or stops watching for the end of the job.
+    pub fn check_election(&mut self, situation: Situation) {
+        if let Some(election) = &mut self.election {
+            self.decisions.extend(election.step(situation));
+        }
+    }
+
+    /// When [`Self::check_election`] has something to do.
+    pub fn election_deadline(&self) -> Option<Instant> {
+        self.election.as_ref()?.deadline()
+    }
+
+    fn idle_timeout_at(&self, situation: Situation) -> Option<Instant> {
+        let deadline = self.idle_since? + self.idle_timeout?;
+        let deadline = deadline.max(self.lost_deliveries.held_until().unwrap_or(deadline));
+        (situation.phase == Phase::Consuming).then_some(deadline)
+    }
+}
+
+#[cfg(test)]
+mod tests;

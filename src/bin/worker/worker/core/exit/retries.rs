@@ -1,0 +1,78 @@
+//! Remembers which of this worker's retries may still be on their way back to the work queue.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use work_queue::task::Task;
+
+/// A generous bound on the time that a task needs from its delay queue to the work queue.
+const TRANSIT_TIME: Duration = Duration::from_millis(200);
+
+/// This long after this worker's last retry was due, tasks in its delay queue belong to others.
+const OVERDUE: Duration = Duration::from_secs(5);
+
+/// The time when a retry is due is reckoned from its confirm, so it can arrive this much earlier.
+const MAX_CONFIRM_TIME: Duration = Duration::from_secs(1);
+
+/// For each delay queue that this worker has used, its last retry there.
+#[derive(Debug, Default)]
+pub(super) struct Retries(BTreeMap<String, Retry>);
+
+#[derive(Debug)]
+struct Retry {
+    due: Instant,
+    /// The task's ID, if that is unique.
+    id: Option<String>,
+}
+
+impl Retries {
+    pub fn expect(&mut self, delay_queue: String, task: &Task, due: Instant) {
+        if self.0.get(&delay_queue).is_none_or(|last| last.due <= due) {
+            let id = task.has_generated_id().then(|| task.id().to_owned());
+            self.0.insert(delay_queue, Retry { due, id });
+        }
+    }
+
+    /// The delay queues that may hold retries of this worker.
+    pub fn queues(&self) -> Vec<String> {
+        self.0.keys().cloned().collect()
+    }
+
+    pub fn last_due(&self) -> Option<Instant> {
+        self.0.values().map(|retry| retry.due).max()
+    }
+
+    /// Whether a retry has certainly not reached the work queue yet.
+    pub fn is_any_pending(&self, now: Instant) -> bool {
+        self.last_due().is_some_and(|due| now < due + TRANSIT_TIME)
+    }
+
+    /// Records a first delivery. A delay queue keeps its order, so with its last retry all are back.
+    pub fn on_arrival(&mut self, task: &Task, now: Instant) {
+        self.0.retain(|_, last| {
+            last.id.as_deref() != Some(task.id()) || now + MAX_CONFIRM_TIME < last.due
+        });
+    }
+
+    /// Forgets the retries that were overdue while the broker was still `alive`. Time alone does not
+    /// suffice, because an outage may be noticed late.
+    pub fn on_broker_activity(&mut self, alive: Instant) {
+        self.forget_older_than(OVERDUE, alive);
+    }
+
+    pub fn on_delay_queues_empty(&mut self, now: Instant) {
+        self.forget_older_than(TRANSIT_TIME, now);
+    }
+
+    /// Expects the retries as late as a restarted broker may move them.
+    pub fn on_outage(&mut self, held_until: Instant) {
+        for retry in self.0.values_mut() {
+            retry.due = held_until.max(retry.due);
+            // Later tasks overtake those that are held back.
+            retry.id = None;
+        }
+    }
+
+    fn forget_older_than(&mut self, age: Duration, now: Instant) {
+        self.0.retain(|_, retry| now < retry.due + age);
+    }
+}

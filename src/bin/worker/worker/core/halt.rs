@@ -1,0 +1,40 @@
+//! Stops a worker at the request of its `worker run`, which explains the reason itself.
+
+use super::tasks::Stage;
+use super::{Action, Event, StopReason, TaskEvent, Worker};
+use work_queue::output::sink::Halt;
+
+impl Worker {
+    pub(super) fn on_halt(&mut self, halt: Halt) {
+        self.withdraw_starts();
+        self.stop(StopReason::Failed);
+        self.stop.forbid_starts();
+        if halt == Halt::Terminate && !self.stop.is_forced() {
+            self.terminate_commands();
+        }
+    }
+
+    /// Takes back the starts that the event loop has not carried out. The outcome that halts the job has
+    /// just freed a slot.
+    fn withdraw_starts(&mut self) {
+        let starts = self.actions.iter().filter_map(|action| match action {
+            Action::Start(slot, _) => Some(*slot),
+            _ => None,
+        });
+        let slots: Vec<usize> = starts.collect();
+        self.actions.retain(|action| match action {
+            Action::Start(..) => false,
+            Action::Report(Event::Task(job, TaskEvent::Received)) => {
+                !job.slot.is_some_and(|slot| slots.contains(&slot))
+            }
+            _ => true,
+        });
+        for slot in slots {
+            if let Some(mut held) = self.tasks.take_from_slot(slot) {
+                held.job.slot = None;
+                self.budget.refund();
+                self.put(Stage::Ready, held);
+            }
+        }
+    }
+}

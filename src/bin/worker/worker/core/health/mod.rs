@@ -1,0 +1,378 @@
+//! The health of this host: may a task start here, does a failure count, and is a survey due?
+//!
+//! [`HostHealth`] receives the results of attempts and the replies of the other workers, and returns
+//! [`Decision`]s. Its rules apply in this order:
+//!
+//! 1. `missing_program`: if the first tasks all fail as if a program were missing, the worker stops.
+//! 2. `breaker`: after a streak of failures (`thresholds`), the worker asks its `peers`, and may run
+//!    only probes from then on. A failed probe uses no retry.
+//! 3. `last_attempt`: a task's last attempt is left to a peer on which it is more likely to succeed.
+
+mod breaker;
+mod last_attempt;
+mod missing_program;
+mod pace;
+mod peers;
+mod thresholds;
+
+pub(super) use last_attempt::IMMEDIATE_DEFERRALS;
+
+use super::{
+    BreakerMode, Disposition, Event, ExitStatus, FailurePolicy, Moment, Outcome, PeerSurvey,
+    Settings,
+};
+use breaker::{Breaker, Fleet};
+use last_attempt::{Candidate, Wait};
+use missing_program::MissingProgram;
+use peers::Peers;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::ReplyPolicy;
+use work_queue::task::Task;
+use work_queue::task::headers::{self, Place};
+
+/// A failed task with a priority returns to the front of the queue, and would be every probe. So when a
+/// probe is due, such tasks are left out for this long. It is one of the default retry delays.
+const PRIORITY_DEFERRAL: Duration = Duration::from_secs(4);
+
+/// What a worker does with a task for which it has a free slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Placement {
+    Here,
+    /// The task waits for a survey of the peers.
+    Unknown,
+    /// A peer makes the last attempt.
+    Peer,
+    /// The task leaves the queue for this time, so that another can be the probe.
+    Later(Duration),
+}
+
+/// Something that the worker must do.
+#[derive(Debug)]
+pub(super) enum Decision {
+    /// Request the status of the other workers.
+    Survey,
+    Report(Event),
+    /// The breaker has opened or closed, so the worker needs another consumer.
+    Switched,
+    /// The next task may start as a probe.
+    ProbeDue,
+    Fail(Fault),
+}
+
+/// An attempt that has succeeded or failed by itself.
+pub(super) struct Attempt<'a> {
+    pub task: &'a Task,
+    pub outcome: &'a Outcome,
+    pub slot: Option<usize>,
+    pub elapsed: Duration,
+    pub is_probe: bool,
+    /// How many other tasks are running, and may still succeed.
+    pub still_running: usize,
+}
+
+/// What occupies [`HostHealth::probe_slot`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Probe {
+    None,
+    /// The probe's command could not be started yet.
+    Unstarted,
+    RunningSince(Instant),
+}
+
+/// The settings that the rules depend on.
+#[derive(Debug)]
+struct Rules {
+    mode: BreakerMode,
+    policy: FailurePolicy,
+    replies: ReplyPolicy,
+    worker_id: String,
+    host: String,
+    exits_when_empty: bool,
+    /// `--exit-when-empty` or `--until-done`.
+    ends_with_job: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct HostHealth {
+    rules: Rules,
+    breaker: Breaker,
+    peers: Peers,
+    missing_program: MissingProgram,
+    done: u64,
+    failed: u64,
+    /// Free retries and deferrals need copies: a quorum queue discards a task that is requeued too often.
+    can_copy: bool,
+    decisions: VecDeque<Decision>,
+}
+
+impl HostHealth {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            rules: Rules {
+                mode: settings.breaker,
+                policy: settings.policy.clone(),
+                replies: settings.replies.clone(),
+                worker_id: settings.worker_id.clone(),
+                host: settings.host.clone(),
+                exits_when_empty: settings.exit.exit_when_empty,
+                ends_with_job: settings.exit.exit_when_empty || settings.exit.until_done.is_some(),
+            },
+            breaker: Breaker::new(settings.breaker),
+            peers: Peers::default(),
+            missing_program: MissingProgram::default(),
+            done: 0,
+            failed: 0,
+            can_copy: true,
+            decisions: VecDeque::new(),
+        }
+    }
+
+    /// Removes the next pending decision.
+    pub fn poll(&mut self) -> Option<Decision> {
+        self.decisions.pop_front()
+    }
+
+    /// The numbers of attempts that have succeeded and that have failed.
+    pub fn attempts(&self) -> (u64, u64) {
+        (self.done, self.failed)
+    }
+
+    /// The number of different tasks that have failed since the last success.
+    pub fn failures_in_a_row(&self) -> usize {
+        self.breaker.failed_tasks()
+    }
+
+    pub fn last_error(&self) -> &str {
+        self.breaker.last_error()
+    }
+
+    /// Whether the worker runs only single probes.
+    pub fn is_probing(&self) -> bool {
+        self.breaker.is_open()
+    }
+
+    /// When failures count again, if the worker is waiting out an outage.
+    pub fn outage_ends_at(&self) -> Option<Instant> {
+        self.breaker.outage_ends_at()
+    }
+
+    pub fn blocks_starts(&self) -> bool {
+        self.breaker.blocks_starts()
+    }
+
+    /// The slot in which the latest probe has started.
+    pub fn probe_slot(&self) -> Option<usize> {
+        self.breaker.probe_slot()
+    }
+
+    /// Records that the broker refuses all copies of tasks.
+    pub fn on_copies_refused(&mut self) {
+        self.can_copy = false;
+    }
+
+    /// Records that a task starts in `slot`, and returns whether it is a probe.
+    pub fn on_start(&mut self, slot: usize) -> bool {
+        self.breaker.on_start(slot)
+    }
+
+    /// Keeps the pause that began at `paused_at` from counting against the job or the peers.
+    pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
+        self.breaker.on_resume(paused_at, now);
+        self.peers.restart_clocks(now);
+    }
+
+    pub fn on_peer_recovered(&mut self, now: Instant) {
+        self.breaker.on_peer_recovered(now);
+    }
+
+    /// Returns whether the task gets its attempt back, because this host may lack a program.
+    pub fn may_lack_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
+        let blames_task = self.rules.policy.blames_task(&outcome.status);
+        // Another worker keeps trying, since a service that the program needs may still be starting.
+        let may_give_up =
+            self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
+        let is_suspected = if outcome.is_unread && may_give_up {
+            self.missing_program.on_unread(outcome);
+            true
+        } else {
+            self.missing_program.on_outcome(task, outcome, blames_task)
+        };
+        let fault = self.missing_program.take_fault();
+        self.decisions.extend(fault.map(Decision::Fail));
+        is_suspected
+    }
+
+    /// Records an attempt, and returns what becomes of its task.
+    pub fn on_attempt(&mut self, attempt: &Attempt, now: Instant) -> Disposition {
+        let status = &attempt.outcome.status;
+        if *status == ExitStatus::Exit(0) {
+            self.done += 1;
+            let event = self.breaker.on_success();
+            self.report(event);
+            return Disposition::Done;
+        }
+        self.failed += 1;
+        let policy = &self.rules.policy;
+        let mut disposition = policy.decide(status, headers::attempt(attempt.task));
+        if !policy.blames_task(status) {
+            if self.is_failure_free(attempt) {
+                disposition = Disposition::FreeRetry;
+            }
+            self.on_failure(attempt, now);
+        }
+        disposition
+    }
+
+    /// Whether a failure, which may be the host's fault, uses no retry.
+    fn is_failure_free(&self, attempt: &Attempt) -> bool {
+        // A task that gets no retry may not be safe to repeat.
+        let may_repeat =
+            self.rules.policy.repeats_tasks() || matches!(self.rules.mode, BreakerMode::Outage(_));
+        (self.breaker.is_open() || attempt.is_probe)
+            && may_repeat
+            && !self.breaker.is_stranded()
+            && self.can_copy
+    }
+
+    fn on_failure(&mut self, attempt: &Attempt, now: Instant) {
+        let is_fresh = self.peers.is_fresh(now);
+        self.breaker.on_failure(attempt, is_fresh);
+        if self.breaker.awaits_survey() {
+            // A survey takes longer than the gap between the first probes.
+            if is_fresh && self.breaker.is_open() {
+                self.decide_breaker(now);
+            } else {
+                self.survey(now);
+            }
+        }
+        let hint = self.breaker.take_hint();
+        self.report(hint);
+    }
+
+    /// Starts a survey, unless one is pending.
+    pub fn survey(&mut self, now: Instant) {
+        if self.peers.start_survey(now) {
+            self.decisions.push_back(Decision::Survey);
+        }
+    }
+
+    pub fn on_survey(&mut self, survey: PeerSurvey, now: Instant) {
+        self.peers.record(survey, now);
+    }
+
+    /// Opens or closes the breaker, if it has been waiting for the latest survey.
+    pub fn decide_breaker(&mut self, now: Instant) {
+        let fleet = if self.peers.any_healthy() {
+            Fleet::HasHealthyPeer
+        } else if self.is_left_behind() {
+            Fleet::SuccessfulPeersLeft
+        } else {
+            Fleet::AllFail
+        };
+        let event = self.breaker.on_survey(fleet, self.peers.probing(), now);
+        self.report(event);
+        if self.breaker.is_stranded() && self.rules.ends_with_job {
+            let text = format!(
+                "no task has succeeded on this host, and the workers on which tasks did have left; \
+                 the remaining tasks stay in the queue; last error: {}",
+                self.last_error()
+            );
+            let fault = Fault::new(Kind::NotAccepted, text);
+            self.decisions.push_back(Decision::Fail(fault));
+        }
+    }
+
+    /// Lets the next probe start if it is due, or closes the breaker if the running one is old.
+    pub fn on_time(&mut self, probe: Probe, now: Instant) {
+        if self.probe_passes_at(probe).is_some_and(|at| at <= now) {
+            let event = self.breaker.on_long_probe();
+            self.report(event);
+        } else if probe == Probe::None && self.breaker.allow_probe_if_due(now) {
+            self.decisions.push_back(Decision::ProbeDue);
+        }
+    }
+
+    /// When [`Self::on_time`] has something to do.
+    pub fn wakes_at(&self, probe: Probe) -> Option<Instant> {
+        self.breaker.next_probe().or(self.probe_passes_at(probe))
+    }
+
+    fn probe_passes_at(&self, probe: Probe) -> Option<Instant> {
+        match probe {
+            Probe::RunningSince(start) => Some(start + self.breaker.convincing_run_time()),
+            Probe::None | Probe::Unstarted => None,
+        }
+    }
+
+    /// Whether the task must get a [`Placement`] before it starts.
+    pub fn needs_placement(&self, task: &Task) -> bool {
+        self.rules.mode != BreakerMode::Off
+            && self.can_copy
+            && (self.is_last_attempt(task) || self.would_stay_the_probe(task))
+    }
+
+    pub fn placement(&self, task: &Task, now: Moment) -> Placement {
+        let is_early = |since| now.instant < since + PRIORITY_DEFERRAL;
+        if self.breaker.awaits_probe_since().is_some_and(is_early)
+            && self.would_stay_the_probe(task)
+        {
+            return Placement::Later(PRIORITY_DEFERRAL);
+        }
+        if !self.is_last_attempt(task) {
+            return Placement::Here;
+        }
+        let own = Candidate {
+            id: &self.rules.worker_id,
+            host: &self.rules.host,
+            done: self.done,
+            failed: self.failed,
+            failures_in_a_row: self.failures_in_a_row() as u64,
+        };
+        let wait = if self.is_awaited(task) {
+            Wait::Briefly
+        } else {
+            Wait::of(
+                self.rules.mode,
+                self.done == 0 && !self.rules.exits_when_empty,
+            )
+        };
+        last_attempt::place(task, &own, &self.peers, wait, now)
+    }
+
+    /// Whether a failure would make the task a dead letter, after it has had retries.
+    fn is_last_attempt(&self, task: &Task) -> bool {
+        self.rules.policy.has_retries()
+            && (!self.breaker.is_open() || self.breaker.is_stranded())
+            && headers::attempt(task) > u64::from(self.rules.policy.retries)
+    }
+
+    fn would_stay_the_probe(&self, task: &Task) -> bool {
+        self.breaker.is_open()
+            && task.properties.priority() > Some(0)
+            && headers::has_failed_on(task, Place::Worker(&self.rules.worker_id))
+    }
+
+    /// Whether only other workers have ever succeeded, and those have left. Their leaving is no
+    /// reason to trust this host.
+    fn is_left_behind(&self) -> bool {
+        self.done == 0 && self.peers.have_successful_ones_left()
+    }
+
+    /// Whether the sender is blocked until the task has a result, as with `new_task --wait`.
+    fn is_awaited(&self, task: &Task) -> bool {
+        let reply_to = task.properties.reply_to();
+        reply_to.is_some_and(|name| self.rules.replies.is_awaited(name))
+    }
+
+    fn report(&mut self, event: Option<Event>) {
+        if let Some(Event::CircuitOpened { .. } | Event::CircuitClosed { .. }) = event {
+            self.decisions.push_back(Decision::Switched);
+        }
+        self.decisions.extend(event.map(Decision::Report));
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,76 @@
+//! How long a worker with an open breaker waits between two probes.
+//!
+//! Beside a healthy peer, which does the work, the gap doubles. Otherwise the whole job is waiting and
+//! the next task may simply be a good one, so the gap grows slowly: 100 probes take 16 s, and the gap
+//! stays at 2 % of the time that the failures have lasted.
+
+use std::time::Duration;
+use work_queue::base::Backoff;
+
+const FIRST_STEEP_GAP: Duration = Duration::from_millis(250);
+const FIRST_GENTLE_GAP: Duration = Duration::from_millis(50);
+const GENTLE_FACTOR: f64 = 1.02;
+const MAX_GAP: Duration = Duration::from_secs(30);
+
+#[derive(Debug)]
+pub(super) struct Pace {
+    steep: Backoff,
+    /// The gap between two probes of the whole fleet.
+    gentle: Duration,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self {
+            steep: Backoff::new(FIRST_STEEP_GAP, MAX_GAP),
+            gentle: FIRST_GENTLE_GAP,
+        }
+    }
+}
+
+impl Pace {
+    pub fn beside_healthy_peer(&mut self) -> Duration {
+        self.steep.step()
+    }
+
+    /// The gap of one of `workers` that all probe. Together they keep the pace of a lone worker.
+    pub fn shared_by(&mut self, workers: usize) -> Duration {
+        let mut gap = Duration::ZERO;
+        for _ in 0..workers {
+            gap += self.gentle;
+            self.gentle = self.gentle.mul_f64(GENTLE_FACTOR).min(MAX_GAP);
+        }
+        gap.min(MAX_GAP)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many probes each of `workers` makes within this time.
+    fn probes(workers: usize, seconds: u64) -> usize {
+        let (mut pace, mut elapsed) = (Pace::default(), Duration::ZERO);
+        let times = std::iter::repeat_with(|| {
+            elapsed += pace.shared_by(workers);
+            elapsed
+        });
+        times.take_while(|at| at.as_secs() < seconds).count()
+    }
+
+    #[test]
+    fn a_lone_worker_gets_past_100_bad_tasks_in_16_seconds() {
+        assert_eq!(probes(1, 16), 101);
+    }
+
+    #[test]
+    fn a_fleet_probes_as_often_as_one_worker() {
+        let alone = probes(1, 120);
+        assert!((alone - 8..=alone).contains(&(8 * probes(8, 120))));
+    }
+
+    #[test]
+    fn no_gap_exceeds_30_seconds() {
+        assert_eq!(Pace::default().shared_by(100_000), MAX_GAP);
+    }
+}

@@ -1,0 +1,24 @@
+//! A task as it was delivered.
+
+use std::sync::Arc;
+use work_queue::task::Task;
+
+/// One delivery of a task.
+#[derive(Clone, Debug)]
+pub struct Job {
+    pub task: Arc<Task>,
+    /// Whether the task may have been delivered before.
+    pub redelivered: bool,
+    /// The slot in which the task runs or ran, from 0.
+    pub slot: Option<usize>,
+}
+
+impl Job {
+    pub fn new(task: Task, redelivered: bool) -> Self {
+        Self {
+            task: Arc::new(task),
+            redelivered,
+            slot: None,
+        }
+    }
+}

@@ -1,0 +1,221 @@
+//! Builds the messages that a worker publishes for a task.
+//!
+//! A task that kills its worker, for example by exhausting memory, would be redelivered for ever.
+//! Quorum queues count deliveries, but classic queues only set a flag. So a worker that receives a
+//! redelivered task publishes a copy with an incremented count in a header, waits for the confirm,
+//! and acknowledges the original. The copy runs when it is delivered in turn.
+//!
+//! The broker always holds the original, the copy or both, so the task may run twice but is never
+//! lost. At the limit it is dead-lettered. A copy is a new message to a quorum queue, so the queue's
+//! own delivery limit, which discards silently since RabbitMQ 4.0, is not reached either.
+
+use super::settlement::{AttemptReport, Settlement};
+use super::{BreakerMode, Disposition, ExitStatus, Job, Settings};
+use bytes::Bytes;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use uuid::Builder;
+use work_queue::base::milliseconds;
+use work_queue::queues::Destination;
+use work_queue::task::headers::{
+    ATTEMPTS, DEFERRALS, DEFERRED_AT, ERROR, FAILED_AT, FAILURE_ID, HOST, LOG, Place, QUEUE,
+    REDELIVERIES, STARTED_AT, STDERR, attempt, count, redeliveries, with_failure_on,
+    without_deferrals, without_placement,
+};
+use work_queue::task::{Task, without_body};
+
+/// Marks a result whose output is incomplete.
+const TRUNCATED: &str = "task-truncated";
+
+/// The next message to publish for a settlement, and its destination.
+pub(super) fn next(
+    settings: &Settings,
+    job: &Job,
+    settlement: &Settlement,
+    now: SystemTime,
+) -> (Destination, Task) {
+    let task = &job.task;
+    let dead = || Destination::Dead(settings.dead_letters.clone());
+    let failed_here = |copy| match settings.breaker {
+        BreakerMode::Off => copy,
+        _ => [
+            Place::Host(&settings.host),
+            Place::Worker(&settings.worker_id),
+        ]
+        .into_iter()
+        .fold(without_deferrals(copy), with_failure_on),
+    };
+    match (&settlement.reply, settlement.disposition) {
+        (Some(to), _) => (to.clone(), result(settings, task, settlement, now)),
+        (_, Disposition::Retry(delay)) => (
+            Destination::Delay(delay),
+            failed_here(with_failed_attempt(task)),
+        ),
+        (_, Disposition::DeadLetter) if settlement.is_reduced => {
+            (dead(), without_placement(fresh_copy(task)))
+        }
+        (_, Disposition::DeadLetter) => {
+            let letter = dead_letter(settings, task, &settlement.report, now);
+            let id = unique_id(settings, task, settlement.number, now);
+            (dead(), with_headers(letter, [(FAILURE_ID, id)]))
+        }
+        (_, Disposition::CountRedelivery) => (
+            Destination::Work,
+            with_redeliveries(task, redeliveries(task, job.redelivered)),
+        ),
+        (_, Disposition::Release) => (Destination::Work, released(task)),
+        (_, Disposition::FreeRetry) => (Destination::Work, failed_here(uncounted_copy(task))),
+        (_, Disposition::Defer { delay }) => (
+            delay.map_or(Destination::Work, Destination::Delay),
+            deferred(task, now),
+        ),
+        _ => (Destination::Work, with_failed_attempt(task)),
+    }
+}
+
+/// The result for the client that waits for it.
+fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: SystemTime) -> Task {
+    let mut properties = match settlement.reply {
+        Some(Destination::Results(_)) => {
+            task.copy_body_to(task.properties.for_reply().with_persistence())
+        }
+        _ => task.properties.for_reply(),
+    };
+    let report = &settlement.report;
+    let mut body = Bytes::new();
+    let mut headers = vec![("task-id", task.id().into()), (HOST, settings.host.clone())];
+    let word = settlement.disposition.result_label();
+    headers.extend(word.map(|word| ("task-outcome", word.to_owned())));
+    headers.extend(
+        (settlement.disposition != Disposition::Done).then(|| (ERROR, report.reason.clone())),
+    );
+    if settings.is_simulated {
+        headers.push(("task-simulated", "true".to_owned()));
+    }
+    if let Some(outcome) = &report.outcome {
+        headers.push(("task-duration-ms", report.elapsed.as_millis().to_string()));
+        headers.push((STARTED_AT, report.started.as_millis().to_string()));
+        headers.extend(outcome.is_truncated.then(|| (TRUNCATED, "true".to_owned())));
+        match outcome.status {
+            ExitStatus::Exit(code) => headers.push(("task-exit-code", code.to_string())),
+            ExitStatus::Signal(signal) => headers.push(("task-signal", signal.to_string())),
+            _ => {}
+        }
+    }
+    if settlement.is_reduced {
+        properties = without_body(properties);
+        headers.push((TRUNCATED, "true".to_owned()));
+    } else if report.outcome.is_some() {
+        body = report.stdout.clone();
+        headers.push((STDERR, report.stderr()));
+    }
+    let properties = properties.with_id(unique_id(settings, task, settlement.number, now));
+    with_headers(Task { body, properties }, headers)
+}
+
+/// An ID for the message with this `number` that is unique across workers. Without one, equal results
+/// or dead letters would be taken for copies of each other.
+fn unique_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> String {
+    let hash = hash((&settings.host, std::process::id(), task.id(), number));
+    let mut rest = [0; 10];
+    rest[2..].copy_from_slice(&hash.to_be_bytes());
+    let id = Builder::from_unix_timestamp_millis(milliseconds(since_epoch(now)), &rest);
+    id.into_uuid().to_string()
+}
+
+/// A dead letter with the headers that describe its failure.
+pub(super) fn dead_letter(
+    settings: &Settings,
+    task: &Task,
+    report: &AttemptReport,
+    now: SystemTime,
+) -> Task {
+    let failure = [
+        (ERROR, report.reason.clone()),
+        (HOST, settings.host.clone()),
+        (FAILED_AT, humantime::format_rfc3339_millis(now).to_string()),
+        (QUEUE, settings.queue.as_str().to_owned()),
+        (STDERR, report.stderr()),
+    ];
+    let log = report
+        .outcome
+        .as_ref()
+        .and_then(|outcome| outcome.log.clone());
+    let failure = failure.into_iter().chain(log.map(|path| (LOG, path)));
+    with_headers(without_placement(with_failed_attempt(task)), failure)
+}
+
+/// A copy without a redelivery count. It also serves as the dead letter if the failure headers do
+/// not fit: all headers share one frame of 128 KiB.
+pub(super) fn fresh_copy(task: &Task) -> Task {
+    let properties = task.properties.for_republish();
+    task.with(properties.without_header(REDELIVERIES))
+}
+
+/// A copy that counts one more failed attempt.
+pub fn with_failed_attempt(task: &Task) -> Task {
+    with_headers(fresh_copy(task), [(ATTEMPTS, attempt(task).to_string())])
+}
+
+/// A copy that counts neither an attempt nor this delivery, and keeps the earlier redeliveries.
+fn uncounted_copy(task: &Task) -> Task {
+    match redeliveries(task, false) {
+        0 => task.with(task.properties.for_republish()),
+        // A quorum queue's count restarts for the copy.
+        returns => with_redeliveries(task, returns),
+    }
+}
+
+/// A copy of an unstarted task for other workers. The TTL stays.
+pub fn released(task: &Task) -> Task {
+    let copy = uncounted_copy(task);
+    let properties = copy.properties.with_expiration_of(&task.properties);
+    Task { properties, ..copy }
+}
+
+/// A copy that counts one more deferral, and records when the first one was.
+fn deferred(task: &Task, now: SystemTime) -> Task {
+    let deferrals = count(task, DEFERRALS).saturating_add(1);
+    let first = match count(task, DEFERRED_AT) {
+        0 => milliseconds(since_epoch(now)),
+        at => at,
+    };
+    let headers = [(DEFERRALS, deferrals), (DEFERRED_AT, first)];
+    with_headers(
+        released(task),
+        headers.map(|(name, value)| (name, value.to_string())),
+    )
+}
+
+/// The time since the task's first deferral. The clock that recorded it may be ahead of this one.
+pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
+    match count(task, DEFERRED_AT) {
+        0 => Duration::ZERO,
+        at => since_epoch(now).abs_diff(Duration::from_millis(at)),
+    }
+}
+
+/// A copy with this redelivery count.
+pub fn with_redeliveries(task: &Task, returns: u64) -> Task {
+    with_headers(fresh_copy(task), [(REDELIVERIES, returns.to_string())])
+}
+
+fn with_headers(mut task: Task, headers: impl IntoIterator<Item = (&'static str, String)>) -> Task {
+    for (name, value) in headers {
+        task.properties = task.properties.with_header(name, value);
+    }
+    task
+}
+
+/// A hash that is stable across runs, which keeps the simulation reproducible.
+pub fn hash(value: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+}
+
+/// Saturates at zero: a machine without a hardware clock boots in 1970.
+fn since_epoch(time: SystemTime) -> Duration {
+    time.duration_since(UNIX_EPOCH).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,199 @@
+//! Estimates how many tasks to prefetch beyond those that run (`--prefetch auto`).
+//!
+//! A worker that prefetches nothing is fair: the next task goes to whichever worker is free. But it
+//! waits one round trip between tasks, which is negligible for a task of a minute and dominant for
+//! one of a millisecond. So the worker measures the round-trip time when a consumer starts, and the
+//! 90th percentile of recent run times with the mean of those below it.
+//!
+//! By the mean, it prefetches what its slots finish in a round trip plus 40 ms (160 ms if results
+//! are sent). It prefetches nothing if, by the percentile, the round trip costs less than 5 %.
+//! Large bodies lower the count.
+
+use super::settings::PrefetchMode;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
+use work_queue::task::Task;
+
+/// The most tasks to prefetch. Beyond this, a second worker helps more.
+const MAX_TASKS: usize = 300;
+
+/// The approximate limit on prefetched bodies. RabbitMQ limits consumers only by count.
+const MAX_BYTES: usize = 32 << 20;
+
+/// The span of the moving average of body sizes.
+const SIZE_SAMPLES: usize = 64;
+
+/// How much work is prefetched in addition to a round trip. This lets acknowledgements and
+/// deliveries travel in batches, which saves a short command up to a tenth of its time.
+const BUFFER_TIME: Duration = Duration::from_millis(40);
+
+/// Replaces [`BUFFER_TIME`] when results are sent. They are batched for up to 80 ms, and their
+/// tasks count towards the prefetch until the confirm.
+const BUFFER_TIME_WITH_RESULTS: Duration = Duration::from_millis(160);
+
+/// How many recent run times are kept.
+const MAX_SAMPLES: usize = 64;
+
+/// How many run times an estimate needs.
+const MIN_SAMPLES: usize = 8;
+
+/// A task that takes this many round trips loses less than 5 % without prefetching. For hysteresis,
+/// prefetching stops only at twice this number.
+const NEGLIGIBLE_RATIO: u32 = 19;
+
+/// The ratio of 90th percentile to mean that equal tasks reach on a busy machine.
+const NORMAL_SPREAD: u128 = 2;
+
+/// A task counts as long after this many round trips, but never before [`LONG_TASK`].
+const LONG_TASK_ROUND_TRIPS: u32 = 10;
+const LONG_TASK: Duration = Duration::from_secs(1);
+
+/// Statistics of recent run times.
+struct RunTimes {
+    p90: Duration,
+    /// The mean of the run times below `p90`.
+    mean: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Estimator {
+    is_enabled: bool,
+    /// How many tasks to prefetch beyond those that run.
+    target: usize,
+    consumer_requested: Option<Instant>,
+    consumer_started: Option<Instant>,
+    round_trip: Duration,
+    samples: VecDeque<Duration>,
+    /// The number of samples since the target was last reset.
+    fresh_samples: usize,
+    mean_body_size: usize,
+    sends_results: bool,
+    has_priorities: bool,
+}
+
+impl Estimator {
+    pub fn new(mode: PrefetchMode) -> Self {
+        Self {
+            is_enabled: mode != PrefetchMode::Fixed,
+            ..Self::default()
+        }
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
+    /// How many tasks to prefetch beyond those that run.
+    pub fn target(&self) -> usize {
+        self.target
+    }
+
+    /// Whether a task had a priority, so that a queued task may be more urgent than a prefetched one.
+    pub fn has_priorities(&self) -> bool {
+        self.has_priorities
+    }
+
+    /// Stops prefetching until enough new run times are measured.
+    pub fn reset_target(&mut self) {
+        self.target = 0;
+        self.fresh_samples = 0;
+    }
+
+    pub fn forget_run_times(&mut self) {
+        self.reset_target();
+        self.samples.clear();
+    }
+
+    pub fn on_consumer_requested(&mut self, now: Instant) {
+        self.consumer_requested = Some(now);
+    }
+
+    /// Measures the round-trip time. Starting a consumer takes two synchronous requests.
+    pub fn on_consumer_started(&mut self, now: Instant) {
+        if let Some(requested) = self.consumer_requested.take() {
+            self.round_trip = now.saturating_duration_since(requested) / 2;
+        }
+        self.consumer_started = Some(now);
+    }
+
+    pub fn record_delivery(&mut self, task: &Task) {
+        let size = task.body.len();
+        self.mean_body_size = match self.mean_body_size {
+            0 => size,
+            mean => mean - mean / SIZE_SAMPLES + size / SIZE_SAMPLES,
+        };
+        self.sends_results |= task.properties.reply_to().is_some();
+        self.has_priorities |= task.properties.priority() > Some(0);
+    }
+
+    /// Records a run time and updates the target.
+    pub fn record_run(&mut self, started: Instant, elapsed: Duration, slots: usize) {
+        // The event loop blocks while a consumer starts, which inflates the times of short tasks.
+        let overlaps_consumer_start = self.consumer_started.is_none_or(|at| started < at);
+        if !self.is_enabled || (overlaps_consumer_start && elapsed < LONG_TASK) {
+            return;
+        }
+        if self.samples.len() == MAX_SAMPLES {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(elapsed);
+        self.fresh_samples += 1;
+        let estimate = self.estimate(slots);
+        // Each change restarts the consumer, so small ones are ignored.
+        let is_significant = 4 * estimate > 5 * self.target || 2 * estimate < self.target;
+        if self.fresh_samples >= MIN_SAMPLES && is_significant {
+            self.target = estimate;
+        }
+    }
+
+    /// How long a task may run before the tasks prefetched after it are released.
+    pub fn long_task_threshold(&self) -> Duration {
+        LONG_TASK.max(self.round_trip * LONG_TASK_ROUND_TRIPS)
+    }
+
+    /// Whether tasks are so short that waiting here for a free slot does no harm.
+    pub fn tasks_are_short(&self) -> bool {
+        self.target > 0 || self.run_times().is_some_and(|times| times.p90 < LONG_TASK)
+    }
+
+    fn run_times(&self) -> Option<RunTimes> {
+        if self.samples.len() < MIN_SAMPLES {
+            return None;
+        }
+        let mut samples: Vec<Duration> = self.samples.iter().copied().collect();
+        let index = samples.len() * 9 / 10;
+        let (below, p90, _) = samples.select_nth_unstable(index);
+        let mean = below.iter().sum::<Duration>() / below.len().try_into().ok()?;
+        Some(RunTimes { p90: *p90, mean })
+    }
+
+    fn estimate(&self, slots: usize) -> usize {
+        let ratio = if self.target > 0 {
+            2 * NEGLIGIBLE_RATIO
+        } else {
+            NEGLIGIBLE_RATIO
+        };
+        let Some(times) = self
+            .run_times()
+            .filter(|times| times.p90 <= self.round_trip * ratio)
+        else {
+            return 0;
+        };
+        let buffer = if self.sends_results {
+            BUFFER_TIME_WITH_RESULTS
+        } else {
+            BUFFER_TIME
+        };
+        let period = self.round_trip + self.round_trip / 4 + buffer;
+        let slot_time = period.as_nanos().saturating_mul(slots as u128);
+        let tasks_at = |run_time: Duration| slot_time.div_ceil(run_time.as_nanos().max(1));
+        // The percentile reacts sooner than the mean when tasks get longer.
+        let tasks = tasks_at(times.mean).min(NORMAL_SPREAD * tasks_at(times.p90));
+        // Rounding keeps small variations in size from changing the limit.
+        let limit = MAX_TASKS.min(MAX_BYTES / self.mean_body_size.max(1).next_power_of_two());
+        usize::try_from(tasks).unwrap_or(MAX_TASKS).min(limit)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,129 @@
+//! Remembers finished tasks whose acknowledgement may have been lost with a connection.
+//!
+//! When such a task is redelivered, it is acknowledged without running again. A false match would
+//! lose a task, so:
+//!
+//! - only tasks with a unique ID are remembered. Of two equal tasks from another program, a peer
+//!   may get the redelivered one, and this worker would skip the one that never ran;
+//! - a retry or replay counts as a different task;
+//! - each entry matches once;
+//! - entries expire some time after the worker has reconnected.
+
+use super::messages;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+use work_queue::task::{Task, headers};
+
+/// How many bytes of a body go into its fingerprint.
+const FINGERPRINT_BYTES: usize = 4 * 1024;
+
+/// How many tasks are remembered across a lost connection.
+const MAX_EXPECTED: usize = 10_000;
+
+/// How many recent acknowledgements are kept in case they did not arrive.
+const MAX_RECENT_ACKS: usize = 1_000;
+
+/// How long a redelivery may wait in the queue after the broker has noticed the lost connection.
+const MAX_QUEUE_TIME: Duration = Duration::from_secs(10 * 60);
+
+/// Identifies one attempt of a task. A copy that counts a redelivery has the same fingerprint.
+pub(super) fn fingerprint(task: &Task) -> u64 {
+    let counts = [headers::ATTEMPTS, headers::REPLAYS].map(|name| headers::count(task, name));
+    let prefix = &task.body[..task.body.len().min(FINGERPRINT_BYTES)];
+    messages::hash((task.id(), counts, task.body.len(), prefix))
+}
+
+/// Whether two messages appear to be the same attempt of the same task.
+pub(super) fn is_same_task(one: &Task, other: &Task) -> bool {
+    one.body == other.body && fingerprint(one) == fingerprint(other)
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RecentlyFinished {
+    /// The fingerprints of tasks that may be redelivered, and when each was added.
+    expected: BTreeMap<u64, Instant>,
+    /// When a task was last added, or the connection lost.
+    updated_at: Option<Instant>,
+    /// The time and fingerprint of recent acknowledgements, newest first.
+    recent_acks: VecDeque<(Instant, u64)>,
+    loss_detection_time: Duration,
+    /// `None` while disconnected, when nothing expires.
+    connected_at: Option<Instant>,
+}
+
+impl RecentlyFinished {
+    pub fn new(loss_detection_time: Duration) -> Self {
+        Self {
+            loss_detection_time,
+            ..Self::default()
+        }
+    }
+
+    /// Records that the acknowledgement of a finished task is being sent.
+    pub fn acked(&mut self, now: Instant, task: &Task) {
+        if task.has_generated_id() {
+            self.recent_acks.truncate(MAX_RECENT_ACKS - 1);
+            self.recent_acks.push_front((now, fingerprint(task)));
+        }
+    }
+
+    /// Records a finished task that will be delivered again, itself or as a copy.
+    pub fn expect_redelivery(&mut self, now: Instant, task: &Task) {
+        if task.has_generated_id() {
+            self.insert(now, fingerprint(task));
+        }
+    }
+
+    pub fn connected(&mut self, now: Instant) {
+        self.connected_at = Some(now);
+    }
+
+    /// Expects redeliveries of the tasks whose acknowledgements may not have arrived.
+    pub fn disconnected(&mut self, now: Instant) {
+        if !self.expects_any(now) {
+            self.expected.clear();
+        }
+        self.connected_at = None;
+        self.updated_at = Some(now);
+        for (at, fingerprint) in std::mem::take(&mut self.recent_acks) {
+            if now.saturating_duration_since(at) < self.loss_detection_time {
+                self.insert(now, fingerprint);
+            }
+        }
+    }
+
+    /// Removes the entry for `task`, and returns whether the task has finished here.
+    pub fn take(&mut self, now: Instant, task: &Task) -> bool {
+        if self.expected.is_empty() || !task.has_generated_id() {
+            return false;
+        }
+        let added = self.expected.remove(&fingerprint(task));
+        added.is_some_and(|added| self.is_unexpired(now, added))
+    }
+
+    /// Whether a task from an earlier connection may still be redelivered.
+    pub fn expects_any(&self, now: Instant) -> bool {
+        self.updated_at.is_some_and(|at| self.is_unexpired(now, at))
+    }
+
+    fn is_unexpired(&self, now: Instant, added: Instant) -> bool {
+        self.connected_at.is_none_or(|connected| {
+            now.saturating_duration_since(added.max(connected))
+                < self.loss_detection_time + MAX_QUEUE_TIME
+        })
+    }
+
+    fn insert(&mut self, now: Instant, fingerprint: u64) {
+        if self.expected.len() == MAX_EXPECTED {
+            let oldest = self.expected.iter().min_by_key(|(_, added)| **added);
+            if let Some(oldest) = oldest.map(|(fingerprint, _)| *fingerprint) {
+                self.expected.remove(&oldest);
+            }
+        }
+        self.expected.insert(fingerprint, now);
+        self.updated_at = Some(now);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,335 @@
+//! Settles tasks: publishes what must outlive the delivery, then acknowledges or requeues it.
+//!
+//! A retry, dead letter or result is confirmed before the original is acknowledged. A worker that
+//! dies in between leaves both, so the task may run twice but is never lost.
+//!
+//! Most queues count a requeue as a redelivery. A task that merely goes to other workers is
+//! therefore *released*: a copy at the end of the queue replaces it.
+
+use super::consumer::Phase;
+use super::settlement::{AttemptReport, Settlement};
+use super::tasks::{Held, STARTABLE, Stage};
+use super::{
+    Ack, Action, Disposition, Event, Outgoing, PublishOutcome, TaskEvent, Worker, messages,
+};
+use work_queue::amqp::AckToken;
+use work_queue::base::{Fault, Kind, escape};
+use work_queue::queues::Destination;
+
+impl Worker {
+    /// Starts to carry out a disposition: first the copy, if any, then the result.
+    pub(super) fn settle(
+        &mut self,
+        mut held: Held,
+        disposition: Disposition,
+        report: AttemptReport,
+    ) {
+        held.settlement = Settlement {
+            disposition,
+            report,
+            ..Settlement::default()
+        };
+        match disposition {
+            Disposition::Done | Disposition::Drop | Disposition::Cancel => {
+                self.finished_inputs.add(&held.job.task);
+                self.queue_result(held);
+            }
+            // The broker redelivers the task anyway, so a copy would duplicate it.
+            _ if held.token.is_none() => self.leave_to_broker(&held),
+            _ => self.publish(held),
+        }
+    }
+
+    /// Queues the result if the disposition is final and the sender requested one.
+    fn queue_result(&mut self, mut held: Held) {
+        let settlement = &mut held.settlement;
+        let reply_to = held.job.task.properties.reply_to().unwrap_or_default();
+        if !reply_to.is_empty() && settlement.disposition.result_label().is_some() {
+            settlement.number = 0;
+            settlement.is_reduced = false;
+            settlement.reply = self.settings.replies.destination(reply_to);
+            if settlement.reply.is_some() {
+                self.put(Stage::ResultPending, held);
+                return;
+            }
+            let queue = escape(reply_to.as_bytes());
+            let details = format!("`{queue}`, which is not allowed; --reply-to allows it");
+            self.warn_once("a task requests its result in queue ", &details);
+        }
+        self.finish_settlement(held);
+    }
+
+    fn publish(&mut self, mut held: Held) {
+        self.tally.messages += 1;
+        let number = self.tally.messages;
+        held.settlement.number = number;
+        let (to, payload) = messages::next(&self.settings, &held.job, &held.settlement, self.wall);
+        self.act(Action::Publish(Box::new(Outgoing {
+            number,
+            to,
+            payload,
+        })));
+        match held.settlement.disposition {
+            // The copy is all that is left of the task, so it must not time out and be withdrawn.
+            _ if self.settings.ack == Ack::Auto => self.put(Stage::Publishing, held),
+            Disposition::CountRedelivery | Disposition::Release => self.put(Stage::Copying, held),
+            _ => self.put(Stage::Publishing, held),
+        }
+    }
+
+    pub(super) fn on_publish_outcome(&mut self, number: u64, outcome: PublishOutcome) {
+        match self.tasks.take_by_message(number) {
+            Some(held) if self.settings.ack == Ack::Auto => self.on_republished(held, outcome),
+            Some(held) if held.settlement.reply.is_some() => self.on_result_outcome(held, outcome),
+            Some(held) => self.on_copy_outcome(held, outcome),
+            None => {}
+        }
+    }
+
+    /// Handles the outcome of publishing a retry, a dead letter or another copy of the task.
+    fn on_copy_outcome(&mut self, held: Held, outcome: PublishOutcome) {
+        let disposition = held.settlement.disposition;
+        match outcome {
+            PublishOutcome::Confirmed(queue) => {
+                if let Some(delay) = disposition.delay() {
+                    self.exit.on_retry(queue, &held.job.task, self.now + delay);
+                }
+                self.queue_result(held);
+            }
+            PublishOutcome::Refused(fault) => match disposition {
+                Disposition::CountRedelivery | Disposition::Release => {
+                    self.on_copy_refused(held, &fault);
+                }
+                Disposition::Defer { .. } => self.on_deferral_refused(held, &fault),
+                _ => self.on_failed_task_refused(held, &fault),
+            },
+            _ if disposition == Disposition::CountRedelivery => {
+                if held.token.is_some() {
+                    let text = "the broker does not accept the copies that count redeliveries";
+                    self.warn_once(text, "; redelivered tasks run uncounted");
+                }
+                self.run_uncounted(held);
+            }
+            PublishOutcome::Undecided(fault) => self.requeue_unconfirmed(held, &fault),
+            PublishOutcome::Withdrawn if disposition == Disposition::Release => self.requeue(held),
+            PublishOutcome::Withdrawn => self.leave_to_broker(&held),
+        }
+    }
+
+    fn on_result_outcome(&mut self, mut held: Held, outcome: PublishOutcome) {
+        let is_direct_reply = matches!(held.settlement.reply, Some(Destination::Reply(_)));
+        match outcome {
+            PublishOutcome::Confirmed(_) => self.finish_settlement(held),
+            // After stdout is lost, results are not even sent.
+            PublishOutcome::Undecided(_) if is_direct_reply && !self.has_lost_output() => {
+                self.finish_settlement(held);
+            }
+            PublishOutcome::Undecided(fault) => self.requeue_unconfirmed(held, &fault),
+            PublishOutcome::Refused(fault)
+                if held.settlement.is_reduced || affects_all_messages(&fault) =>
+            {
+                let text = "a result could not be delivered; its task counts as done: ";
+                self.warn_once(text, &fault.to_string());
+                self.finish_settlement(held);
+            }
+            PublishOutcome::Refused(fault) => {
+                self.warn_about(
+                    &held,
+                    &format!("{fault}; sending the result without its output"),
+                );
+                held.settlement.is_reduced = true;
+                self.publish(held);
+            }
+            PublishOutcome::Withdrawn => self.leave_to_broker(&held),
+        }
+    }
+
+    /// Requeues a task whose message may be lost. Running twice is better than losing it.
+    fn requeue_unconfirmed(&mut self, held: Held, fault: &Fault) {
+        self.warn_about(&held, &format!("{fault}; the task is requeued"));
+        if held.settlement.disposition == Disposition::Done {
+            self.tally.requeued_done += 1;
+        }
+        self.requeue(held);
+    }
+
+    /// Handles a retry or dead letter that the broker refused.
+    fn on_failed_task_refused(&mut self, mut held: Held, fault: &Fault) {
+        const STAYS: &str = "a failed task cannot be moved and stays in the queue";
+        let is_body_too_large = fault.reply().is_some_and(|reply| reply.code == 406);
+        if affects_all_messages(fault) {
+            self.requeue(held);
+            self.fail(Fault::new(fault.kind, format!("{STAYS}: {fault}")));
+        } else if held.settlement.disposition != Disposition::DeadLetter {
+            let text =
+                format!("a failed task could not be retried ({fault}); it becomes a dead letter");
+            self.warn_about(&held, &text);
+            let mut report = std::mem::take(&mut held.settlement.report);
+            report.reason = format!("{}; could not be retried: {fault}", report.reason);
+            self.settle(held, Disposition::DeadLetter, report);
+        } else if !held.settlement.is_reduced && !is_body_too_large {
+            held.settlement.is_reduced = true;
+            self.publish(held);
+        } else if held.token.is_none() {
+            self.leave_to_broker(&held);
+        } else {
+            let text = format!("{STAYS}; it runs again in a minute: {fault}");
+            self.warn_about(&held, &text);
+            held.settlement = Settlement::default();
+            self.put(Stage::Stuck, held);
+        }
+    }
+
+    /// Handles a refused copy that was to count a redelivery or to release a task.
+    fn on_copy_refused(&mut self, mut held: Held, fault: &Fault) {
+        let text = "cannot count redeliveries or release prefetched tasks to other workers: ";
+        self.warn_once(text, &fault.to_string());
+        if affects_all_messages(fault) {
+            self.stop_copying();
+        }
+        let settlement = std::mem::take(&mut held.settlement);
+        if settlement.disposition == Disposition::CountRedelivery {
+            self.run_uncounted(held);
+        } else if self.tally.cannot_copy && self.is_paused() && held.token.is_some() {
+            self.put(Stage::Ready, held);
+        } else {
+            // The task must not wait behind a long one. Prefetching stops, so this happens once.
+            self.requeue(held);
+        }
+    }
+
+    pub(super) fn stop_copying(&mut self) {
+        self.tally.cannot_copy = true;
+        self.health.on_copies_refused();
+    }
+
+    /// Runs a redelivered task although its counting copy was not confirmed.
+    fn run_uncounted(&mut self, mut held: Held) {
+        held.has_copy = true;
+        held.settlement = Settlement::default();
+        if held.token.is_some() && !self.merge_duplicate(&held) {
+            self.put(Stage::Redelivered, held);
+        }
+    }
+
+    /// Reports and acknowledges a task whose messages are all confirmed.
+    fn finish_settlement(&mut self, mut held: Held) {
+        self.exit.reset_idle_timer(self.now);
+        let Settlement {
+            disposition,
+            report,
+            ..
+        } = std::mem::take(&mut held.settlement);
+        let event = match disposition {
+            Disposition::Done
+            | Disposition::Cancel
+            | Disposition::CountRedelivery
+            | Disposition::Defer { .. } => None,
+            Disposition::Drop => Some(TaskEvent::Dropped),
+            Disposition::Retry(delay) => Some(TaskEvent::Retried { delay }),
+            Disposition::Requeue | Disposition::Release | Disposition::FreeRetry => {
+                Some(TaskEvent::Returned)
+            }
+            Disposition::DeadLetter => Some(TaskEvent::DeadLettered {
+                reason: report.reason,
+            }),
+        };
+        if let Some(event) = event {
+            self.report_task(&held, event);
+        }
+        if disposition.ends_attempt() {
+            self.queue_ack(held);
+        } else {
+            // The copy is the same attempt, so the task must not be remembered as finished.
+            self.acknowledge(held.token.into_iter().collect());
+        }
+    }
+
+    /// Queues the acknowledgement of a finished task, or remembers the task for its redelivery.
+    pub(super) fn queue_ack(&mut self, held: Held) {
+        // `worker run` needs no acknowledgement to know that this input is finished.
+        if held.token.is_none() && self.finished_inputs.has(&held.job.task) {
+            return;
+        }
+        if held.has_copy || held.token.is_none() {
+            self.recently_finished
+                .expect_redelivery(self.now, &held.job.task);
+        }
+        if held.token.is_some() {
+            self.put(Stage::AckPending, held);
+            return;
+        }
+        self.tally.unacknowledged += u64::from(!self.is_connected());
+        let text = "done, but the connection was lost, so it cannot be acknowledged; the broker \
+            will deliver it again";
+        self.warn_about(&held, text);
+    }
+
+    fn leave_to_broker(&mut self, held: &Held) {
+        let text = "failed, but the connection was lost; the broker will deliver it again";
+        self.warn_about(held, text);
+    }
+
+    pub(super) fn send_results(&mut self) {
+        while let Some(held) = self.tasks.take_first(&[Stage::ResultPending]) {
+            self.publish(held);
+        }
+    }
+
+    pub(super) fn send_acks(&mut self) {
+        let mut tokens = Vec::new();
+        while let Some(held) = self.tasks.take_first(&[Stage::AckPending]) {
+            tokens.extend(held.token);
+            self.recently_finished.acked(self.now, &held.job.task);
+        }
+        self.acknowledge(tokens);
+    }
+
+    pub(super) fn acknowledge(&mut self, tokens: Vec<AckToken>) {
+        if !tokens.is_empty() {
+            self.before_acknowledging(&tokens);
+            self.act(Action::Acknowledge(tokens));
+        }
+    }
+
+    /// Leaves a task to other workers without counting a redelivery. A plain requeue is enough
+    /// where it is free, unless this worker's consumer would receive the task again.
+    pub(super) fn release(&mut self, held: Held) {
+        let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
+        if is_free || held.token.is_none() || self.tally.cannot_copy {
+            self.requeue(held);
+        } else {
+            self.settle(held, Disposition::Release, AttemptReport::default());
+        }
+    }
+
+    /// Releases all prefetched tasks once the consumer has stopped. A worker that cannot publish
+    /// keeps them, because repeated requeues would exceed their redelivery limit.
+    pub(super) fn release_prefetched(&mut self) {
+        let may_copy = self.settings.ack == Ack::After && !self.tally.cannot_copy;
+        if may_copy && self.phase() == Phase::Stopped {
+            for held in self.tasks.take_all(STARTABLE) {
+                self.release(held);
+            }
+        }
+    }
+
+    /// Requeues the delivery itself, and reports it.
+    pub(super) fn requeue(&mut self, held: Held) {
+        self.report(Event::Task(held.job, TaskEvent::Returned));
+        self.nack(held.token);
+    }
+
+    /// Requeues a delivery silently, if its connection is still open.
+    pub(super) fn nack(&mut self, token: Option<AckToken>) {
+        if let Some(token) = token.filter(|_| self.settings.ack != Ack::Auto) {
+            self.consumer.settled(token);
+            self.act(Action::Requeue(token));
+        }
+    }
+}
+
+/// Whether the broker would refuse any other message for the same reason.
+fn affects_all_messages(fault: &Fault) -> bool {
+    [Kind::Refused, Kind::Queue, Kind::Config, Kind::NotAmqp].contains(&fault.kind)
+}

@@ -1,0 +1,62 @@
+//! The data that a finished task carries until it is acknowledged.
+
+use super::exit_status::Outcome;
+use super::policy::Disposition;
+use bytes::Bytes;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use work_queue::queues::Destination;
+
+/// A task's disposition, and the progress in carrying it out.
+#[derive(Debug, Default)]
+pub(super) struct Settlement {
+    pub disposition: Disposition,
+    pub report: AttemptReport,
+    /// The number of the message whose confirm the task waits for; 0 if there is none.
+    pub number: u64,
+    /// The destination, if the pending message is a result rather than a copy of the task.
+    pub reply: Option<Destination>,
+    /// The broker refused the full message. A dead letter is sent again without its failure
+    /// headers, a result without its output.
+    pub is_reduced: bool,
+}
+
+/// What results and dead letters record about an attempt.
+#[derive(Debug, Default)]
+pub(super) struct AttemptReport {
+    /// `None` if the task did not run.
+    pub outcome: Option<Box<Outcome>>,
+    /// Moved out of `outcome`, so that the result message can share the bytes.
+    pub stdout: Bytes,
+    pub elapsed: Duration,
+    /// The start of the attempt, since the Unix epoch.
+    pub started: Duration,
+    /// Why the attempt failed or did not run.
+    pub reason: String,
+}
+
+impl AttemptReport {
+    /// The report of an attempt that finished at `now`.
+    pub fn of(mut outcome: Outcome, elapsed: Duration, now: SystemTime) -> Self {
+        let finished = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self {
+            started: finished.saturating_sub(elapsed),
+            reason: outcome.status.describe(),
+            stdout: std::mem::take(&mut outcome.result).into(),
+            outcome: Some(Box::new(outcome)),
+            elapsed,
+        }
+    }
+
+    pub fn not_run(reason: String) -> Self {
+        Self {
+            reason,
+            ..Self::default()
+        }
+    }
+
+    /// The end of the command's stderr, converted lossily because headers must be UTF-8.
+    pub fn stderr(&self) -> String {
+        let bytes = self.outcome.as_ref().map(|outcome| &outcome.stderr[..]);
+        String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned()
+    }
+}

@@ -1,0 +1,153 @@
+//! Read-only views of the worker's state, for the event loop, monitoring and `worker status`.
+
+use super::admission::Blocker;
+use super::consumer::Phase;
+use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, Stage, WAITING};
+use super::{ConsumeOn, HoldCause, Worker};
+use std::cmp::Reverse;
+use std::time::Instant;
+use work_queue::base::milliseconds;
+use work_queue::control::{RunningTask, WorkerState, WorkerStatus};
+use work_queue::task::{Task, headers};
+
+/// How many bytes of a running task's body a status contains.
+const BODY_PREVIEW: usize = 256;
+
+impl Worker {
+    pub fn is_connected(&self) -> bool {
+        self.phase() != Phase::Disconnected
+    }
+
+    /// Whether [`super::Event::Consuming`] has been reported at least once.
+    pub fn has_consumed(&self) -> bool {
+        self.tally.has_consumed
+    }
+
+    /// Whether the broker was unreachable so recently that it may hold back delayed tasks.
+    pub fn has_seen_outage(&self) -> bool {
+        self.exit.connections().has_outage(self.now)
+    }
+
+    pub fn slots(&self) -> usize {
+        self.settings.slots
+    }
+
+    /// Whether no slot is free.
+    pub(super) fn is_full(&self) -> bool {
+        self.running() >= self.settings.slots
+    }
+
+    /// Whether no task is running, startable or being settled. Postponed tasks do not count.
+    pub(super) fn is_idle(&self) -> bool {
+        !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
+    }
+
+    /// The number of dead letters when the job was found finished, if they could be counted.
+    pub fn dead_letters_at_end(&self) -> Option<u64> {
+        self.exit.dead_letters()
+    }
+
+    /// With `--until-done`, the ID under which this worker watches. It is fixed while it does.
+    pub fn watcher_id(&self) -> Option<u64> {
+        self.exit.watcher_id()
+    }
+
+    /// The number of tasks that occupy a slot.
+    pub fn running(&self) -> usize {
+        self.tasks.count(IN_SLOT)
+    }
+
+    /// The number of delivered tasks that have not started.
+    pub fn prefetched(&self) -> usize {
+        self.tasks.count(WAITING)
+    }
+
+    /// Whether the worker takes tasks, or why it does not.
+    pub fn state(&self) -> WorkerState {
+        let has_channel = self.is_connected() && self.phase() != Phase::Starting(ConsumeOn::New);
+        let wants_to_start = !self.is_full() && self.tasks.has(STARTABLE);
+        match self.may_start() {
+            _ if self.is_stopping() => WorkerState::Draining,
+            _ if !self.has_consumed() => WorkerState::Starting,
+            _ if !has_channel => WorkerState::Disconnected,
+            Err(Blocker::Hold(HoldCause::Paused)) => WorkerState::Paused,
+            Err(Blocker::Hold(HoldCause::HostBusy)) => WorkerState::HostBusy,
+            _ if self.health.is_probing() => WorkerState::BackingOff,
+            Err(Blocker::RateLimit) if wants_to_start => WorkerState::RateLimited,
+            _ => WorkerState::Active,
+        }
+    }
+
+    /// The explanation of [`Self::state`]; empty if there is none.
+    pub fn state_reason(&self) -> &str {
+        match self.may_start() {
+            Err(Blocker::Hold(cause)) => self.admission.reason(cause),
+            _ if self.health.is_probing() => self.health.last_error(),
+            _ => "",
+        }
+    }
+
+    /// The number of this worker's consumers that the broker counts.
+    ///
+    /// See [`super::Counts::includes_cancelled`] for the parameter.
+    pub fn own_consumers(&self, includes_cancelled: bool) -> usize {
+        self.consumer.counted_by_broker(includes_cancelled)
+    }
+
+    /// Whether the worker holds tasks although the broker counts no consumer of it.
+    pub fn is_uncounted(&self, includes_cancelled: bool) -> bool {
+        self.phase() == Phase::Stopped
+            && self.own_consumers(includes_cancelled) == 0
+            && (!self.is_idle() || self.tasks.has(WAITING))
+    }
+
+    /// The core's part of the worker's status. The other fields are left at their defaults.
+    pub fn status(&self, now: Instant) -> WorkerStatus {
+        let running = self.tasks.iter(IN_SLOT);
+        let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();
+        tasks.sort_by_key(|task| Reverse(task.age_ms));
+        let settling = self.tasks.count(SETTLING) + self.tasks.count(&[Stage::AckPending]);
+        let (done, failed) = self.health.attempts();
+        WorkerStatus {
+            id: self.settings.worker_id.clone(),
+            host: self.settings.host.clone(),
+            state: self.state(),
+            reason: self.state_reason().to_owned(),
+            simulated: self.settings.is_simulated,
+            slots: self.slots() as u64,
+            done,
+            failed,
+            start_interval: self.settings.start_interval,
+            delays_held_ms: milliseconds(self.exit.connections().held_for(now)),
+            connection: self.exit.connections().report(now),
+            failures_in_a_row: self.health.failures_in_a_row() as u64,
+            outage_left_ms: self
+                .health
+                .outage_ends_at()
+                .map(|at| milliseconds(at.saturating_duration_since(now))),
+            prefetched: self.prefetched() as u64,
+            running: self.running() as u64,
+            settling: settling as u64,
+            tasks,
+            ..WorkerStatus::default()
+        }
+    }
+}
+
+fn running_task(held: &Held, now: Instant) -> RunningTask {
+    let task = &held.job.task;
+    let started = held.unstarted_since.unwrap_or(held.since);
+    RunningTask {
+        id: task.id().to_owned(),
+        body: body_preview(task),
+        attempt: headers::attempt(task),
+        age_ms: milliseconds(now.saturating_duration_since(started)),
+        cancelled: held.is_terminated,
+        slot: held.job.slot.unwrap_or_default(),
+        log: None,
+    }
+}
+
+pub(super) fn body_preview(task: &Task) -> String {
+    String::from_utf8_lossy(&task.body[..task.body.len().min(BODY_PREVIEW)]).into_owned()
+}

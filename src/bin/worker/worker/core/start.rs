@@ -1,0 +1,282 @@
+//! Assigns waiting tasks to slots. Cancelled tasks are discarded or terminated instead.
+
+use super::admission::Blocker;
+use super::consumer::Phase;
+use super::health::{IMMEDIATE_DEFERRALS, Placement};
+use super::settlement::{AttemptReport, Settlement};
+use super::snapshot::body_preview;
+use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
+use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
+use std::ops::ControlFlow;
+use std::time::Duration;
+use work_queue::base::Fault;
+use work_queue::control::TerminatedTask;
+use work_queue::queues::Cancellation;
+use work_queue::task::headers;
+
+/// How long the executable may be busy or missing, as during a deployment.
+const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Worker {
+    /// Starts waiting tasks while slots are free and [`Self::may_start`] allows it.
+    pub(super) fn start_tasks(&mut self) {
+        while !self.is_full() {
+            // A redelivered task may kill this worker too, which would duplicate every task whose
+            // copy is being published.
+            let stages = if self.tasks.has(COPYING) {
+                &[Stage::Ready]
+            } else {
+                STARTABLE
+            };
+            let Some(next) = self.tasks.first(stages) else {
+                return;
+            };
+            if self.finished_inputs.has(&next.job.task) {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.skip_finished(held);
+                }
+                continue;
+            }
+            let is_cancelled = self.cancelled.has(&next.job.task);
+            match self.may_start() {
+                // Deferring a task needs no permit.
+                Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
+                    let placement = self.health.placement(&next.job.task, self.moment());
+                    if self.place_first(stages, placement).is_break() {
+                        return;
+                    }
+                    continue;
+                }
+                // Discarding a task needs no permit.
+                Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
+                Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
+                Ok(_) => {}
+                Err(Blocker::RateLimit) => return self.request_permit(),
+                Err(_) => return,
+            }
+            match self.tasks.take_first(stages) {
+                Some(held) if is_cancelled => self.skip_cancelled(held),
+                Some(held) => {
+                    let prepared = self.prepared.take_ready();
+                    let slot = prepared.unwrap_or_else(|| self.tasks.free_slot());
+                    let job = self.mark_running(held, slot);
+                    self.act(Action::Start(slot, job));
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// Under `--rate`, prepares a free slot for each waiting task. Returns whether a task could begin
+    /// at once.
+    fn prepare_slots(&mut self) -> bool {
+        if !self.settings.is_persistent || self.settings.start_interval.is_none() {
+            return true;
+        }
+        if !self.is_stopping() {
+            let room = self.settings.slots.saturating_sub(self.running());
+            let wanted = room.min(self.tasks.count(STARTABLE));
+            let free = (0..self.settings.slots).filter(|slot| !self.tasks.occupies(*slot));
+            let slots = self.prepared.prepare(free, wanted);
+            self.actions.extend(slots.into_iter().map(Action::Prepare));
+        }
+        self.prepared.first_ready().is_some()
+    }
+
+    fn needs_placement(&self, held: &Held) -> bool {
+        !held.is_placed && self.health.needs_placement(&held.job.task)
+    }
+
+    /// Applies a placement to the first task in `stages`. Breaks if no task may start for now.
+    fn place_first(&mut self, stages: &[Stage], placement: Placement) -> ControlFlow<()> {
+        match placement {
+            Placement::Here => {
+                if let Some(held) = self.tasks.first_mut(stages) {
+                    held.is_placed = true;
+                }
+            }
+            _ if self.is_stopping() => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.release(held);
+                }
+            }
+            Placement::Peer => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    self.defer(held);
+                }
+            }
+            Placement::Unknown => {
+                self.health.survey(self.now);
+                self.apply_health_decisions();
+                return ControlFlow::Break(());
+            }
+            Placement::Later(delay) => {
+                if let Some(held) = self.tasks.take_first(stages) {
+                    let deferral = Disposition::Defer { delay: Some(delay) };
+                    self.settle(held, deferral, AttemptReport::default());
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Replaces the task by a copy, so that a peer makes its last attempt.
+    fn defer(&mut self, held: Held) {
+        let deferrals = headers::count(&held.job.task, headers::DEFERRALS);
+        if deferrals == IMMEDIATE_DEFERRALS {
+            let text = "keeping the last attempt for another worker, which is busy";
+            self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
+        }
+        let delay = (deferrals >= IMMEDIATE_DEFERRALS).then(|| self.settings.policy.delay_after(1));
+        self.settle(held, Disposition::Defer { delay }, AttemptReport::default());
+    }
+
+    /// Runs a deferred task here after all, because the broker refuses its copy.
+    pub(super) fn on_deferral_refused(&mut self, mut held: Held, fault: &Fault) {
+        let text = "cannot leave the last attempt of a task to another worker: ";
+        self.warn_once(text, &fault.to_string());
+        held.settlement = Settlement::default();
+        held.is_placed = true;
+        if held.token.is_some() {
+            self.put(Stage::Ready, held);
+        }
+    }
+
+    /// The tasks that slots may start by themselves, in order. Valid until the next input.
+    pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
+        let is_order_certain = self.phase() == Phase::Consuming
+            && self.settings.ack == Ack::After
+            && self.is_full()
+            && !self.tasks.occupies_beyond(self.settings.slots)
+            && self.prefetched() == self.tasks.count(&[Stage::Ready]);
+        let count = match self.may_start() {
+            Ok(count) if is_order_certain => count,
+            _ => 0,
+        };
+        self.tasks
+            .iter(&[Stage::Ready])
+            .take(count)
+            .take_while(|held| !held.runs_alone && !self.needs_placement(held))
+            .map(|held| &held.job)
+            .take_while(|job| {
+                !self.cancelled.has(&job.task) && !self.finished_inputs.has(&job.task)
+            })
+    }
+
+    /// Records that `slot` has started the first of [`Self::next_tasks`] by itself.
+    pub(super) fn on_continued(&mut self, slot: usize) {
+        if let Some(next) = self.tasks.take_first(&[Stage::Ready]) {
+            self.mark_running(next, slot);
+        }
+    }
+
+    fn mark_running(&mut self, mut held: Held, slot: usize) -> Job {
+        self.budget.on_start();
+        self.spend_permit();
+        self.stop.on_task_start(self.now);
+        held.job.slot = Some(slot);
+        held.unstarted_since = None;
+        held.is_probe = self.health.on_start(slot);
+        let job = held.job.clone();
+        let followed = std::mem::replace(&mut self.admission.follows_lone_task, held.runs_alone);
+        if followed && !held.runs_alone {
+            self.consumer.request_resize();
+        }
+        if held.runs_alone {
+            let text = "running a task alone, because it was returned often and may be killing its workers";
+            self.warn_about(&held, text);
+        }
+        self.report_task(&held, TaskEvent::Received);
+        self.put(Stage::Running, held);
+        job
+    }
+
+    /// Handles a command that could not be started. The task keeps its slot for another try.
+    pub(super) fn on_not_started(&mut self, slot: usize, cause: CannotRun) {
+        let is_first = self
+            .tasks
+            .iter(IN_SLOT)
+            .all(|held| held.unstarted_since.is_none());
+        let Some(mut held) = self.tasks.take_from_slot(slot) else {
+            return;
+        };
+        let since = *held.unstarted_since.get_or_insert(self.now);
+        self.put(Stage::Unstarted, held);
+        let reason = match cause {
+            CannotRun::ForNow(reason) => format!("cannot start a command for now: {reason}"),
+            CannotRun::Missing(fault) if self.now < since + REPLACEMENT_TIMEOUT => {
+                fault.to_string()
+            }
+            CannotRun::Missing(fault) | CannotRun::Ever(fault) => {
+                self.stop.forbid_starts();
+                self.fail(fault);
+                return;
+            }
+        };
+        if is_first && !self.is_stopping() {
+            self.warn(format!("{reason}; retrying while its task waits"));
+        }
+    }
+
+    /// Tries again to start the command for a task that has a slot.
+    pub(super) fn retry_start(&mut self, held: Held) {
+        if self.cancelled.has(&held.job.task) {
+            self.budget.refund();
+            self.cancel(held);
+            return;
+        }
+        if self.lacks_permit() {
+            self.request_permit();
+            return self.put(Stage::Unstarted, held);
+        }
+        self.spend_permit();
+        let slot = held.job.slot.unwrap_or_default();
+        self.act(Action::Start(slot, held.job.clone()));
+        self.put(Stage::Running, held);
+    }
+
+    /// Takes tasks whose command could not be started out of their slots, to wait like the others.
+    pub(super) fn release_unstarted(&mut self) {
+        for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
+            self.budget.refund();
+            held.job.slot = None;
+            if held.token.is_some() {
+                self.put(Stage::Ready, held);
+            }
+        }
+    }
+
+    /// Records a cancellation, and terminates the running tasks that it matches.
+    pub(super) fn on_cancellation(&mut self, cancellation: Cancellation) {
+        let cancelled_at = cancellation.at;
+        self.cancelled.add(cancellation);
+        for held in self.tasks.running() {
+            if !held.is_terminated && self.cancelled.has(&held.job.task) {
+                held.is_terminated = true;
+                let terminate = |slot| Action::TerminateTask(slot, held.job.task.clone());
+                self.actions.extend(held.job.slot.map(terminate));
+                let task = TerminatedTask {
+                    id: held.job.task.id().to_owned(),
+                    body: body_preview(&held.job.task),
+                };
+                let event = Event::Terminated { cancelled_at, task };
+                self.actions.push_back(Action::Report(event));
+            }
+        }
+    }
+
+    /// Discards a waiting task. Counting it as an instant run raises the prefetch for a long series
+    /// of cancelled tasks, which would otherwise cost a round trip each.
+    fn skip_cancelled(&mut self, held: Held) {
+        self.estimator
+            .record_run(self.now, Duration::ZERO, self.settings.slots);
+        self.cancel(held);
+    }
+
+    /// Settles a task as cancelled.
+    pub(super) fn cancel(&mut self, held: Held) {
+        self.report_task(&held, TaskEvent::Cancelled);
+        let report = AttemptReport::not_run("a user has cancelled it".to_owned());
+        self.settle(held, Disposition::Cancel, report);
+    }
+}

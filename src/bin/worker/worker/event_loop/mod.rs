@@ -1,0 +1,272 @@
+//! The event loop: passes inputs to the core and executes its actions.
+//!
+//! One thread owns the consuming connection and all components, and only it acknowledges. Other
+//! threads write to its inbox.
+//!
+//! - `consume` holds the nested loops over connections, channels and consumers.
+//! - `actions` executes what the core decides.
+//! - `steering` applies control requests, cancellations and pauses.
+//! - `hosted` has the rules for a worker that `-S` has suspended.
+//! - `ledger` records outcomes for `worker run`, and obeys its notices.
+//! - `observe` feeds the reporter, monitoring and `worker status`.
+//! - `preflight` and `shutdown` run before the first task and after the last.
+
+mod actions;
+mod consume;
+mod hosted;
+mod ledger;
+mod observe;
+mod preflight;
+mod shutdown;
+mod steering;
+
+use super::config::Config;
+use super::core::{Ack, HoldCause, Input, Moment, Worker};
+use super::executor::Executor;
+use super::fleet::core::{Fleet, Notice};
+use super::fleet::{self, Threads};
+use super::host;
+use super::inbox::{Incoming, Outbox};
+use super::monitoring::Monitoring;
+use super::outcomes::Outcomes;
+use super::peers::Peers;
+use super::publishing::Publishing;
+use super::rate_limit::RateLimiter;
+use super::reconnect::Reconnector;
+use super::recorder::Recorder;
+use super::reporter::{self, Reporter};
+use super::slots::Slots;
+use super::watcher::Watcher;
+use crossbeam_channel::Receiver;
+use observe::Statistics;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use work_queue::base::{ExitCode, Fault};
+use work_queue::output::Report;
+use work_queue::output::sink::OutcomeSink;
+use work_queue::queues::QueueType;
+
+pub struct EventLoop<'a> {
+    config: &'a Config,
+    inbox: &'a Receiver<Incoming>,
+    core: Worker,
+    executor: Executor,
+    reconnector: Reconnector,
+    /// The work queue's actual type, as far as it is known.
+    queue_type: Option<QueueType>,
+    publishing: Publishing,
+    peers: Peers,
+    rate_limiter: Option<RateLimiter>,
+    watcher: Watcher,
+    reporter: Reporter<'a>,
+    /// Present in a worker of `worker run`.
+    outcomes: Option<Outcomes<'a>>,
+    monitoring: Monitoring,
+    recorder: Option<Recorder>,
+    statistics: Statistics,
+    fleet: Fleet,
+    fleet_threads: Threads,
+    has_stalled: Arc<AtomicBool>,
+}
+
+impl<'a> EventLoop<'a> {
+    /// Starts the components.
+    pub fn new(
+        config: &'a Config,
+        executor: Executor,
+        report: &'a mut Report,
+        sink: Option<&'a dyn OutcomeSink>,
+        outbox: Outbox,
+        inbox: &'a Receiver<Incoming>,
+    ) -> Result<Self, Fault> {
+        let Config {
+            queue, connector, ..
+        } = config;
+        let monitoring = Monitoring::start(
+            config.metrics.as_ref(),
+            &queue.name,
+            config.core.slots,
+            report,
+        )?;
+        let mut core = Worker::new(config.core.clone(), Moment::now());
+        if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
+            core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
+        }
+        let is_live = executor.slots().is_some_and(Slots::has_live_output);
+        let outcomes =
+            sink.map(|sink| Outcomes::new(sink, &config.core.host, is_live, outbox.clone()));
+        if let Some(outcomes) = &outcomes {
+            core.handle(Moment::now(), outcomes.first_input());
+        }
+        let rate_limiter = config
+            .core
+            .start_interval
+            .map(|interval| RateLimiter::start(interval, queue, connector, outbox.clone()));
+        let reporter_settings = reporter::Settings {
+            queue: queue.name.clone(),
+            dead_letters: config.core.dead_letters.clone(),
+            slots: config.core.slots,
+            ack: config.core.ack,
+            dot: config.core.is_simulated.then_some(config.dot),
+            is_embedded: config.is_embedded,
+            host: config
+                .hosted
+                .as_ref()
+                .map(|_| config.alias().unwrap_or(&config.core.host).to_owned()),
+        };
+        let fleet_settings = fleet::core::Settings {
+            declare: queue.declare,
+            host: config.core.host.clone(),
+            alias: config.alias().unwrap_or_default().to_owned(),
+            pid: std::process::id(),
+            obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
+        };
+        let recorder = config
+            .records_history
+            .then(|| Recorder::start(config, outbox.clone()));
+        let obey_dismissal = hosted::obey_dismissal(config, &executor);
+        Ok(Self {
+            config,
+            inbox,
+            core,
+            executor,
+            reconnector: Reconnector::new(connector.clone()),
+            queue_type: queue.queue_type,
+            publishing: Publishing::new(config, outbox.clone()),
+            peers: Peers::new(
+                &config.core.worker_id,
+                &queue.name,
+                connector,
+                outbox.clone(),
+            ),
+            rate_limiter: rate_limiter.transpose()?,
+            watcher: Watcher::new(outbox.clone()),
+            reporter: Reporter::new(reporter_settings, report),
+            outcomes,
+            monitoring,
+            recorder: recorder.transpose()?,
+            statistics: Statistics::new(),
+            has_stalled: hosted::stall_flag(config),
+            fleet: Fleet::new(fleet_settings, Instant::now()),
+            fleet_threads: Threads::new(
+                connector,
+                queue.name.clone(),
+                Arc::new(move |notice| {
+                    obey_dismissal(&notice);
+                    outbox.send(Incoming::Fleet(notice));
+                }),
+            ),
+        })
+    }
+
+    /// Runs tasks until the core decides to exit.
+    pub fn run(mut self) -> Result<ExitCode, Fault> {
+        let exit = self.run_connections();
+        self.shut_down(exit)
+    }
+
+    fn input(&mut self, input: Input) {
+        if self.has_stalled.swap(false, Ordering::Relaxed) {
+            self.core.handle(Moment::now(), Input::Stalled);
+        }
+        self.core.handle(Moment::now(), input);
+        self.check_lost_tasks();
+    }
+
+    fn receive(&mut self, incoming: Incoming) {
+        match incoming {
+            Incoming::Input(Input::Concurrency(slots)) => self.set_concurrency(slots),
+            Incoming::Input(Input::Peers(survey)) => {
+                self.on_peers(&survey);
+                self.input(Input::Peers(survey));
+            }
+            Incoming::Input(input) => self.input(input),
+            Incoming::Warning(text) => self.reporter.warn(&text),
+            Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
+            Incoming::SilentConsumer(text) => self.warn_of_silent_consumer(&text),
+            Incoming::Ended {
+                slot,
+                run: Ok(output),
+            } => {
+                let at = Moment::now();
+                let outcome = self.forward_output(slot, output);
+                self.core.handle(at, Input::Finished(slot, outcome));
+            }
+            Incoming::Ended {
+                slot,
+                run: Err(cause),
+            } => self.input(Input::NotStarted(slot, cause)),
+            Incoming::Lines(lines) => self.forward_lines(&lines),
+            Incoming::AddSlots(change) => {
+                let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
+                let slots = NonZeroU16::new(current.saturating_add_signed(change));
+                self.set_concurrency(slots.unwrap_or(NonZeroU16::MIN));
+            }
+            Incoming::LimitReached(fault) => {
+                if let Some(recorder) = &self.recorder {
+                    recorder.writer().release_connection();
+                }
+                self.steer(Notice::Failed(fault));
+            }
+            Incoming::MemoryLow => self.executor.retire_persistent(),
+            Incoming::RateOutage(fault) => {
+                if let Some(limiter) = &mut self.rate_limiter {
+                    limiter.outage = fault;
+                }
+            }
+            Incoming::Fleet(notice) => self.steer(notice),
+            Incoming::CommandClosed(_) => {}
+        }
+    }
+
+    fn set_concurrency(&mut self, slots: NonZeroU16) {
+        match self.executor.resize(slots.get().into()) {
+            Ok(()) => self.input(Input::Concurrency(slots)),
+            Err(fault) => {
+                let current = self.core.slots();
+                self.reporter
+                    .warn(&format!("{fault}; the concurrency stays {current}"));
+            }
+        }
+    }
+
+    /// Handles the messages that are in the inbox now.
+    fn drain_inbox(&mut self) {
+        for incoming in self.inbox.try_iter().take(self.inbox.len()) {
+            self.receive(incoming);
+        }
+    }
+
+    /// Handles messages until `condition` holds or `timeout` expires. Returns whether it holds.
+    fn wait_until(&mut self, timeout: Duration, condition: fn(&Self) -> bool) -> bool {
+        let deadline = Instant::now() + timeout;
+        while !condition(self) {
+            match self.inbox.recv_deadline(deadline) {
+                Ok(incoming) => self.receive(incoming),
+                Err(_) => return false,
+            }
+        }
+        true
+    }
+
+    /// The time until the earliest timer of any component.
+    fn timeout(&self) -> Duration {
+        let timers = [
+            self.core.wakes_at(),
+            self.executor.wakes_at(),
+            self.monitoring.wakes_at(),
+            self.fleet.wakes_at(),
+            self.next_redraw(),
+        ];
+        let earliest = timers.into_iter().flatten().min();
+        earliest.map_or(Duration::MAX, |at| {
+            at.saturating_duration_since(Instant::now())
+        })
+    }
+
+    fn is_quorum(&self) -> bool {
+        self.queue_type == Some(QueueType::Quorum)
+    }
+}

@@ -1,0 +1,90 @@
+//! One interface to the two ways of doing a task: running a command, or simulating work.
+
+use super::core::{Job, StopSignal};
+use super::simulator::Simulator;
+use super::slots::Slots;
+use std::sync::Arc;
+use std::time::Instant;
+use work_queue::base::Fault;
+use work_queue::task::Task;
+
+pub enum Executor {
+    Commands(Slots),
+    Simulated(Simulator),
+}
+
+impl Executor {
+    pub fn slots(&self) -> Option<&Slots> {
+        match self {
+            Self::Commands(slots) => Some(slots),
+            Self::Simulated(_) => None,
+        }
+    }
+
+    pub fn prepare(&self, slot: usize) {
+        if let Self::Commands(slots) = self {
+            slots.prepare(slot);
+        }
+    }
+
+    pub fn start(&mut self, slot: usize, job: Job) {
+        match self {
+            Self::Commands(slots) => slots.start(slot, job),
+            Self::Simulated(simulator) => simulator.start(slot, &job.task.body),
+        }
+    }
+
+    pub fn terminate_task(&mut self, slot: usize, task: Arc<Task>) {
+        match self {
+            Self::Commands(slots) => slots.terminate_task(slot, task),
+            Self::Simulated(simulator) => simulator.interrupt(|running| running == slot),
+        }
+    }
+
+    /// Signals all running commands.
+    pub fn signal(&mut self, signal: StopSignal) {
+        match self {
+            Self::Commands(slots) => slots.signal(signal),
+            Self::Simulated(simulator) => simulator.interrupt(|_| true),
+        }
+    }
+
+    /// Prepares for running `wanted` tasks at once.
+    pub fn resize(&mut self, wanted: usize) -> Result<(), Fault> {
+        match self {
+            Self::Commands(slots) => slots.resize(wanted),
+            Self::Simulated(_) => Ok(()),
+        }
+    }
+
+    /// Closes persistent commands as they become idle, which frees their memory.
+    pub fn retire_persistent(&self) {
+        if let Self::Commands(slots) = self {
+            slots.retire_from(0);
+        }
+    }
+
+    /// Closes the stdin of persistent commands. Returns how many slots will report their exit.
+    pub fn close_persistent(&mut self) -> usize {
+        match self {
+            Self::Commands(slots) => slots.close(),
+            Self::Simulated(_) => 0,
+        }
+    }
+
+    /// When the next simulated task finishes. Commands report through the inbox instead.
+    pub fn wakes_at(&self) -> Option<Instant> {
+        match self {
+            Self::Commands(_) => None,
+            Self::Simulated(simulator) => simulator.next_finish(),
+        }
+    }
+
+    /// Removes a finished simulated task and returns its slot.
+    pub fn take_simulated(&mut self) -> Option<usize> {
+        match self {
+            Self::Commands(_) => None,
+            Self::Simulated(simulator) => simulator.take_finished(),
+        }
+    }
+}

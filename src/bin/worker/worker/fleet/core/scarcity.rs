@@ -1,0 +1,62 @@
+//! Remembers which broker limits were hit recently.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use work_queue::base::{Backoff, Limit};
+
+/// How long a resource stays released. The time doubles whenever the limit is hit again, since
+/// exceeding a channel limit costs the worker its connection.
+const MIN_RELEASE: Duration = Duration::from_secs(5 * 60);
+const MAX_RELEASE: Duration = Duration::from_secs(24 * 60 * 60);
+
+#[derive(Default)]
+pub struct Scarcity {
+    released_until: BTreeMap<Limit, Instant>,
+    backoffs: BTreeMap<Limit, Backoff>,
+}
+
+impl Scarcity {
+    /// Marks a resource as scarce. Returns false if it already was.
+    pub fn insert(&mut self, resource: Limit, now: Instant) -> bool {
+        if self.contains(resource) {
+            return false;
+        }
+        let backoff = self
+            .backoffs
+            .entry(resource)
+            .or_insert(Backoff::new(MIN_RELEASE, MAX_RELEASE));
+        self.released_until.insert(resource, now + backoff.step());
+        true
+    }
+
+    pub fn contains(&self, resource: Limit) -> bool {
+        self.released_until.contains_key(&resource)
+    }
+
+    pub fn next_expiry(&self) -> Option<Instant> {
+        self.released_until.values().min().copied()
+    }
+
+    /// Removes and returns one resource that may be used again.
+    pub fn pop_expired(&mut self, now: Instant) -> Option<Limit> {
+        let (&resource, _) = self
+            .released_until
+            .iter()
+            .find(|(_, until)| **until <= now)?;
+        self.released_until.remove(&resource);
+        Some(resource)
+    }
+}
+
+/// The warning that a worker prints when it releases `resource`.
+pub fn warning(resource: Limit) -> String {
+    let name = match resource {
+        Limit::Connections => "connection",
+        Limit::Channels => "channel",
+        Limit::Queues => "queue",
+    };
+    format!(
+        "the broker's {name} limit is reached; releasing optional {name}s, so `worker status`, \
+         `stop` and `concurrency` may not reach this worker"
+    )
+}

@@ -1,0 +1,72 @@
+//! Keeps a worker countable for `worker wait`, `stop` and `delete`, or warns that it is not.
+//!
+//! A worker is normally on the roster. Without permission for that, it is counted as a consumer of
+//! the work queue, and while it does not consume, as one of `Auxiliary::Unlisted`.
+
+use super::Fleet;
+use work_queue::base::Limit;
+use work_queue::queues::Declare;
+
+#[derive(Default)]
+pub(super) struct Visibility {
+    /// The worker counts as paused in `worker --status`, for whatever cause.
+    pub is_paused: bool,
+    is_uncounted: bool,
+    /// The broker has refused the request queue.
+    is_unlisted: bool,
+    has_warned: bool,
+}
+
+impl Visibility {
+    pub fn needs_mark(&self) -> bool {
+        self.is_unlisted && (self.is_paused || self.is_uncounted)
+    }
+}
+
+impl Fleet {
+    /// The value of the latest [`super::Notice::Uncounted`].
+    pub fn is_uncounted(&self) -> bool {
+        self.visibility.is_uncounted
+    }
+
+    pub(super) fn set_paused(&mut self, is_paused: bool) {
+        if std::mem::replace(&mut self.visibility.is_paused, is_paused) != is_paused {
+            self.assign_duties();
+        }
+    }
+
+    pub(super) fn set_uncounted(&mut self, is_uncounted: bool) {
+        self.visibility.is_uncounted = is_uncounted;
+        if self.visibility.is_unlisted {
+            self.assign_duties();
+        } else if is_uncounted && self.settings.declare == Declare::No {
+            self.warn_invisible(
+                "with --no-declare, `worker wait` and `worker delete` do not see the tasks that \
+                 this worker runs while it takes no new ones"
+                    .to_owned(),
+            );
+        }
+        let is_limited = [Limit::Queues, Limit::Channels].map(|it| self.scarcity.contains(it));
+        if is_uncounted && is_limited.contains(&true) {
+            self.warn_invisible(
+                "at the broker's limit, `worker wait` and `worker delete` do not see the tasks that \
+                 this worker runs while it takes no new ones"
+                    .to_owned(),
+            );
+        }
+    }
+
+    pub(super) fn warn_unreachable(&mut self, reason: &str) {
+        self.visibility.is_unlisted = true;
+        self.assign_duties();
+        self.warn_invisible(format!(
+            "`worker status`, `stop` and `wait` cannot reach this worker: {reason}"
+        ));
+    }
+
+    fn warn_invisible(&mut self, text: String) {
+        if !std::mem::replace(&mut self.visibility.has_warned, true) {
+            self.warn(text);
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Decides when the listener performs, or retries, each of its duties. No I/O.
+
+use super::core::Duty;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use work_queue::base::{Backoff, Fault, Kind};
+
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+
+/// Requests wait during an attempt, so a failed one is not repeated for this multiple of its duration.
+const SLOW_FAILURE_FACTOR: u32 = 20;
+
+/// A cluster without a majority leaves a declaration unanswered for half a minute, and then closes
+/// the connection. A call that stalled this long before the connection was lost is taken as the cause.
+const STALL: Duration = Duration::from_secs(10);
+
+/// The reply code with which the broker closes a connection after one of its channels has crashed.
+const INTERNAL_ERROR: u16 = 541;
+
+pub struct Schedule {
+    created: Instant,
+    assigned: BTreeSet<Duty>,
+    /// Duties that can never succeed, for lack of permission or because a name is too long.
+    impossible: BTreeSet<Duty>,
+    not_before: BTreeMap<Duty, Instant>,
+    /// The backoff of each duty whose last attempt failed.
+    failing: BTreeMap<Duty, Backoff>,
+}
+
+impl Schedule {
+    pub fn new(now: Instant) -> Self {
+        Self {
+            created: now,
+            assigned: BTreeSet::new(),
+            impossible: BTreeSet::new(),
+            not_before: BTreeMap::new(),
+            failing: BTreeMap::new(),
+        }
+    }
+
+    pub fn assign(&mut self, duties: BTreeSet<Duty>) {
+        self.assigned = duties;
+    }
+
+    pub fn unassign(&mut self, duty: Duty) {
+        self.assigned.remove(&duty);
+    }
+
+    /// Permissions may have changed, so a new connection tries the impossible duties once more.
+    pub fn reconnected(&mut self) {
+        self.impossible.clear();
+    }
+
+    pub fn is_assigned(&self, duty: Duty) -> bool {
+        self.assigned.contains(&duty)
+    }
+
+    pub fn is_impossible(&self, duty: Duty) -> bool {
+        self.impossible.contains(&duty)
+    }
+
+    pub fn has_duties(&self) -> bool {
+        self.next(|_| false).is_some()
+    }
+
+    /// The earliest duty that is not running yet, and when it is due.
+    pub fn next(&self, is_running: impl Fn(Duty) -> bool) -> Option<(Instant, Duty)> {
+        self.assigned
+            .difference(&self.impossible)
+            .filter(|duty| !is_running(**duty))
+            // Clients expect a reply from every worker on the roster.
+            .filter(|duty| **duty != Duty::Roster || is_running(Duty::Requests))
+            .map(|duty| (*self.not_before.get(duty).unwrap_or(&self.created), *duty))
+            .min()
+    }
+
+    pub fn postpone(&mut self, duty: Duty, until: Instant) {
+        self.not_before.insert(duty, until);
+    }
+
+    /// Postpones a duty further, unless it is due or its last attempt failed.
+    pub fn extend(&mut self, duty: Duty, until: Instant, now: Instant) {
+        let due = self.not_before.get_mut(&duty).filter(|due| **due > now);
+        if let Some(due) = due.filter(|_| !self.failing.contains_key(&duty)) {
+            *due = until.max(*due);
+        }
+    }
+
+    /// Makes a duty due at once, unless its last attempt failed. Returns whether it did so.
+    pub fn expedite(&mut self, duty: Duty) -> bool {
+        if self.impossible.contains(&duty) || self.failing.contains_key(&duty) {
+            return false;
+        }
+        self.not_before.remove(&duty);
+        true
+    }
+
+    pub fn succeeded(&mut self, duty: Duty) {
+        self.failing.remove(&duty);
+    }
+
+    /// The broker refused an attempt, and the connection is still open.
+    pub fn refused(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
+        if matches!(fault.kind, Kind::Refused | Kind::Config) {
+            self.impossible.insert(duty);
+        } else {
+            let wait = self
+                .backoff(duty)
+                .step()
+                .max((now - started) * SLOW_FAILURE_FACTOR);
+            self.postpone(duty, now + wait);
+        }
+    }
+
+    /// The connection was lost during an attempt that began at `started`.
+    pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
+        // Postponing the probe lets cancelled tasks run, so only a stall justifies it.
+        let has_crashed_channel = duty != Duty::Probe
+            && fault
+                .reply()
+                .is_some_and(|reply| reply.code == INTERNAL_ERROR);
+        if has_crashed_channel || now >= started + STALL {
+            self.backoff(duty).step();
+            self.postpone(duty, now + MAX_BACKOFF);
+        }
+    }
+
+    fn backoff(&mut self, duty: Duty) -> &mut Backoff {
+        self.failing
+            .entry(duty)
+            .or_insert(Backoff::new(MIN_BACKOFF, MAX_BACKOFF))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_worker_that_may_not_listen_stays_off_the_roster() {
+        let now = Instant::now();
+        let mut schedule = Schedule::new(now);
+        schedule.assign([Duty::Requests, Duty::Roster].into());
+        assert_eq!(
+            schedule.next(|duty| duty == Duty::Requests),
+            Some((now, Duty::Roster))
+        );
+        schedule.refused(Duty::Requests, &Fault::new(Kind::Refused, "403"), now, now);
+        assert!(!schedule.has_duties());
+    }
+
+    #[test]
+    fn a_probe_that_the_worker_waits_for_is_not_postponed() {
+        let now = Instant::now();
+        let [soon, later] = [1, 5].map(|seconds| now + Duration::from_secs(seconds));
+        let mut schedule = Schedule::new(now);
+        schedule.assign([Duty::Probe].into());
+        schedule.postpone(Duty::Probe, soon);
+        schedule.extend(Duty::Probe, later, now);
+        assert_eq!(schedule.next(|_| false), Some((later, Duty::Probe)));
+        schedule.expedite(Duty::Probe);
+        schedule.extend(Duty::Probe, later, now);
+        assert_eq!(schedule.next(|_| false), Some((now, Duty::Probe)));
+    }
+
+    #[test]
+    fn only_a_stalled_probe_is_blamed_for_a_lost_connection() {
+        let now = Instant::now();
+        let mut schedule = Schedule::new(now);
+        let lost = Fault::new(Kind::Lost, "reset");
+        schedule.lost_connection(Duty::Probe, &lost, now, now);
+        assert!(schedule.expedite(Duty::Probe));
+        schedule.lost_connection(Duty::Probe, &lost, now, now + STALL);
+        schedule.reconnected();
+        assert!(!schedule.expedite(Duty::Probe));
+    }
+}

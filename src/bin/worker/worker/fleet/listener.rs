@@ -1,0 +1,366 @@
+//! The thread that receives control requests and polls whether the stream exists.
+//!
+//! The listener uses one channel of the worker's consuming connection and never publishes, so an alarm
+//! cannot block that connection. In a cluster with a frozen node any call here may take minutes.
+
+use super::Notify;
+use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
+use super::duties::Schedule;
+use super::topology::Topology;
+use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::Connector;
+use work_queue::amqp::{Channel, Connection, ConsumerEvent, Consuming, DIRECT_REPLY_TO, Delivery};
+use work_queue::base::{Fault, Kind, spawn};
+use work_queue::control::{Request, stream};
+use work_queue::queues::{Auxiliary, QueueName, QueueType};
+
+/// How often the listener polls for the stream and checks its idle consumers.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A worker that exits sooner never declares its control queues, which costs the broker several
+/// disk writes. Clients repeat their requests for workers that have not joined yet.
+const JOIN_DELAY: Duration = Duration::from_millis(100);
+
+/// How many request IDs are kept to recognize repeated requests.
+const REMEMBERED_REQUESTS: usize = 64;
+
+/// An instruction to the listener thread.
+pub enum ListenerRequest {
+    /// Use this handle to the worker's new connection.
+    Connection {
+        connection: Box<Connection>,
+        queue_type: Option<QueueType>,
+    },
+    /// Perform exactly these duties, and tag stream events with `generation`.
+    Duties {
+        duties: BTreeSet<Duty>,
+        generation: u64,
+    },
+    /// Delete the queues that the listener has declared.
+    DeleteQueues,
+}
+
+/// Starts the thread, which ends when the returned sender is dropped.
+pub fn start(
+    connector: Connector,
+    queue: QueueName,
+    notify: Notify,
+) -> Result<Sender<ListenerRequest>, Fault> {
+    let (sender, orders) = unbounded();
+    let mut schedule = Schedule::new(Instant::now());
+    schedule.postpone(Duty::Requests, Instant::now() + JOIN_DELAY);
+    let listener = Listener {
+        topology: Topology::new(connector, queue.clone()),
+        queue,
+        notify,
+        orders,
+        schedule,
+        generation: 0,
+        next_connection: None,
+        recent_requests: VecDeque::new(),
+    };
+    spawn("control", move || listener.run())?;
+    Ok(sender)
+}
+
+/// Why the listener has stopped using a channel.
+enum Closed {
+    /// The broker closed the channel, or the listener no longer needs it.
+    Channel,
+    WorkerExited,
+}
+
+type Consumers<'a> = BTreeMap<Duty, Consuming<'a>>;
+
+struct Listener {
+    queue: QueueName,
+    topology: Topology,
+    notify: Notify,
+    orders: Receiver<ListenerRequest>,
+    schedule: Schedule,
+    generation: u64,
+    next_connection: Option<Connection>,
+    recent_requests: VecDeque<String>,
+}
+
+impl Listener {
+    fn run(mut self) {
+        let mut current = None;
+        loop {
+            current = self.next_connection.take().or(current);
+            let Some(connection) = current.as_mut().filter(|_| self.needs_channel()) else {
+                match self.orders.recv() {
+                    Ok(order) => self.accept(order),
+                    Err(_) => return,
+                }
+                continue;
+            };
+            match connection
+                .channel()
+                .map(|channel| self.serve(connection, &channel))
+            {
+                Ok(Closed::Channel) => {}
+                Ok(Closed::WorkerExited) => return,
+                // The connection is lost. The event loop reports that, and sends the next one.
+                Err(_) => current = None,
+            }
+        }
+    }
+
+    fn needs_channel(&self) -> bool {
+        self.schedule.has_duties() || self.topology.has_deletions()
+    }
+
+    fn accept(&mut self, order: ListenerRequest) {
+        match order {
+            ListenerRequest::Connection {
+                connection,
+                queue_type,
+            } => {
+                self.next_connection = Some(*connection);
+                self.schedule.reconnected();
+                self.topology.reconnected(queue_type);
+            }
+            ListenerRequest::DeleteQueues => self.topology.schedule_deletions(),
+            ListenerRequest::Duties { duties, generation } => {
+                let is_new = std::mem::replace(&mut self.generation, generation) != generation;
+                if is_new && duties.contains(&Duty::Probe) && !self.schedule.expedite(Duty::Probe) {
+                    self.report(StreamEvent::Unknown);
+                }
+                if duties.contains(&Duty::PausedMark) {
+                    // A paused worker is no consumer, so only the roster makes clients wait for it.
+                    self.schedule.expedite(Duty::Requests);
+                }
+                self.schedule.assign(duties);
+            }
+        }
+    }
+
+    fn serve(&mut self, connection: &Connection, channel: &Channel) -> Closed {
+        let mut consumers = Consumers::new();
+        loop {
+            match self.orders.try_recv() {
+                Ok(order) => {
+                    self.accept(order);
+                    continue;
+                }
+                Err(TryRecvError::Disconnected) => return Closed::WorkerExited,
+                Err(TryRecvError::Empty) => {}
+            }
+            if self.next_connection.is_some() || !self.needs_channel() {
+                return Closed::Channel;
+            }
+            if let Err(closed) = self.step(connection, channel, &mut consumers) {
+                return closed;
+            }
+        }
+    }
+
+    /// Performs the next duty that is due, or else waits for a request or an order.
+    fn step<'a>(
+        &mut self,
+        connection: &Connection,
+        channel: &'a Channel,
+        consumers: &mut Consumers<'a>,
+    ) -> Result<(), Closed> {
+        self.check_consumers(consumers)?;
+        if self.topology.has_deletions() {
+            return self
+                .topology
+                .delete_scheduled(channel)
+                .map_err(|_| Closed::Channel);
+        }
+        let now = Instant::now();
+        match self.schedule.next(|duty| consumers.contains_key(&duty)) {
+            Some((due, duty)) if due <= now => {
+                self.perform_undisturbed(duty, connection, channel, consumers)
+            }
+            Some((due, _)) => self.wait(consumers, POLL_INTERVAL.min(due - now)),
+            None => self.wait(consumers, POLL_INTERVAL),
+        }
+    }
+
+    /// Cancels the consumers that are no longer wanted, and handles what the others have received.
+    fn check_consumers(&mut self, consumers: &mut Consumers<'_>) -> Result<(), Closed> {
+        for (duty, consumer) in consumers.iter_mut() {
+            if !self.schedule.is_assigned(*duty) {
+                self.cancel(consumer)?;
+            } else if let Some(event) = consumer.try_delivery() {
+                self.handle(consumer.channel(), event)?;
+            }
+        }
+        consumers.retain(|duty, _| self.schedule.is_assigned(*duty));
+        Ok(())
+    }
+
+    fn cancel(&mut self, consumer: &mut Consuming<'_>) -> Result<(), Closed> {
+        for delivery in consumer.cancel().map_err(|_| Closed::Channel)? {
+            self.handle(consumer.channel(), ConsumerEvent::Delivery(delivery))?;
+        }
+        Ok(())
+    }
+
+    fn wait(&mut self, consumers: &mut Consumers<'_>, timeout: Duration) -> Result<(), Closed> {
+        if let Some(consumer) = consumers.get_mut(&Duty::Requests) {
+            let event = consumer.wait(&self.orders, timeout);
+            return self.handle(consumer.channel(), event);
+        }
+        if let Ok(order) = self.orders.recv_timeout(timeout) {
+            self.accept(order);
+        }
+        Ok(())
+    }
+
+    fn handle(
+        &mut self,
+        channel: &Channel,
+        event: ConsumerEvent<ListenerRequest>,
+    ) -> Result<(), Closed> {
+        match event {
+            ConsumerEvent::Delivery(delivery) => {
+                self.receive(&delivery);
+                channel
+                    .ack_all([delivery.token])
+                    .map_err(|_| Closed::Channel)?;
+            }
+            ConsumerEvent::Inbox(order) => self.accept(order),
+            ConsumerEvent::Timeout => {}
+            ConsumerEvent::Cancelled | ConsumerEvent::Ended(_) => return Err(Closed::Channel),
+        }
+        Ok(())
+    }
+
+    fn receive(&mut self, delivery: &Delivery) {
+        // Anyone who may send tasks can reach these queues through the default exchange.
+        if delivery.exchange != Auxiliary::ControlExchange.name(&self.queue) {
+            return;
+        }
+        let Some(request) = Request::decode(&delivery.body) else {
+            return;
+        };
+        let id = delivery.properties.correlation_id().unwrap_or_default();
+        if !id.is_empty() && self.recent_requests.iter().any(|recent| recent == id) {
+            return;
+        }
+        self.recent_requests.push_front(id.to_owned());
+        self.recent_requests.truncate(REMEMBERED_REQUESTS);
+        if let Request::Watch {
+            lacks_stream: true, ..
+        } = request
+        {
+            let now = Instant::now();
+            self.schedule.extend(Duty::Probe, now + POLL_INTERVAL, now);
+        }
+        // A request must not make the worker publish into a queue.
+        let address = delivery
+            .properties
+            .reply_to()
+            .filter(|to| to.starts_with(DIRECT_REPLY_TO));
+        let reply_to = address.map(|address| ReplyAddress {
+            routing_key: address.to_owned(),
+            correlation_id: id.to_owned(),
+        });
+        (self.notify)(Notice::Request { request, reply_to });
+    }
+
+    /// Performs a duty while requests wait in their queue. A refusal closes the channel, RabbitMQ 4.3
+    /// may still deliver on the closed channel, and amiquip then drops the whole connection.
+    fn perform_undisturbed<'a>(
+        &mut self,
+        duty: Duty,
+        connection: &Connection,
+        channel: &'a Channel,
+        consumers: &mut Consumers<'a>,
+    ) -> Result<(), Closed> {
+        let Some(mut requests) = consumers.remove(&Duty::Requests) else {
+            return self.perform(duty, connection, channel, consumers);
+        };
+        self.cancel(&mut requests)?;
+        self.perform(duty, connection, channel, consumers)?;
+        let requests = self.topology.resume_requests(connection, channel);
+        consumers.insert(Duty::Requests, requests.map_err(|_| Closed::Channel)?);
+        Ok(())
+    }
+
+    fn perform<'a>(
+        &mut self,
+        duty: Duty,
+        connection: &Connection,
+        channel: &'a Channel,
+        consumers: &mut Consumers<'a>,
+    ) -> Result<(), Closed> {
+        let started = Instant::now();
+        let consumer = match duty {
+            Duty::Probe => return self.probe(connection, channel),
+            Duty::Requests => self.topology.open_requests(connection, channel),
+            Duty::Roster => self.topology.join(Auxiliary::Roster, connection, channel),
+            Duty::PausedMark => self.topology.join(Auxiliary::Paused, connection, channel),
+            Duty::UnlistedMark => self.topology.join(Auxiliary::Unlisted, connection, channel),
+        };
+        let consumer = consumer.map_err(|fault| self.failed(duty, fault, started, connection))?;
+        consumers.insert(duty, consumer);
+        self.schedule.succeeded(duty);
+        if duty == Duty::Requests {
+            // The first pause may have been announced before the request queue was bound.
+            self.schedule.expedite(Duty::Probe);
+        }
+        Ok(())
+    }
+
+    fn probe(&mut self, connection: &Connection, channel: &Channel) -> Result<(), Closed> {
+        let started = Instant::now();
+        let exists = stream::exists(channel, &self.queue).map_err(|fault| {
+            if connection.is_alive() {
+                self.report(StreamEvent::Unknown);
+            }
+            self.failed(Duty::Probe, fault, started, connection)
+        })?;
+        self.schedule.succeeded(Duty::Probe);
+        self.schedule
+            .postpone(Duty::Probe, Instant::now() + POLL_INTERVAL);
+        if exists {
+            self.report(StreamEvent::Exists);
+            self.schedule.unassign(Duty::Probe);
+            return Err(Closed::Channel);
+        }
+        self.report(StreamEvent::Absent);
+        Ok(())
+    }
+
+    fn failed(
+        &mut self,
+        duty: Duty,
+        fault: Fault,
+        started: Instant,
+        connection: &Connection,
+    ) -> Closed {
+        if connection.is_alive() {
+            self.schedule.refused(duty, &fault, started, Instant::now());
+            if duty == Duty::Requests && self.schedule.is_impossible(duty) {
+                (self.notify)(Notice::RequestsRefused(self.explain_refusal(&fault)));
+            }
+        } else {
+            self.schedule
+                .lost_connection(duty, &fault, started, Instant::now());
+        }
+        (self.notify)(Notice::Failed(fault));
+        Closed::Channel
+    }
+
+    fn explain_refusal(&self, fault: &Fault) -> String {
+        let control = Auxiliary::ControlExchange.name(&self.queue);
+        match fault.kind {
+            Kind::Refused => {
+                format!("it needs configure, write and read on `{control}` and `{control}.*`")
+            }
+            _ => "the queue's name is too long".to_owned(),
+        }
+    }
+
+    fn report(&self, event: StreamEvent) {
+        let generation = self.generation;
+        (self.notify)(Notice::Stream { generation, event });
+    }
+}

@@ -1,0 +1,121 @@
+//! The thread that publishes control messages.
+//!
+//! An alarm blocks a connection that publishes, acknowledgements included. The responder therefore
+//! opens a connection of its own, and closes it when requests stop coming.
+
+use super::Notify;
+use super::core::{Notice, Outbound};
+use crossbeam_channel::{Receiver, Sender, bounded};
+use std::thread;
+use std::time::Duration;
+use work_queue::amqp::connector::Connector;
+use work_queue::amqp::{OptionalConnection, Properties};
+use work_queue::base::{Backoff, Fault, spawn};
+use work_queue::queues::{Auxiliary, QueueName};
+
+/// Longer than the interval of `worker status --watch`, which thus reuses the connection.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Far from the broker, two surveys are up to this many round trips further apart.
+const IDLE_ROUND_TRIPS: u32 = 20;
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A broker limit may refuse the first attempts, until other threads have released their resources.
+const ATTEMPTS: usize = 3;
+
+/// Messages beyond this backlog are dropped, and the worker counts as silent.
+const MAX_BACKLOG: usize = 256;
+
+/// Starts the thread, which ends when the returned sender is dropped.
+pub fn start(
+    connector: Connector,
+    queue: &QueueName,
+    notify: Notify,
+) -> Result<Sender<Outbound>, Fault> {
+    let (sender, outbound) = bounded(MAX_BACKLOG);
+    let responder = Responder {
+        connector,
+        exchange: Auxiliary::ControlExchange.name(queue),
+        notify,
+        connection: OptionalConnection::default(),
+    };
+    spawn("responder", move || responder.run(&outbound))?;
+    Ok(sender)
+}
+
+struct Responder {
+    connector: Connector,
+    exchange: String,
+    notify: Notify,
+    /// Keeps its channel as the spare one.
+    connection: OptionalConnection,
+}
+
+impl Responder {
+    fn run(mut self, outbound: &Receiver<Outbound>) {
+        while let Ok(first) = outbound.recv() {
+            self.perform(first);
+            while let Ok(message) = outbound.recv_timeout(self.idle_timeout()) {
+                self.perform(message);
+            }
+            self.disconnect();
+        }
+    }
+
+    fn idle_timeout(&self) -> Duration {
+        IDLE_TIMEOUT + self.connector.options.route.time_for(IDLE_ROUND_TRIPS)
+    }
+
+    fn perform(&mut self, message: Outbound) {
+        match message {
+            Outbound::Reply { to, reply } => {
+                let properties = Properties::default().with_correlation_id(to.correlation_id);
+                self.publish("", &to.routing_key, &properties, &reply.encode());
+            }
+            Outbound::Broadcast(request) => {
+                let exchange = self.exchange.clone();
+                self.publish(&exchange, "", &Properties::default(), &request.encode());
+                self.disconnect();
+            }
+            // A failure is reported when it prevents a reply.
+            Outbound::Connect if self.connector.options.route.is_slow() => {
+                let _ = self.connection.get(&self.connector);
+            }
+            Outbound::Connect => {}
+            Outbound::Disconnect => self.disconnect(),
+            Outbound::AcknowledgeStop => {
+                self.disconnect();
+                (self.notify)(Notice::StopAcknowledged);
+            }
+        }
+    }
+
+    fn publish(&mut self, exchange: &str, key: &str, properties: &Properties, body: &[u8]) {
+        let mut backoff = Backoff::default();
+        for _ in 0..ATTEMPTS {
+            let result = self.connection.get(&self.connector).and_then(|connection| {
+                let channel = connection.channel()?;
+                let channel = connection.spare.insert(channel);
+                let mut burst = channel.burst(PUBLISH_TIMEOUT);
+                burst.publish_through(exchange, key, properties.clone(), body)
+            });
+            let Err(fault) = result else {
+                return;
+            };
+            self.disconnect();
+            if !fault.is_transient() {
+                return;
+            }
+            (self.notify)(Notice::Failed(fault));
+            thread::sleep(backoff.step());
+        }
+    }
+
+    fn disconnect(&mut self) {
+        if let Some(connection) = std::mem::take(&mut self.connection).current() {
+            // Closing the channel waits until the broker has routed its messages.
+            connection.spare = None;
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Executes the core's commands, and starts each thread when it is first needed.
+
+use super::core::{Access, Command, Notice, Outbound};
+use super::listener::{self, ListenerRequest};
+use super::{Notify, follower, responder};
+use crossbeam_channel::Sender;
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::{Fault, InterruptHandle};
+use work_queue::queues::{QueueName, QueueType};
+
+pub struct Threads {
+    connector: Connector,
+    queue: QueueName,
+    notify: Notify,
+    /// A handle to the worker's latest consuming connection, and the queue's type as declared there.
+    connection: Option<(Connection, Option<QueueType>)>,
+    listener: Option<Sender<ListenerRequest>>,
+    responder: Option<Sender<Outbound>>,
+    follower: Option<InterruptHandle>,
+}
+
+impl Threads {
+    /// `notify` is called on other threads, and must get each notice to the core.
+    pub fn new(connector: &Connector, queue: QueueName, notify: Notify) -> Self {
+        Self {
+            // Each thread has its own backoff, and must see every failure.
+            connector: connector.without_retries(),
+            queue,
+            notify,
+            connection: None,
+            listener: None,
+            responder: None,
+            follower: None,
+        }
+    }
+
+    /// Precedes [`Notice::Connected`].
+    pub fn set_connection(&mut self, connection: &Connection, queue_type: Option<QueueType>) {
+        self.connection = Some((connection.share(), queue_type));
+    }
+
+    /// Executes a command without blocking. If that fails, returns a notice for the core.
+    pub fn execute(&mut self, command: Command) -> Option<Notice> {
+        match command {
+            Command::Listen => return self.listen().err().map(Notice::NoThread),
+            Command::Follow { access, generation } => {
+                return self.follow(access, generation).err().map(Notice::NoThread);
+            }
+            Command::Send(message) => return self.send(message),
+            Command::StopFollowing => self.follower = None,
+            Command::Assign { duties, generation } => {
+                self.order(ListenerRequest::Duties { duties, generation });
+            }
+            Command::DeleteQueues => self.order(ListenerRequest::DeleteQueues),
+        }
+        None
+    }
+
+    fn listen(&mut self) -> Result<(), Fault> {
+        if self.listener.is_none() {
+            self.listener = Some(listener::start(
+                self.connector.clone(),
+                self.queue.clone(),
+                self.notify.clone(),
+            )?);
+        }
+        if let Some((connection, queue_type)) = &self.connection {
+            self.order(ListenerRequest::Connection {
+                connection: Box::new(connection.share()),
+                queue_type: *queue_type,
+            });
+        }
+        Ok(())
+    }
+
+    fn order(&self, order: ListenerRequest) {
+        if let Some(listener) = &self.listener {
+            // The listener runs as long as this sender exists.
+            let _ = listener.send(order);
+        }
+    }
+
+    fn follow(&mut self, access: Access, generation: u64) -> Result<(), Fault> {
+        if let Some((connection, _)) = &self.connection {
+            self.follower = Some(follower::start(
+                self.connector.clone(),
+                self.queue.clone(),
+                access,
+                connection.share(),
+                generation,
+                self.notify.clone(),
+            )?);
+        }
+        Ok(())
+    }
+
+    /// Hands a job to the responder. The worker must stop even if the job is dropped.
+    fn send(&mut self, message: Outbound) -> Option<Notice> {
+        if self.responder.is_none() {
+            self.responder =
+                responder::start(self.connector.clone(), &self.queue, self.notify.clone()).ok();
+        }
+        let is_stop = matches!(message, Outbound::AcknowledgeStop);
+        let responder = self.responder.as_ref();
+        let is_queued = responder.is_some_and(|responder| responder.try_send(message).is_ok());
+        (is_stop && !is_queued).then_some(Notice::StopAcknowledged)
+    }
+}

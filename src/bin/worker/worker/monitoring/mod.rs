@@ -1,0 +1,192 @@
+//! Exposes the worker's state to Prometheus, health probes and systemd.
+//!
+//! The event loop stores a snapshot on every iteration, and an HTTP thread serves it, so neither
+//! waits for the other. The loop notifies systemd itself, so that the watchdog detects a hang.
+
+mod http;
+mod metrics;
+mod systemd;
+
+use super::core::TaskEvent;
+use super::counters::Counters;
+pub use http::{ListenAddress, OPEN_FILES};
+use http::{Request, Response, SocketFile};
+use metrics::Metrics;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use systemd::Notifier;
+use work_queue::base::{Fault, Kind, counted, spawn};
+use work_queue::control::WorkerState;
+use work_queue::output::Report;
+use work_queue::queues::QueueName;
+use work_queue::task::Task;
+
+/// How often an idle event loop updates the snapshot.
+const UPDATE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// `/livez` fails if the snapshot is older than this. A healthy loop can block on a few broker
+/// requests in a row, each of which times out after 30 seconds.
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// The state of the worker at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Snapshot {
+    pub state: WorkerState,
+    /// The explanation of `state`, escaped.
+    pub reason: String,
+    /// Whether the consuming connection is open.
+    pub connected: bool,
+    pub slots: usize,
+    pub running: usize,
+    pub prefetched: usize,
+    pub counters: Counters,
+}
+
+pub struct Monitoring {
+    endpoints: Option<Arc<Endpoints>>,
+    /// Removes the Unix socket when dropped.
+    _socket_file: Option<SocketFile>,
+    notifier: Option<Notifier>,
+}
+
+/// The data behind the HTTP endpoints.
+struct Endpoints {
+    metrics: Metrics,
+    latest: Mutex<Latest>,
+}
+
+#[derive(Clone)]
+struct Latest {
+    snapshot: Snapshot,
+    updated_at: Instant,
+}
+
+impl Monitoring {
+    /// Finds the service manager, if any, and serves HTTP at `address`, if given.
+    pub fn start(
+        address: Option<&ListenAddress>,
+        queue: &QueueName,
+        slots: usize,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let notifier = Notifier::from_environment();
+        let Some(address) = address else {
+            return Ok(Self {
+                endpoints: None,
+                _socket_file: None,
+                notifier,
+            });
+        };
+        let cannot = |what| Fault::new(Kind::Config, format!("cannot {what}"));
+        let (listener, bound, socket_file) = http::listen(address)
+            .map_err(|error| cannot(format!("listen on {address} (--metrics): {error}")))?;
+        let metrics = Metrics::new(queue.as_str())
+            .map_err(|error| cannot(format!("set up --metrics: {error}")))?;
+        let latest = Mutex::new(Latest {
+            snapshot: Snapshot {
+                slots,
+                ..Snapshot::default()
+            },
+            updated_at: Instant::now(),
+        });
+        let endpoints = Arc::new(Endpoints { metrics, latest });
+        let served = Arc::clone(&endpoints);
+        let respond = move |request: &Request| served.respond(&request.path);
+        spawn("metrics", move || http::serve(&listener, respond))?;
+        report.note(&match bound {
+            ListenAddress::Tcp(bound) => format!("metrics are at http://{bound}/metrics"),
+            ListenAddress::Unix(path) => format!("metrics are at /metrics of {}", path.display()),
+        });
+        Ok(Self {
+            endpoints: Some(endpoints),
+            _socket_file: socket_file,
+            notifier,
+        })
+    }
+
+    /// Records an event in the histograms and in the counters by exit status.
+    pub fn record(&self, task: &Task, event: &TaskEvent) {
+        if let Some(endpoints) = &self.endpoints {
+            endpoints.metrics.record(task, event);
+        }
+    }
+
+    /// Publishes a snapshot. Fails the first time that the service manager cannot be notified.
+    pub fn update(&mut self, snapshot: Snapshot) -> io::Result<()> {
+        let notified = match &mut self.notifier {
+            Some(notifier) => notifier.update(&snapshot, Instant::now()),
+            None => Ok(()),
+        };
+        if let Some(endpoints) = &self.endpoints {
+            *endpoints.latest() = Latest {
+                snapshot,
+                updated_at: Instant::now(),
+            };
+        }
+        notified
+    }
+
+    /// When [`Self::update`] must next be called.
+    pub fn wakes_at(&self) -> Option<Instant> {
+        let for_probes = self
+            .endpoints
+            .as_ref()
+            .map(|_| Instant::now() + UPDATE_INTERVAL);
+        let for_systemd = self.notifier.as_ref().and_then(Notifier::next_due);
+        for_probes.into_iter().chain(for_systemd).min()
+    }
+}
+
+impl Endpoints {
+    fn latest(&self) -> MutexGuard<'_, Latest> {
+        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn respond(&self, path: &str) -> Response {
+        let Latest {
+            snapshot,
+            updated_at,
+        } = self.latest().clone();
+        match path {
+            "/metrics" => match self.metrics.encode(&snapshot) {
+                Ok(body) => Response {
+                    status: http::OK,
+                    content_type: prometheus::TEXT_FORMAT,
+                    body,
+                },
+                Err(_) => Response::line(http::UNAVAILABLE, "the metrics cannot be encoded"),
+            },
+            // An unreachable broker does not count: restarting the worker would not help.
+            "/livez" if updated_at.elapsed() <= LIVENESS_TIMEOUT => {
+                Response::line(http::OK, "live")
+            }
+            "/livez" => {
+                let age = updated_at.elapsed().as_secs();
+                let text = format!("not live: the main loop has not ticked for {age} s");
+                Response::line(http::UNAVAILABLE, &text)
+            }
+            "/readyz" => readiness(&snapshot),
+            _ => Response::line(http::NOT_FOUND, "there are /metrics, /livez and /readyz"),
+        }
+    }
+}
+
+fn readiness(snapshot: &Snapshot) -> Response {
+    let reason = match snapshot.state {
+        WorkerState::Active | WorkerState::RateLimited => return Response::line(http::OK, "ready"),
+        // A pause must not stall a rolling update: deploying is a common reason to pause.
+        WorkerState::Paused => return Response::line(http::OK, "ready, but the queue is paused"),
+        WorkerState::Starting if snapshot.connected => "starting, connected to the broker",
+        WorkerState::Starting | WorkerState::Unknown => "starting, not connected to the broker yet",
+        WorkerState::Disconnected if snapshot.connected => "the broker has cancelled the consumer",
+        WorkerState::Disconnected => "the connection to the broker is lost; reconnecting",
+        WorkerState::HostBusy => "the host is busy (--max-load, --min-memory)",
+        WorkerState::BackingOff => &format!("backing off; last error: {}", snapshot.reason),
+        WorkerState::Draining => &format!(
+            "draining, {}",
+            counted(snapshot.running as u64, "running task")
+        ),
+    };
+    Response::line(http::UNAVAILABLE, &format!("not ready: {reason}"))
+}

@@ -1,0 +1,183 @@
+//! Hands the final outcomes to the sink of a `worker run`, and holds acknowledgements until they are recorded.
+
+mod describe;
+
+use super::core::{ExitStatus, Input, Job, TaskEvent};
+use super::inbox::Outbox;
+use super::run_output::RunOutput;
+use crossbeam_channel::Receiver;
+use std::collections::{HashMap, VecDeque};
+use work_queue::amqp::AckToken;
+use work_queue::output::SpillBuffer;
+use work_queue::output::sink::{Ending, Halt, Notice, OutcomeSink, Progress, Receipt, TaskOutcome};
+
+/// What a command has left, until the core has judged it.
+#[derive(Default)]
+struct Exited {
+    stdout: SpillBuffer,
+    is_line_open: bool,
+    /// The end of stderr, after a failure.
+    stderr: Vec<u8>,
+}
+
+pub struct Outcomes<'a> {
+    sink: &'a dyn OutcomeSink,
+    notices: Receiver<Notice>,
+    /// The notices for the core that have arrived.
+    inputs: VecDeque<Input>,
+    host: String,
+    is_live: bool,
+    exited: HashMap<usize, Exited>,
+    has_seen_added_task: bool,
+    /// How many outcomes the sink has not recorded at once, and how many of these it has recorded since.
+    pending: u64,
+    recorded: u64,
+    /// Acknowledgements, each with the number of pending outcomes before it.
+    held: VecDeque<(u64, Vec<AckToken>)>,
+    is_closed: bool,
+}
+
+impl<'a> Outcomes<'a> {
+    pub fn new(sink: &'a dyn OutcomeSink, host: &str, is_live: bool, outbox: Outbox) -> Self {
+        Self {
+            notices: sink.subscribe(Box::new(move || outbox.input(Input::Time))),
+            inputs: VecDeque::new(),
+            host: host.to_owned(),
+            is_live,
+            sink,
+            exited: HashMap::new(),
+            has_seen_added_task: false,
+            pending: 0,
+            recorded: 0,
+            held: VecDeque::new(),
+            is_closed: false,
+        }
+    }
+
+    /// What the core must know before its first delivery.
+    pub fn first_input(&self) -> Input {
+        Input::FinishedInputs(self.sink.settings().batch.clone(), self.sink.finished())
+    }
+
+    pub fn may_halt(&self) -> bool {
+        self.sink.settings().may_halt()
+    }
+
+    /// Handles the sink's notices, and returns the next one that concerns the core.
+    pub fn next_input(&mut self) -> Option<Input> {
+        while let Ok(notice) = self.notices.try_recv() {
+            self.on_notice(notice);
+        }
+        self.inputs.pop_front()
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
+        self.inputs.push_back(match notice {
+            Notice::Recorded(count) => return self.recorded = count,
+            Notice::Finished(positions) => {
+                Input::FinishedInputs(self.sink.settings().batch.clone(), positions)
+            }
+            Notice::Complete => Input::Complete,
+            Notice::Halt(halt) => Input::Halt(halt),
+            Notice::Closed => {
+                self.is_closed = true;
+                Input::Halt(Halt::Terminate)
+            }
+        });
+    }
+
+    pub fn on_lines(&self, job: &Job, lines: &SpillBuffer) {
+        self.sink
+            .report(&Progress::Lines(self.position(job)), lines);
+    }
+
+    /// Keeps what the command in `slot` has left. `stdout` is `None` if the worker prints that itself.
+    pub fn on_exit(&mut self, slot: usize, stdout: Option<SpillBuffer>, run: &RunOutput) {
+        let has_failed = run.outcome.status != ExitStatus::Exit(0);
+        let exited = Exited {
+            is_line_open: run.output.is_line_open && stdout.is_some(),
+            stdout: stdout.unwrap_or_default(),
+            stderr: if has_failed {
+                run.outcome.stderr.clone()
+            } else {
+                Vec::new()
+            },
+        };
+        self.exited.insert(slot, exited);
+    }
+
+    /// Records the outcome if no further attempt follows `event`. Any other attempt prints only if it is live.
+    pub fn on_event(&mut self, job: &Job, event: &TaskEvent) {
+        let position = self.position(job);
+        if matches!(event, TaskEvent::Received) {
+            if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
+                self.sink.report(&Progress::Added, &SpillBuffer::default());
+            }
+            return;
+        }
+        let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
+        let Exited {
+            mut stdout,
+            is_line_open,
+            stderr,
+        } = exited.unwrap_or_default();
+        let ending = describe::ending(job, event);
+        if is_line_open && !ending.is_some_and(Ending::is_success) {
+            stdout.push(b"\n");
+        }
+        let failure = describe::failure(job, event, &stderr).map(Box::new);
+        if let Some(ending) = ending {
+            let wants_attempt = self.sink.settings().wants_attempts;
+            let attempt = wants_attempt.then(|| describe::attempt(job, event, &self.host).into());
+            self.record(
+                &TaskOutcome {
+                    position,
+                    ending,
+                    failure,
+                    attempt,
+                },
+                &stdout,
+            );
+        } else if let Some(failure) = failure {
+            if self.is_live && !stdout.is_empty() {
+                self.on_lines(job, &stdout);
+            }
+            self.sink
+                .report(&Progress::Retry(position, failure), &SpillBuffer::default());
+        }
+    }
+
+    /// Waits for the receipt of an outcome that may halt the job. That wait ends with the session of `-S`.
+    fn record(&mut self, outcome: &TaskOutcome, stdout: &SpillBuffer) {
+        self.pending += u64::from(self.sink.record(outcome, stdout) == Receipt::Pending);
+        let settings = self.sink.settings();
+        let may_halt = if outcome.ending.is_success() {
+            settings.halts_on_success
+        } else {
+            settings.halts_on_failure
+        };
+        while may_halt && self.recorded < self.pending && !self.is_closed {
+            self.on_notice(self.notices.recv().unwrap_or(Notice::Closed));
+        }
+    }
+
+    fn position(&self, job: &Job) -> Option<u64> {
+        job.task.position_in(&self.sink.settings().batch)
+    }
+
+    pub fn hold(&mut self, tokens: Vec<AckToken>) {
+        self.held.push_back((self.pending, tokens));
+    }
+
+    /// Removes the next acknowledgements whose outcomes are recorded.
+    pub fn release(&mut self) -> Option<Vec<AckToken>> {
+        let (pending, _) = self.held.front()?;
+        let is_recorded = *pending <= self.recorded;
+        is_recorded.then(|| self.held.pop_front().map(|(_, tokens)| tokens))?
+    }
+
+    /// Whether acknowledgements wait for a notice that may still come.
+    pub fn awaits_receipt(&self) -> bool {
+        !self.held.is_empty() && !self.is_closed
+    }
+}

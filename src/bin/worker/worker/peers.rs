@@ -1,0 +1,67 @@
+//! Requests the status of the queue's other workers, for the circuit breaker and for last attempts.
+
+use super::core::{Input, PeerSurvey};
+use super::inbox::Outbox;
+use std::time::Duration;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::{Fault, run_with_timeout, spawn};
+use work_queue::control::{Client, Request};
+use work_queue::queues::QueueName;
+
+/// How long to wait for consumers that do not reply.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The limit for a whole check, including connecting. Tasks may be waiting for it, but a frozen node
+/// delays the request by seconds, and without replies a broken host would take last attempts.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The round trips that a distant broker adds to that.
+const CHECK_ROUND_TRIPS: u32 = 24;
+
+#[derive(Clone)]
+pub struct Peers {
+    own_id: String,
+    queue: QueueName,
+    connector: Connector,
+    outbox: Outbox,
+}
+
+impl Peers {
+    pub fn new(own_id: &str, queue: &QueueName, connector: &Connector, outbox: Outbox) -> Self {
+        Self {
+            own_id: own_id.to_owned(),
+            queue: queue.clone(),
+            connector: connector.without_retries(),
+            outbox,
+        }
+    }
+
+    /// Starts a check that always ends with one [`Input::Peers`]. If the peers cannot be reached,
+    /// the check is inconclusive.
+    pub fn check(&self) {
+        let peers = self.clone();
+        let started = spawn("peer check", move || {
+            let outbox = peers.outbox.clone();
+            let interrupt = peers.connector.options.when_interrupted.clone();
+            let timeout = CHECK_TIMEOUT + peers.connector.options.route.time_for(CHECK_ROUND_TRIPS);
+            let survey = run_with_timeout(timeout, &interrupt, move || peers.survey());
+            outbox.input(Input::Peers(
+                survey.and_then(Result::ok).unwrap_or_default(),
+            ));
+        });
+        if started.is_err() {
+            self.outbox.input(Input::Peers(PeerSurvey::default()));
+        }
+    }
+
+    fn survey(self) -> Result<PeerSurvey, Fault> {
+        let mut client = Client::new(self.connector, self.queue);
+        let survey = client.broadcast(&Request::Status, REPLY_TIMEOUT)?;
+        let is_conclusive = survey.unreached() == 0 && survey.alarm.is_none();
+        let workers = survey.replies.into_iter().map(|reply| reply.status);
+        Ok(PeerSurvey {
+            peers: workers.filter(|peer| peer.id != self.own_id).collect(),
+            is_conclusive,
+        })
+    }
+}

@@ -1,0 +1,311 @@
+//! Publishes the worker's retries, dead letters, counted copies and results on a separate thread.
+//!
+//! The thread opens its own connection on first use: during a memory or disk alarm the broker
+//! blocks connections that publish, and acks must still get through. A message's outcome is
+//! reported only after its confirm, so the worker can then safely acknowledge the original task.
+
+mod payload;
+
+use super::config::Config as WorkerConfig;
+use super::core::{Outgoing, PublishOutcome};
+use super::inbox::{Incoming, Outbox};
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use payload::Payload;
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::base::{Fault, Kind, refusal, spawn};
+use work_queue::publisher::core::{
+    Config, Core, DeclaredBy, Input, Message, Notice, Scope, Sent, Size,
+};
+use work_queue::publisher::{
+    Client, ConfirmHandler, ConnectionEvent, Driver, MessageSource, WINDOW_BYTES,
+    core as publishing,
+};
+use work_queue::queues::{Declare, Destination, NEW_QUEUE_SYNC_TIME, QueueType, WorkQueue};
+
+/// How warnings refer to the published messages.
+const SUBJECT: &str = "retries and dead letters";
+
+/// How many messages to one destination may be unconfirmed.
+const WINDOW: usize = 256;
+
+/// Maximum number of request groups taken before the driver checks for other events.
+const MAX_GROUPS_PER_TURN: usize = 16;
+
+/// Consecutive lost connections before a warning. The worker already reports an ordinary outage.
+const LOSSES_BEFORE_WARNING: u32 = 5;
+
+type Requests = Vec<Input<Payload>>;
+
+/// The handle to the publisher thread, whose outcomes arrive in the worker's inbox.
+pub struct Publishing {
+    queue: WorkQueue,
+    connector: Connector,
+    outbox: Outbox,
+    /// The channel to the thread, which starts on first use.
+    requests: Option<Sender<Requests>>,
+    /// Requests to send as one group. Publishing messages one by one costs the broker several times
+    /// as much.
+    buffered: Requests,
+    /// In a `worker run`, the backoffs that are too short to hide the wait for a new delay queue.
+    short_delays: Option<Vec<Duration>>,
+}
+
+impl Publishing {
+    pub fn new(config: &WorkerConfig, outbox: Outbox) -> Self {
+        let connector = Connector {
+            retry_for: RetryFor::Forever,
+            ..config.connector.clone()
+        };
+        let mut delays = config.core.policy.retry_delays();
+        delays.retain(|delay| *delay < NEW_QUEUE_SYNC_TIME);
+        Self {
+            short_delays: config.is_embedded.then_some(delays),
+            queue: config.queue.clone(),
+            connector,
+            outbox,
+            requests: None,
+            buffered: Vec::new(),
+        }
+    }
+
+    /// Buffers a message until [`Publishing::flush`]. `queue_type`, the work queue's type if
+    /// known, is only used by the first call.
+    ///
+    /// Fails if the thread cannot be started.
+    pub(super) fn publish(
+        &mut self,
+        Outgoing {
+            number,
+            to,
+            payload,
+        }: Outgoing,
+        queue_type: Option<QueueType>,
+    ) -> Result<(), Fault> {
+        let mut payload = Payload::new(payload, to.expiration(self.queue.declare));
+        if self.short_delays.is_some() {
+            payload.start_delay_now();
+        }
+        if self.requests.is_none() {
+            self.requests = Some(self.start(queue_type)?);
+        }
+        self.buffered.push(Input::Message(Message {
+            number,
+            to,
+            payload,
+        }));
+        Ok(())
+    }
+
+    /// Withdraws a message, unless it has already been published.
+    pub(super) fn withdraw(&mut self, number: u64) {
+        self.buffered.push(Input::Withdraw(number));
+    }
+
+    /// Sends the buffered requests to the thread.
+    pub(super) fn flush(&mut self) {
+        if let (Some(requests), false) = (&self.requests, self.buffered.is_empty()) {
+            // The thread ends only when this sender is dropped, or the user wants to stop at once.
+            let _ = requests.send(std::mem::take(&mut self.buffered));
+        }
+    }
+
+    fn start(&self, queue_type: Option<QueueType>) -> Result<Sender<Requests>, Fault> {
+        let (sender, requests) = unbounded();
+        let mut relay = Relay {
+            requests,
+            is_closed: false,
+            outbox: self.outbox.clone(),
+            declare: self.queue.declare,
+            unprepared: self.short_delays.clone().unwrap_or_default(),
+            losses: 0,
+            has_reported_limit: false,
+        };
+        let connector = self.connector.clone();
+        let config = Config {
+            work: self.queue.clone(),
+            declared_by: DeclaredBy::Consumer,
+            queue_type: queue_type.unwrap_or(QueueType::Classic),
+            window: Size {
+                messages: WINDOW,
+                bytes: WINDOW_BYTES,
+            },
+            confirm_timeout: None,
+            retry_for: None,
+            keep_channel: Duration::ZERO,
+        };
+        let core = Core::new(config, Instant::now());
+        spawn("publisher", move || {
+            let (mut core, ended) = Driver::new(connector, core, &mut relay).run();
+            if let Err(fault) = ended {
+                relay.abandon(&mut core, &PublishOutcome::Undecided(fault));
+            }
+        })?;
+        Ok(sender)
+    }
+}
+
+/// The publisher's client, which relays the worker's requests and their outcomes.
+struct Relay {
+    requests: Receiver<Requests>,
+    /// Whether the worker has dropped its handle.
+    is_closed: bool,
+    outbox: Outbox,
+    declare: Declare,
+    /// The delays whose queues are declared together with the first one, so that all wait at once.
+    unprepared: Vec<Duration>,
+    /// Connections lost since something was confirmed.
+    losses: u32,
+    /// Whether a broker limit has been reported since the last confirm.
+    has_reported_limit: bool,
+}
+
+impl Relay {
+    fn pass(&mut self, input: Input<Payload>, core: &mut Core<Payload>, now: Instant) {
+        if matches!(
+            input,
+            Input::Message(Message {
+                to: Destination::Delay(_),
+                ..
+            })
+        ) {
+            for delay in self.unprepared.drain(..) {
+                core.prepare(&Destination::Delay(delay));
+            }
+        }
+        core.handle(input, now);
+    }
+
+    fn report(&self, number: u64, outcome: PublishOutcome) {
+        self.outbox
+            .input(super::core::Input::PublishOutcome(number, outcome));
+    }
+
+    fn limit_reached(&mut self, fault: &Fault) {
+        self.outbox.send(Incoming::LimitReached(fault.clone()));
+        if !self.has_reported_limit {
+            self.has_reported_limit = true;
+            self.outbox
+                .warn(format!("{SUBJECT} are waiting: {fault}; retrying"));
+        }
+    }
+
+    /// Reports `outcome` for every unfinished message.
+    fn abandon(&self, core: &mut Core<Payload>, outcome: &PublishOutcome) {
+        for (number, ..) in core.take_unfinished() {
+            self.report(number, outcome.clone());
+        }
+    }
+}
+
+impl Client for Relay {}
+
+impl MessageSource for Relay {
+    type Payload = Payload;
+    type Item = Requests;
+
+    fn inbox(&self) -> Option<&Receiver<Requests>> {
+        (!self.is_closed).then_some(&self.requests)
+    }
+
+    fn accept(&mut self, item: Option<Requests>, core: &mut Core<Payload>, now: Instant) {
+        match item {
+            Some(inputs) => inputs
+                .into_iter()
+                .for_each(|input| self.pass(input, core, now)),
+            None => self.is_closed = true,
+        }
+    }
+
+    fn feed(&mut self, core: &mut Core<Payload>, now: Instant) {
+        let groups: Vec<_> = self.requests.try_iter().take(MAX_GROUPS_PER_TURN).collect();
+        for input in groups.into_iter().flatten() {
+            self.pass(input, core, now);
+        }
+    }
+
+    fn is_done(&self, core: &mut Core<Payload>) -> bool {
+        self.is_closed && core.is_idle()
+    }
+}
+
+impl ConfirmHandler<Payload> for Relay {
+    fn on_outcome(&mut self, outcome: publishing::PublishOutcome<Payload>) -> Result<(), Fault> {
+        use publishing::PublishOutcome::{Confirmed, Refused, Withdrawn};
+        match outcome {
+            Confirmed { number, queue, .. } => {
+                self.losses = 0;
+                self.has_reported_limit = false;
+                self.report(number, PublishOutcome::Confirmed(queue.to_string()));
+            }
+            Refused {
+                number,
+                fault,
+                scope,
+                ..
+            } => {
+                let is_not_declared = self.declare == Declare::No && scope == Scope::Destination;
+                let queue = fault.reply().and_then(refusal::missing_queue);
+                let missing = queue.filter(|_| is_not_declared).map(missing);
+                self.report(number, PublishOutcome::Refused(missing.unwrap_or(fault)));
+            }
+            Withdrawn {
+                number,
+                sent: Sent::No,
+            } => self.report(number, PublishOutcome::Withdrawn),
+            Withdrawn { number, .. } => {
+                let fault = Fault::new(Kind::Lost, "the broker has not confirmed it");
+                self.report(number, PublishOutcome::Undecided(fault));
+            }
+        }
+        Ok(())
+    }
+
+    fn on_connection(&mut self, event: ConnectionEvent<'_>) {
+        match event {
+            ConnectionEvent::LimitReached(fault) => self.limit_reached(fault),
+            ConnectionEvent::Unindexed(text) => self.outbox.warn(text.to_owned()),
+            _ => {}
+        }
+    }
+
+    fn on_notice(&mut self, notice: Notice) {
+        self.losses += u32::from(matches!(notice, Notice::Lost { .. }));
+        self.outbox.warn(match notice {
+            Notice::Lost {
+                fault,
+                republished: 1..,
+            } if self.losses == LOSSES_BEFORE_WARNING => {
+                format!("{SUBJECT} are waiting: {fault}; retrying")
+            }
+            Notice::Refused { queue, refusal, .. } => {
+                let why = publishing::describe(&refusal, &queue, self.declare);
+                format!("{SUBJECT} are waiting: {why}; retrying")
+            }
+            Notice::Blocked(why) => {
+                format!("the broker accepts no messages for now ({why}); {SUBJECT} are waiting")
+            }
+            Notice::Lost { .. } | Notice::Unblocked => return,
+        });
+    }
+
+    /// Refuses the waiting messages after a permanent error. The next message triggers a new
+    /// attempt.
+    fn on_give_up(&mut self, fault: Fault, core: &mut Core<Payload>) -> Result<(), Fault> {
+        if fault.kind == Kind::Interrupted {
+            return Err(fault);
+        }
+        self.abandon(core, &PublishOutcome::Refused(fault));
+        Ok(())
+    }
+}
+
+/// The error for an auxiliary queue that is missing under `--no-declare`.
+pub(super) fn missing(queue: &str) -> Fault {
+    let text = format!(
+        "there is no queue `{queue}`, where failed tasks go; with --no-declare it must already \
+         exist, or choose otherwise with --on-failure, --retries, --max-redeliveries and \
+         --fatal-exit"
+    );
+    Fault::new(Kind::Queue, text)
+}

@@ -1,0 +1,51 @@
+//! A message of the worker, whose delay may count the time that it waits to be published.
+
+use std::time::{Duration, Instant};
+use work_queue::amqp::Properties;
+use work_queue::publisher::Content;
+use work_queue::queues::NEW_QUEUE_SYNC_TIME;
+use work_queue::task::Task;
+
+#[derive(Debug)]
+pub(super) struct Payload {
+    task: Task,
+    /// How long the task stays in its delay queue.
+    delay: Option<Duration>,
+    delay_started_at: Option<Instant>,
+}
+
+impl Payload {
+    pub fn new(mut task: Task, delay: Option<Duration>) -> Self {
+        if let Some(delay) = delay {
+            task.properties = task.properties.with_expiration(delay.as_millis());
+        }
+        Self {
+            task,
+            delay,
+            delay_started_at: None,
+        }
+    }
+
+    /// Makes the wait for a new delay queue a part of the delay.
+    ///
+    /// After a restart of the broker, `completion` assumes that tasks stay for their whole delay. So only
+    /// `worker run` does this, whose ledger notices a missing task.
+    pub fn start_delay_now(&mut self) {
+        self.delay_started_at = Some(Instant::now());
+    }
+}
+
+impl Content for Payload {
+    fn task(&self) -> &Task {
+        &self.task
+    }
+
+    fn properties(&self) -> Properties {
+        let properties = self.task.properties.clone();
+        let Some((delay, started_at)) = self.delay.zip(self.delay_started_at) else {
+            return properties;
+        };
+        let rest = delay.saturating_sub(started_at.elapsed().min(NEW_QUEUE_SYNC_TIME));
+        properties.with_expiration(rest.as_nanos().div_ceil(1_000_000).max(1))
+    }
+}

@@ -1,0 +1,196 @@
+//! A fair lock among the workers of a queue, built on a queue with a single active consumer.
+//!
+//! The broker activates consumers in the order in which they started, so the active consumer holds
+//! the lock. It learns this by receiving a token. Tokens are only ever requeued, so a worker that
+//! dies loses none, and a memory or disk alarm does not block the lock.
+
+use crossbeam_channel::{Receiver, TryRecvError, never};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::amqp::{
+    AckToken, Channel, Connection, ConsumeOptions, ConsumerEvent, Consuming, Prefetch, Properties,
+};
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::{Auxiliary, RATE_TOKENS, WorkQueue};
+
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How often a waiting worker checks that the tokens have not been purged or expired.
+const TOKEN_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often a holder exchanges its token, to stay below the broker's acknowledgement timeout.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How many recent round trips the estimate is based on.
+const ROUND_TRIP_SAMPLES: usize = 9;
+
+pub struct Lock<'a> {
+    connection: &'a Connection,
+    channel: Channel,
+    queue: String,
+    round_trips: RefCell<VecDeque<Duration>>,
+    fastest_join: Cell<Duration>,
+}
+
+impl<'a> Lock<'a> {
+    /// Declares the lock queue and supplies it with tokens.
+    pub fn open(connection: &'a mut Connection, work: &WorkQueue) -> Result<Self, Fault> {
+        let queue = Auxiliary::Rate.name(&work.name);
+        // Only a declaration proves that the queue has a single active consumer. Without that,
+        // every worker would hold the lock at once.
+        let channel = connection.channel()?;
+        let found = channel.declare(&queue, &Auxiliary::Rate.arguments(&work.name))?;
+        connection.spare = Some(channel);
+        if found.ready == 0 {
+            supply_tokens(connection, &queue)?;
+        }
+        let channel = connection.channel()?;
+        Ok(Self {
+            connection,
+            channel,
+            queue,
+            round_trips: RefCell::default(),
+            fastest_join: Cell::new(Duration::MAX),
+        })
+    }
+
+    /// Joins the line of workers that wait for the lock.
+    pub fn join(&self) -> Result<Ticket<'_>, Fault> {
+        let options = ConsumeOptions::new(Prefetch::from(1));
+        let started = Instant::now();
+        let consumer = self
+            .channel
+            .consume(self.connection, &self.queue, options)?;
+        self.fastest_join
+            .set(self.fastest_join.get().min(started.elapsed()));
+        Ok(Ticket {
+            lock: self,
+            consumer,
+            token: None,
+            renewal: Instant::now(),
+        })
+    }
+
+    /// Whether another worker has joined the line.
+    pub fn is_contended(&self) -> Result<bool, Fault> {
+        Ok(self.channel.inspect(&self.queue)?.consumers > 1)
+    }
+
+    /// The round trip of the network alone. Unlike [`Self::round_trip`], it is known from the first
+    /// [`Self::join`] on, and a busy host does not inflate it.
+    pub fn latency(&self) -> Duration {
+        self.fastest_join.get() / 2
+    }
+
+    /// Estimates the time from one worker's release to the next one's token, as the median of recent
+    /// round trips. The mean would overestimate it after an outlier, and exceed the rate.
+    pub fn round_trip(&self) -> Duration {
+        let mut samples = Vec::from(self.round_trips.borrow().clone());
+        samples.sort_unstable();
+        samples
+            .get(samples.len().saturating_sub(1) / 2)
+            .copied()
+            .unwrap_or_default()
+    }
+
+    fn record_round_trip(&self, time: Duration) {
+        let mut samples = self.round_trips.borrow_mut();
+        samples.truncate(ROUND_TRIP_SAMPLES - 1);
+        samples.push_front(time);
+    }
+
+    fn lost(&self, what: &str) -> Fault {
+        Fault::new(Kind::Lost, format!("queue `{}` was {what}", self.queue))
+    }
+}
+
+/// Fills the lock queue. Under the policy `overflow: reject-publish`, the broker refuses the
+/// surplus tokens of workers that start together.
+fn supply_tokens(connection: &mut Connection, queue: &str) -> Result<(), Fault> {
+    for _ in 0..RATE_TOKENS {
+        if let Err(fault) =
+            connection.publish(queue, Properties::persistent(), b"", PUBLISH_TIMEOUT)
+        {
+            let is_full = fault.kind == Kind::NotAccepted
+                && connection.is_alive()
+                && connection.channel()?.inspect(queue)?.ready > 0;
+            return if is_full { Ok(()) } else { Err(fault) };
+        }
+    }
+    Ok(())
+}
+
+/// A place in the line and, once acquired, the lock itself.
+pub struct Ticket<'a> {
+    lock: &'a Lock<'a>,
+    consumer: Consuming<'a>,
+    token: Option<AckToken>,
+    renewal: Instant,
+}
+
+impl Ticket<'_> {
+    /// Waits for the lock. Returns `false` if `stop` disconnects first.
+    pub fn acquire(&mut self, stop: &Receiver<Infallible>) -> Result<bool, Fault> {
+        loop {
+            match self.consumer.wait(stop, TOKEN_CHECK_INTERVAL) {
+                ConsumerEvent::Ended(fault) => return Err(fault),
+                ConsumerEvent::Cancelled => return Err(self.lock.lost("deleted or moved")),
+                _ if stop.try_recv() == Err(TryRecvError::Disconnected) => return Ok(false),
+                ConsumerEvent::Delivery(delivery) => {
+                    self.token = Some(delivery.token);
+                    self.renewal = Instant::now() + RENEWAL_INTERVAL;
+                    return Ok(true);
+                }
+                ConsumerEvent::Timeout | ConsumerEvent::Inbox(_) => {
+                    if self.lock.channel.inspect(&self.lock.queue)?.ready == 0 {
+                        return Err(self.lock.lost("emptied"));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Fails if the broker is known to have taken the lock away.
+    pub fn verify(&mut self) -> Result<(), Fault> {
+        match self.consumer.wait(&never::<Infallible>(), Duration::ZERO) {
+            ConsumerEvent::Ended(fault) => Err(fault),
+            ConsumerEvent::Cancelled => Err(self.lock.lost("deleted or moved")),
+            _ => Ok(()),
+        }
+    }
+
+    /// The latest time to call [`Self::hold_until`] or [`Self::release_at`].
+    pub fn renewal(&self) -> Instant {
+        self.renewal
+    }
+
+    /// Sleeps until `deadline` without losing the lock.
+    pub fn hold_until(&mut self, deadline: Instant) -> Result<(), Fault> {
+        while self.renewal < deadline {
+            thread::sleep(self.renewal.saturating_duration_since(Instant::now()));
+            self.requeue_token()?;
+            self.acquire(&never())?;
+        }
+        thread::sleep(deadline.saturating_duration_since(Instant::now()));
+        Ok(())
+    }
+
+    /// Passes the lock to the next worker in line at `deadline`.
+    pub fn release_at(mut self, deadline: Instant) -> Result<(), Fault> {
+        // A late wake-up delays the handover just as the network does, so it is measured too.
+        let started = deadline.max(Instant::now());
+        self.hold_until(deadline)?;
+        self.consumer.cancel()?;
+        self.lock.record_round_trip(started.elapsed());
+        self.requeue_token()
+    }
+
+    fn requeue_token(&mut self) -> Result<(), Fault> {
+        self.token
+            .take()
+            .map_or(Ok(()), |token| self.lock.channel.requeue(token))
+    }
+}

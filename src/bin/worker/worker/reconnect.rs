@@ -1,0 +1,106 @@
+//! Opens the consuming connection in the background, and reopens it with backoff.
+
+use crossbeam_channel::Receiver;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::{Connecting, Connector, RetryFor};
+use work_queue::base::{Backoff, Fault};
+
+/// A connection that lasted this long resets the backoff.
+const STABLE_AFTER: Duration = Duration::from_secs(5);
+
+/// The worker reconnects for at least this long, however short `--retry-for` is.
+const MIN_RETRY_TIME: Duration = Duration::from_secs(1);
+
+pub struct Reconnector {
+    connector: Connector,
+    backoff: Backoff,
+    /// The delay before the next attempt.
+    delay: Duration,
+    /// The broker's address and the start of the current or last connection.
+    address: Option<String>,
+    connected_at: Instant,
+    /// The current interruption of consuming.
+    outage: Option<Outage>,
+}
+
+struct Outage {
+    since: Instant,
+    /// Why the latest connection ended.
+    cause: Fault,
+}
+
+impl Reconnector {
+    pub fn new(connector: Connector) -> Self {
+        Self {
+            connector,
+            backoff: Backoff::default(),
+            delay: Duration::ZERO,
+            address: None,
+            connected_at: Instant::now(),
+            outage: None,
+        }
+    }
+
+    /// The broker's address; `None` before the first connection.
+    pub fn address(&self) -> Option<&str> {
+        self.address.as_deref()
+    }
+
+    /// When the consumer was lost, if none has started since.
+    pub fn lost_at(&self) -> Option<Instant> {
+        self.outage.as_ref().map(|outage| outage.since)
+    }
+
+    /// Starts connecting on another thread. The node of the last connection is tried last.
+    pub fn start(&self) -> Result<Receiver<Connecting>, Fault> {
+        self.connector
+            .clone()
+            .connect_on_thread(self.address.clone(), self.delay)
+    }
+
+    /// The error to exit with, if no connection has led to a consumer within `--retry-for`.
+    /// Connecting can succeed while the queue's node is down.
+    pub fn exhausted(&self) -> Option<Fault> {
+        let outage = self.outage.as_ref()?;
+        match self.connector.retry_for {
+            RetryFor::AtMost(limit) if outage.since.elapsed() > limit.max(MIN_RETRY_TIME) => {
+                Some(outage.cause.clone())
+            }
+            _ => None,
+        }
+    }
+
+    /// The warning for a failed attempt that will be repeated.
+    pub fn retry_warning(&self, fault: &Fault) -> String {
+        match self.connector.retry_for {
+            _ if !fault.is_transient() => {
+                format!("{fault}; retrying, because an earlier connection succeeded")
+            }
+            RetryFor::Forever => format!("{fault}; retrying until the broker answers"),
+            limit @ RetryFor::AtMost(_) => format!("{fault}; retrying (--retry-for {limit})"),
+        }
+    }
+
+    pub fn connected(&mut self, connection: &Connection) {
+        self.address = Some(connection.address().to_owned());
+        self.connected_at = Instant::now();
+    }
+
+    /// Ends the current outage, and returns how long it lasted.
+    pub fn consuming(&mut self) -> Option<Duration> {
+        self.outage.take().map(|outage| outage.since.elapsed())
+    }
+
+    pub fn disconnected(&mut self, cause: Fault) {
+        if self.connected_at.elapsed() > STABLE_AFTER {
+            self.backoff.reset();
+            self.delay = Duration::ZERO;
+        } else {
+            // A broker that accepts connections and drops them must not be hammered.
+            self.delay = self.backoff.step();
+        }
+        let since = self.lost_at().unwrap_or_else(Instant::now);
+        self.outage = Some(Outage { since, cause });
+    }
+}

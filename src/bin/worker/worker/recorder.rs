@@ -1,0 +1,256 @@
+//! Turns the events of tasks into records of the history.
+
+use super::config::Config;
+use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome as RunOutcome, TaskEvent};
+use super::inbox::Outbox;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, milliseconds};
+use work_queue::history::{Attempt, Origin, Outcome, Writer, now_ms};
+use work_queue::task::stderr::{last_bytes, shorten, visible_lines};
+
+/// How many bytes from the end of stderr a record holds after a failure, and otherwise.
+const FAILURE_STDERR_BYTES: usize = 1024;
+const STDERR_BYTES: usize = 256;
+
+/// Stands for the omitted start of stderr.
+const CUT_MARK: &str = "…";
+
+/// An attempt, as far as it has got.
+struct Run {
+    job: Job,
+    started: Instant,
+    /// Present once the command has exited.
+    end: Option<End>,
+}
+
+struct End {
+    at_ms: u64,
+    elapsed: Duration,
+    status: ExitStatus,
+    stderr: Option<String>,
+    log: Option<String>,
+}
+
+impl Run {
+    fn is_of(&self, job: &Job) -> bool {
+        Arc::ptr_eq(&self.job.task, &job.task)
+    }
+
+    fn finish(&mut self, outcome: &RunOutcome) {
+        self.end = Some(End {
+            at_ms: now_ms(),
+            elapsed: self.started.elapsed(),
+            status: outcome.status.clone(),
+            stderr: stderr_end(outcome),
+            log: outcome.log.clone(),
+        });
+    }
+}
+
+pub struct Recorder {
+    writer: Writer,
+    ack: Ack,
+    /// A worker that never reached its queue has nothing to record.
+    has_consumed: bool,
+    /// The attempt in each slot.
+    slots: Vec<Option<Run>>,
+    /// Last attempts, whose outcome depends on whether the broker confirms the dead letter.
+    settling: Vec<Run>,
+}
+
+impl Recorder {
+    pub fn start(config: &Config, outbox: Outbox) -> Result<Self, Fault> {
+        let origin = Origin {
+            id: config.core.worker_id.clone(),
+            host: config.core.host.clone(),
+            is_run: config.is_embedded,
+        };
+        let warn = move |fault: &Fault| {
+            outbox.warn(format!(
+                "cannot write the history: {fault}; tasks still run"
+            ));
+        };
+        Ok(Self {
+            writer: Writer::start(origin, &config.queue, &config.connector, warn)?,
+            ack: config.core.ack,
+            has_consumed: false,
+            slots: Vec::new(),
+            settling: Vec::new(),
+        })
+    }
+
+    pub fn writer(&self) -> &Writer {
+        &self.writer
+    }
+
+    /// Keeps the details of a command that has exited, for the event that follows.
+    pub fn command_ended(&mut self, slot: usize, outcome: &RunOutcome) {
+        if let Some(Some(run)) = self.slots.get_mut(slot) {
+            run.finish(outcome);
+        }
+    }
+
+    pub fn event(&mut self, event: &Event) {
+        match event {
+            Event::Task(job, event) => self.task(job, event),
+            Event::Consuming { .. } => {
+                self.has_consumed = true;
+                self.writer.resume();
+            }
+            Event::Disconnected { .. } => {
+                // No further event need come for a task whose delivery is lost.
+                self.record_unsettled();
+                self.writer.suspend();
+            }
+            _ => {}
+        }
+    }
+
+    /// Records the attempts that have no outcome yet, and waits at most `timeout` for the broker.
+    pub fn close(mut self, timeout: Duration) -> Result<(), Fault> {
+        if !self.has_consumed {
+            return Ok(());
+        }
+        self.record_unsettled();
+        for run in std::mem::take(&mut self.slots).into_iter().flatten() {
+            self.record_if_ended(run, Outcome::Interrupted);
+        }
+        self.writer.close(timeout)
+    }
+
+    fn task(&mut self, job: &Job, event: &TaskEvent) {
+        if let Some(index) = self.settling.iter().position(|run| run.is_of(job)) {
+            let run = self.settling.remove(index);
+            match event {
+                TaskEvent::DeadLettered { .. } => return self.record_if_ended(run, Outcome::Dead),
+                TaskEvent::Dropped => return self.record_if_ended(run, Outcome::Dropped),
+                _ => self.record_if_ended(run, Outcome::Failed),
+            }
+        }
+        match event {
+            TaskEvent::Received => self.begin(job),
+            TaskEvent::Done { elapsed } => {
+                if let Some(run) = self.take_judged(job, *elapsed, &ExitStatus::Exit(0)) {
+                    self.record_if_ended(run, Outcome::Done);
+                }
+            }
+            TaskEvent::Failed {
+                elapsed,
+                status,
+                disposition,
+            } => match (
+                self.take_judged(job, *elapsed, status),
+                self.ack,
+                disposition,
+            ) {
+                (Some(run), Ack::After, Disposition::DeadLetter | Disposition::Drop) => {
+                    self.settling.push(run);
+                }
+                (Some(run), Ack::Auto, _) => self.record_if_ended(run, Outcome::Dropped),
+                (Some(run), ..) => self.record_if_ended(run, Outcome::Failed),
+                (None, ..) => {}
+            },
+            TaskEvent::Cancelled => match self.take(job).filter(|run| run.end.is_some()) {
+                Some(run) => self.record_if_ended(run, Outcome::Cancelled),
+                None => self.record_without_run(job, Outcome::Cancelled, None),
+            },
+            TaskEvent::DeadLettered { reason } => {
+                self.record_without_run(job, Outcome::Dead, Some(reason.clone()));
+            }
+            TaskEvent::Dropped => self.record_without_run(job, Outcome::Dropped, None),
+            TaskEvent::Returned => {
+                if let Some(run) = self.take(job) {
+                    self.record_if_ended(run, Outcome::Interrupted);
+                }
+            }
+            TaskEvent::Retried { .. } | TaskEvent::Skipped => {}
+        }
+    }
+
+    fn begin(&mut self, job: &Job) {
+        let slot = job.slot.unwrap_or_default();
+        if self.slots.len() <= slot {
+            self.slots.resize_with(slot + 1, || None);
+        }
+        let run = Run {
+            job: job.clone(),
+            started: Instant::now(),
+            end: None,
+        };
+        // A task that is being requeued has left its slot before its event.
+        if let Some(earlier) = self.slots[slot].replace(run) {
+            self.record_if_ended(earlier, Outcome::Interrupted);
+        }
+    }
+
+    fn take(&mut self, job: &Job) -> Option<Run> {
+        self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
+    }
+
+    /// Takes an attempt that the core has timed. Events of short tasks arrive in batches, so the
+    /// times at which they arrive say little.
+    fn take_judged(&mut self, job: &Job, elapsed: Duration, status: &ExitStatus) -> Option<Run> {
+        let mut run = self.take(job)?;
+        if run.end.is_none() {
+            // Simulated work has no command.
+            run.finish(&status.clone().into());
+        }
+        run.end.as_mut()?.elapsed = elapsed;
+        Some(run)
+    }
+
+    fn record_unsettled(&mut self) {
+        for run in std::mem::take(&mut self.settling) {
+            self.record_if_ended(run, Outcome::Failed);
+        }
+    }
+
+    /// Records an attempt, unless its command has never run to an end.
+    fn record_if_ended(&self, run: Run, outcome: Outcome) {
+        let Some(end) = run.end else { return };
+        let (exit_code, signal) = match end.status {
+            ExitStatus::Exit(code) if code != 0 => (Some(code), None),
+            ExitStatus::Signal(signal) => (None, Some(signal)),
+            _ => (None, None),
+        };
+        self.writer.record(&Attempt {
+            outcome,
+            start_ms: end.at_ms.saturating_sub(milliseconds(end.elapsed)),
+            duration_us: u64::try_from(end.elapsed.as_micros()).ok(),
+            slot: run.job.slot.map(|slot| slot as u64 + 1),
+            exit_code,
+            signal,
+            error: outcome.is_failure().then(|| end.status.describe()),
+            stderr: end.stderr,
+            log: end.log,
+            ..Attempt::of(&run.job.task)
+        });
+    }
+
+    fn record_without_run(&self, job: &Job, outcome: Outcome, error: Option<String>) {
+        self.writer.record(&Attempt {
+            outcome,
+            start_ms: now_ms(),
+            error,
+            ..Attempt::of(&job.task)
+        });
+    }
+}
+
+/// The last lines of stderr after a failure, and otherwise the last one.
+fn stderr_end(outcome: &RunOutcome) -> Option<String> {
+    let stderr = String::from_utf8_lossy(&outcome.stderr);
+    let text = match outcome.status {
+        ExitStatus::Exit(0) => {
+            let last = visible_lines(&stderr).rfind(|line| !line.is_empty())?;
+            last_bytes(last.as_bytes(), STDERR_BYTES, CUT_MARK)
+        }
+        _ => shorten(
+            outcome.stderr.trim_ascii_end(),
+            FAILURE_STDERR_BYTES,
+            CUT_MARK,
+        ),
+    };
+    (!text.is_empty()).then(|| String::from_utf8_lossy(&text).into_owned())
+}

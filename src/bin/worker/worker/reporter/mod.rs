@@ -1,0 +1,327 @@
+//! Renders what a worker does: lines for people or JSON events for programs, the output of commands,
+//! and the progress on a terminal.
+
+mod summary;
+mod task_events;
+
+use super::core::{Ack, Event, ExitStatus, Job, Outcome, StopReason, TaskEvent};
+use super::counters::Counters;
+use super::run_output::{OutputStream, RunOutput};
+use super::simulator::simulated_duration;
+use humantime::format_duration;
+use rustix::pipe::PIPE_BUF;
+use serde_json::json;
+use std::time::Duration;
+use work_queue::base::{Fault, counted, rounded};
+use work_queue::control::WorkerState;
+use work_queue::output::marked::Tag;
+use work_queue::output::progress::TaskBars;
+use work_queue::output::{Fields, Report, SpillBuffer};
+use work_queue::queues::QueueName;
+
+/// The settings that affect the output.
+pub struct Settings {
+    pub queue: QueueName,
+    pub dead_letters: QueueName,
+    /// The highest concurrency so far. After shrinking, tasks may still overlap in the output.
+    pub slots: usize,
+    pub ack: Ack,
+    /// The simulated work per dot; `None` if the worker has a command.
+    pub dot: Option<Duration>,
+    /// See [`super::config::Config::is_embedded`].
+    pub is_embedded: bool,
+    /// Under `-S`, the name of the host, for the lines about failures.
+    pub host: Option<String>,
+}
+
+impl Settings {
+    /// Whether a command writes directly to the terminal, leaving no room for progress bars.
+    fn streams_output(&self) -> bool {
+        self.dot.is_none() && self.slots == 1 && !self.is_embedded
+    }
+}
+
+/// The numbers in the status line on a terminal.
+pub struct Progress {
+    pub state: WorkerState,
+    pub done: u64,
+    pub failed: u64,
+    pub running: usize,
+    pub prefetched: usize,
+    pub queue_length: Option<u32>,
+    pub disconnected_for: Duration,
+}
+
+pub struct Reporter<'a> {
+    settings: Settings,
+    report: &'a mut Report,
+    bars: TaskBars,
+    /// The last warning while disconnected. Each new connection may fail in the same way.
+    last_outage_warning: Option<String>,
+    has_noted_ignored_task: bool,
+}
+
+impl<'a> Reporter<'a> {
+    pub fn new(settings: Settings, report: &'a mut Report) -> Self {
+        Self {
+            bars: TaskBars::new(
+                settings.slots,
+                report.is_quiet() || settings.streams_output() || settings.is_embedded,
+            ),
+            settings,
+            report,
+            last_outage_warning: None,
+            has_noted_ignored_task: false,
+        }
+    }
+
+    pub fn event(&mut self, event: Event) {
+        match event {
+            Event::Task(job, event) => self.task(&job, &event),
+            Event::Consuming { .. } => self.last_outage_warning = None,
+            Event::Disconnected { reason } => {
+                self.last_outage_warning.get_or_insert_default();
+                self.json("disconnected", json!({ "reason": reason }));
+            }
+            Event::Draining { running } => self.json("draining", json!({ "running": running })),
+            Event::Paused { reason } => {
+                self.json("paused", json!({ "reason": reason }));
+                self.note(&format!("{reason}; taking no tasks meanwhile"));
+            }
+            Event::Resumed => {
+                self.json("resumed", json!({}));
+                self.note("taking tasks again");
+            }
+            Event::CircuitOpened { reason, error } => {
+                self.json(
+                    "circuit_opened",
+                    json!({ "reason": reason, "error": error }),
+                );
+                self.warn(&format!(
+                    "{reason}; backing off until a task succeeds; last error: {error}"
+                ));
+            }
+            Event::CircuitClosed { reason } => {
+                self.json("circuit_closed", json!({ "reason": reason }));
+                self.note(&format!("{reason}; no longer backing off"));
+            }
+            Event::Concurrency { slots } => {
+                self.settings.slots = self.settings.slots.max(slots);
+                self.json("concurrency", json!({ "slots": slots }));
+                self.note(&format!(
+                    "running up to {} at once",
+                    counted(slots as u64, "task")
+                ));
+            }
+            // The task is reported as cancelled when its command has exited.
+            Event::Terminated { .. } => {}
+            Event::Note(text) => self.note(&text),
+            Event::LongWait(text) => self.warn_always(&text),
+            Event::Warning(text) if self.last_outage_warning.as_ref() == Some(&text) => {}
+            Event::Warning(text) => {
+                self.warn(&text);
+                if let Some(last) = &mut self.last_outage_warning {
+                    *last = text;
+                }
+            }
+            Event::Detail(text) => self.bars.suspend(|| self.report.detail(&text)),
+        }
+    }
+
+    pub fn task(&mut self, job: &Job, event: &TaskEvent) {
+        if self.prints_only_output() {
+            if let Some(text) = task_events::failure(&self.settings, job, event) {
+                self.warn(&text);
+            }
+        } else {
+            let highlight = self.report.highlight_style();
+            let line = || task_events::line(&self.settings, job, event, highlight);
+            self.report
+                .event(event.as_ref(), line, || task_events::fields(job, event));
+        }
+        let mut counters = Counters::default();
+        counters.record(event);
+        if counters.has_given_up(self.settings.ack) {
+            self.report.tell_launcher(Tag::GaveUp, "");
+        }
+        match (event, job.slot) {
+            (TaskEvent::Received, Some(slot)) => {
+                let body = &job.task.body;
+                let expected = self.settings.dot.map(|dot| simulated_duration(dot, body));
+                self.bars.started(slot, body, expected);
+            }
+            (TaskEvent::Failed { .. }, _) => {
+                self.flush();
+                self.report.tell_launcher(Tag::Failed, "");
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether stdout is reserved for the output of commands, which `worker run` prints.
+    pub fn prints_only_output(&self) -> bool {
+        self.settings.is_embedded && !self.report.is_json()
+    }
+
+    /// Reports that the first consumer has started.
+    pub fn waiting(&mut self, broker: &str) {
+        let queue = self.settings.queue.as_str();
+        self.report.detail(&format!("connected to {broker}"));
+        if let Some(dot) = self.settings.dot.map(format_duration) {
+            self.note(&format!(
+                "no COMMAND: simulating {dot} of work per dot; tasks are removed from queue `{queue}`"
+            ));
+        }
+        let line = " [*] Waiting for messages. To exit press CTRL+C";
+        let line = self.report.tagged(Tag::Waiting, line);
+        let line = (!self.settings.is_embedded).then_some(line);
+        self.report
+            .event("waiting", || line, || json!({ "queue": queue }));
+        self.flush();
+    }
+
+    /// Reports that consuming has resumed. `outage` is `None` if only the channel was replaced.
+    pub fn reconnected(&mut self, broker: &str, outage: Option<Duration>) {
+        self.json("reconnected", json!({ "broker": broker }));
+        if let Some(outage) = outage {
+            self.note(&format!("reconnected after {}", rounded(outage)));
+        }
+    }
+
+    /// Prints the buffered output of the command that ran in `slot`.
+    pub fn command_output(&mut self, slot: usize, run: RunOutput) -> Outcome {
+        self.clear_slot(slot);
+        if run.outcome.status != ExitStatus::Exit(0) && !self.prints_only_output() {
+            // A command that inherits stdout may have failed because the pipe is closed.
+            self.report.check_stdout();
+        }
+        if run.has_ignored_task && !self.has_noted_ignored_task {
+            self.has_noted_ignored_task = true;
+            self.note(
+                "the command did not read the task from its stdin; to pass the task as an \
+                 argument, write {}",
+            );
+        }
+        let stream = OutputStream::of(self.report);
+        let is_line_open = run.output.is_line_open;
+        if !run.output.is_empty() {
+            self.flush();
+            let is_atomic = run.output.size() <= PIPE_BUF;
+            let write = || self.bars.suspend(|| run.output.write(stream));
+            let written = if is_atomic {
+                self.report.bar().suspend(write)
+            } else {
+                self.report.keep_together(write)
+            };
+            if let Err(error) = written {
+                self.report.output_failed(&error);
+            }
+        }
+        // A line that an earlier command left unterminated stays open.
+        if stream == OutputStream::Stdout && (is_line_open || self.report.is_terminal()) {
+            self.report.record_foreign_output(is_line_open);
+        }
+        run.outcome
+    }
+
+    pub fn lines_on_stderr(&self, text: &SpillBuffer) {
+        // Writing to stderr never fails.
+        let _ = self
+            .report
+            .keep_together(|| OutputStream::Stderr.write_buffer(text));
+    }
+
+    /// Removes the slot's task from the progress display.
+    pub fn clear_slot(&mut self, slot: usize) {
+        self.bars.ended(slot);
+    }
+
+    pub fn draw(&mut self, progress: &Progress) {
+        if self.settings.streams_output() {
+            // The status line appears only to show that an idle worker is still reconnecting.
+            if progress.disconnected_for.as_secs() == 0 || progress.running > 0 {
+                self.bars.clear();
+            } else if !self.bars.is_visible() {
+                self.bars = TaskBars::new(1, self.report.is_quiet());
+            }
+        }
+        self.bars.tick(|| summary::status_line(progress));
+    }
+
+    pub fn shows_progress(&self) -> bool {
+        self.bars.is_visible()
+    }
+
+    pub fn hide_progress(&mut self) {
+        self.bars.clear();
+    }
+
+    /// Emits the final JSON event.
+    pub fn stopped(&mut self, reason: StopReason, counters: &Counters) {
+        self.json("stopped", summary::fields(reason, counters));
+        self.report.tell_launcher(Tag::Stopped, reason.into());
+    }
+
+    /// Prints the final totals. `requeued_done` of the done tasks will run again.
+    pub fn summary(&self, counters: &Counters, requeued_done: u64) {
+        if requeued_done > 0 {
+            self.warn_always(&format!(
+                "{requeued_done} of {} done will run again: the broker did not confirm their results",
+                counters.done
+            ));
+        }
+        if !self.report.is_json() && !self.settings.is_embedded {
+            let totals = summary::totals(counters, &self.settings);
+            let line = match self.settings.host {
+                Some(_) => serde_json::to_string(&totals).unwrap_or_default(),
+                None => totals.to_string(),
+            };
+            self.report
+                .line_on_stderr(&self.report.tagged(Tag::Totals, &line));
+        }
+    }
+
+    /// Explains the exit code of `--fail` where `--quiet` has suppressed the summary.
+    pub fn explain_failure(&self, counters: &Counters) {
+        if self.report.is_quiet() {
+            let totals = summary::totals(counters, &self.settings);
+            self.report.error(&anyhow::anyhow!(
+                "some tasks failed permanently (--fail); {totals}"
+            ));
+        }
+    }
+
+    /// Emits an event that has no text form, without buffering.
+    fn json(&mut self, name: &str, fields: Fields) {
+        self.report.json_event(name, || fields);
+        self.flush();
+    }
+
+    pub fn tell_launcher(&self, tag: Tag, text: &str) {
+        self.report.tell_launcher(tag, text);
+    }
+
+    pub fn warn(&self, text: &str) {
+        self.bars.suspend(|| self.report.warn(text));
+    }
+
+    /// Warns even with `--quiet`.
+    pub fn warn_always(&self, text: &str) {
+        self.bars.suspend(|| self.report.warn_always(text));
+    }
+
+    pub fn note(&self, text: &str) {
+        self.bars.suspend(|| self.report.note(text));
+    }
+
+    pub fn flush(&mut self) {
+        if self.report.has_pending() {
+            self.bars.suspend(|| self.report.flush());
+        }
+    }
+
+    /// See [`Report::output_loss`].
+    pub fn write_error(&self) -> Option<Fault> {
+        self.report.output_loss().cloned()
+    }
+}

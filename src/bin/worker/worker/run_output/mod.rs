@@ -1,0 +1,79 @@
+//! What a slot hands to the event loop when a task has run.
+
+mod stream;
+
+use super::core::{ExitStatus, Job, Outcome};
+use crossbeam_channel::Sender;
+use std::io;
+pub use stream::OutputStream;
+use work_queue::output::SpillBuffer;
+
+/// Everything that one run of a task produced.
+#[derive(Debug)]
+pub struct RunOutput {
+    pub outcome: Outcome,
+    /// The output that the worker has yet to print.
+    pub output: CommandOutput,
+    /// The command succeeded without reading its task.
+    pub has_ignored_task: bool,
+}
+
+impl From<ExitStatus> for RunOutput {
+    fn from(status: ExitStatus) -> Self {
+        Self {
+            outcome: Outcome::from(status),
+            output: CommandOutput::default(),
+            has_ignored_task: false,
+        }
+    }
+}
+
+/// Whole lines of a task that is still running.
+pub struct Lines {
+    pub job: Job,
+    pub stream: OutputStream,
+    pub text: SpillBuffer,
+    /// The slot waits until this is dropped.
+    pub(super) _pending: Sender<()>,
+}
+
+/// Output that was buffered until the end of its task.
+#[derive(Debug, Default)]
+pub struct CommandOutput {
+    pub(super) stdout: SpillBuffer,
+    pub(super) stderr: SpillBuffer,
+    pub(super) size: usize,
+    /// The last line of stdout lacks a newline.
+    pub is_line_open: bool,
+    /// The first error in relaying stdout.
+    pub(super) failure: Option<io::Error>,
+}
+
+impl CommandOutput {
+    /// Whether [`Self::write`] has nothing to print or report.
+    pub fn is_empty(&self) -> bool {
+        self.stdout.is_empty() && self.stderr.is_empty() && self.failure.is_none()
+    }
+
+    /// How many bytes the command wrote, buffered or not.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Whether the output occupies a temporary file.
+    pub fn holds_file(&self) -> bool {
+        self.stdout.holds_file() || self.stderr.holds_file()
+    }
+
+    /// Removes the buffered stdout, for printing it later.
+    pub fn take_stdout(&mut self) -> SpillBuffer {
+        std::mem::take(&mut self.stdout)
+    }
+
+    /// Prints the buffered output. Also fails if earlier output could not be relayed.
+    pub fn write(self, to: OutputStream) -> io::Result<()> {
+        self.failure.map_or(Ok(()), Err)?;
+        to.write_buffer(&self.stdout)?;
+        OutputStream::Stderr.write_buffer(&self.stderr)
+    }
+}

@@ -1,0 +1,46 @@
+//! The streams to which the output of commands goes.
+
+use std::io::{self, IsTerminal as _, Write};
+use work_queue::output::{Report, SpillBuffer};
+
+/// One of the worker's own output streams.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OutputStream {
+    Stdout,
+    Stderr,
+}
+
+impl OutputStream {
+    /// The destination of commands' stdout. JSON events have the worker's stdout to themselves.
+    pub fn of(report: &Report) -> Self {
+        if report.is_json() {
+            Self::Stderr
+        } else {
+            Self::Stdout
+        }
+    }
+
+    /// Whether the stream is a terminal. One that has been closed no longer is.
+    pub fn is_terminal(self) -> bool {
+        match self {
+            Self::Stdout => io::stdout().is_terminal(),
+            Self::Stderr => io::stderr().is_terminal(),
+        }
+    }
+
+    pub fn write(self, bytes: &[u8]) -> io::Result<()> {
+        self.write_with(|to| to.write_all(bytes).and_then(|()| to.flush()))
+    }
+
+    pub fn write_buffer(self, buffer: &SpillBuffer) -> io::Result<()> {
+        self.write_with(|mut to| buffer.copy_to(&mut to))
+    }
+
+    fn write_with(self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> io::Result<()> {
+        match self {
+            Self::Stdout => write(&mut io::stdout().lock()),
+            // A failure of stderr cannot be reported anywhere.
+            Self::Stderr => write(&mut io::stderr().lock()).or(Ok(())),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! Finds a command's executable, or explains why it cannot run.
+
+use rustix::fs::Access;
+use std::env;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use work_queue::base::{Fault, Kind, escape};
+use work_queue::output::marked::MARK_VARIABLE;
+
+/// The hint for a whole command line in one argument, which GNU parallel accepts.
+const NO_SHELL: &str = "COMMAND is not run by a shell; pass its words as separate arguments, or \
+    write sh -c 'gzip < \"$1\" > \"$1.gz\"' sh {}";
+
+/// Resolves `name` along `PATH`, as a shell would.
+pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
+    let path = env::var_os("PATH").unwrap_or_else(|| OsString::from("/usr/bin:/bin"));
+    let is_path = name.as_bytes().contains(&b'/');
+    let directories = env::split_paths(&path);
+    let found: Vec<PathBuf> = if is_path {
+        vec![name.into()]
+    } else {
+        directories.map(|directory| directory.join(name)).collect()
+    };
+    if let Some(program) = found.iter().find(|path| check_executable(path).is_ok()) {
+        return Ok(program.clone());
+    }
+    let shown = escape(name.as_bytes());
+    let unusable = found.iter().find(|path| is_path || path.is_file());
+    let reason = match unusable.and_then(|path| Some((path, check_executable(path).err()?))) {
+        Some((path, reason)) if is_path && path.exists() => reason,
+        Some((path, reason)) if path.exists() => format!("{}: {reason}", path.display()),
+        _ if name.as_bytes().contains(&b' ') => NO_SHELL.to_owned(),
+        Some((_, reason)) => reason,
+        None if exported_function(&name.to_string_lossy()).is_some() => format!(
+            "it is an exported bash function, which only bash can run; write: bash -c '{shown} \"$1\"' bash {{}}"
+        ),
+        None if Path::new(name).is_file() => {
+            format!("not found in PATH; for the one in this folder, write ./{shown}")
+        }
+        // The user of `-S` reads this on another machine.
+        None if env::var_os(MARK_VARIABLE).is_some() => {
+            "not found in PATH; to use this machine's, add --env PATH".to_owned()
+        }
+        None => "not found in PATH".to_owned(),
+    };
+    let text = format!("cannot run `{shown}`: {reason}");
+    Err(Fault::new(Kind::Config, text))
+}
+
+/// The environment variable in which `export -f` has put a function of this name, and its value.
+pub fn exported_function(name: &str) -> Option<(String, OsString)> {
+    // The suffix depends on the distribution's build of bash.
+    let variables = ["%%", "()"].map(|suffix| format!("BASH_FUNC_{name}{suffix}"));
+    let mut variables = variables.into_iter();
+    variables.find_map(|variable| env::var_os(&variable).map(|value| (variable, value)))
+}
+
+fn check_executable(path: &Path) -> Result<(), String> {
+    let metadata = std::fs::metadata(path).map_err(|error| error.to_string())?;
+    if metadata.is_dir() {
+        return Err("it is a directory".to_owned());
+    }
+    rustix::fs::access(path, Access::EXEC_OK).map_err(|_| "it is not executable".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn programs_are_found_or_refused() {
+        assert!(find_program(OsStr::new("sh")).is_ok());
+        for (name, reason) in [
+            ("no-such-program-here", "not found in PATH"),
+            ("/etc", "directory"),
+            ("/etc/passwd", "not executable"),
+            ("/no/such", "No such file"),
+            ("gzip x > y/z", "not run by a shell"),
+            ("gzip x", "not run by a shell"),
+        ] {
+            let fault = find_program(OsStr::new(name)).unwrap_err();
+            assert_eq!(fault.kind, Kind::Config);
+            assert!(fault.to_string().contains(reason), "{fault}");
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Hands the whole lines of a running task to the event loop, for `worker run --line-buffer`.
+
+use crate::worker::core::Job;
+use crate::worker::inbox::{Incoming, Outbox};
+use crate::worker::run_output::{Lines, OutputStream};
+use crossbeam_channel::bounded;
+use work_queue::output::SpillBuffer;
+
+pub(super) struct LiveOutput {
+    pub job: Job,
+    pub outbox: Outbox,
+}
+
+impl LiveOutput {
+    /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`.
+    ///
+    /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
+    /// and no line arrives after the end of its task.
+    pub fn push(&self, stream: OutputStream, buffer: &mut SpillBuffer, bytes: &[u8]) {
+        let end = memchr::memrchr(b'\n', bytes).map_or(0, |newline| newline + 1);
+        let (lines, rest) = bytes.split_at(end);
+        if !lines.is_empty() {
+            buffer.push(lines);
+            let (pending, handled) = bounded(0);
+            self.outbox.send(Incoming::Lines(Box::new(Lines {
+                job: self.job.clone(),
+                stream,
+                text: std::mem::take(buffer),
+                _pending: pending,
+            })));
+            let _ = handled.recv();
+        }
+        buffer.push(rest);
+    }
+}

@@ -1,0 +1,81 @@
+//! The place of a placeholder in a line, and what must be written there.
+
+use work_queue::base::quoted;
+
+/// The innermost construct around a placeholder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Quoting {
+    None,
+    /// `"…"`
+    Double,
+    /// `'…'`
+    Single,
+    /// `$'…'`
+    AnsiC,
+    /// The default, pattern or replacement of `${…}`. Quotes nest there, even within double quotes.
+    Operand,
+    /// Arithmetic or a here-document, where words are not split and quotes are not removed.
+    Text,
+    Comment,
+}
+
+/// What the word is that a placeholder begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    Program,
+    /// An argument that does not follow `--`.
+    PossibleOption,
+    Other,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Hole {
+    pub quoting: Quoting,
+    /// How many pairs of backquotes enclose the placeholder.
+    pub backquotes: usize,
+    pub place: Place,
+    /// Whether the value reaches the shell's arithmetic.
+    pub is_number: bool,
+}
+
+impl Hole {
+    /// The text that expands to exactly the value of `variable`. It has no byte that backquotes would change.
+    pub fn reference(&self, variable: &str) -> String {
+        match self.quoting {
+            Quoting::None | Quoting::Operand => format!(r#""${{{variable}}}""#),
+            Quoting::Double | Quoting::Text | Quoting::Comment => format!("${{{variable}}}"),
+            Quoting::Single => format!(r#"'"${{{variable}}}"'"#),
+            Quoting::AnsiC => format!(r#"'"${{{variable}}}"$'"#),
+        }
+    }
+
+    /// The text that a user would type for `value`. It is only ever printed.
+    pub fn literal(&self, value: &[u8]) -> String {
+        let word = quoted_value(value);
+        if word.as_bytes() == value {
+            return word;
+        }
+        let text = match self.quoting {
+            Quoting::None | Quoting::Comment => word,
+            Quoting::Double => format!("\"{word}\""),
+            Quoting::Single => format!("'{word}'"),
+            Quoting::AnsiC => format!("'{word}$'"),
+            Quoting::Operand => format!("\"$(printf %s {word})\""),
+            Quoting::Text => format!("$(printf %s {word})"),
+        };
+        (0..self.backquotes).fold(text, |text, _| {
+            text.replace('\\', r"\\").replace('`', r"\`")
+        })
+    }
+}
+
+/// `value` as one word, in the spelling of `parallel --dry-run` unless it has control characters.
+pub fn quoted_value(value: &[u8]) -> String {
+    let word = quoted(value);
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-./_".contains(byte);
+    if word.starts_with(['\'', '$']) || value.iter().all(is_plain) {
+        word.replace(r"'\''", r#"'"'"'"#)
+    } else {
+        format!("'{word}'")
+    }
+}

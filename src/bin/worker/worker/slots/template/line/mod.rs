@@ -1,0 +1,173 @@
+//! Compiles a line for the shell, so that its input is never code. Nothing here does I/O.
+//!
+//! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values
+//! are the shell's arguments. `scanner` and `words` follow the line's syntax, to find the `hole` in which
+//! each placeholder stands. `usage` finds the commands that would evaluate a value once more.
+
+mod findings;
+mod hole;
+mod scanner;
+mod usage;
+mod words;
+
+pub(super) use hole::quoted_value;
+
+use super::parse::{Segment, Syntax};
+use super::values::Values;
+use hole::{Hole, Place, Quoting};
+use work_queue::base::escape;
+
+/// The start of the variables' names, which a number follows.
+const VARIABLE: &str = "_wq";
+
+/// Stands for a placeholder while a line is scanned. No argument can contain this byte.
+const MARK: u8 = 0;
+
+/// How many characters of a value an error shows.
+const MAX_SHOWN: usize = 40;
+
+/// Whether a task may be evaluated, as with `--body-as-code`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evaluation {
+    Refused,
+    Allowed,
+}
+
+pub struct Line {
+    segments: Vec<Segment>,
+    /// A hole for each placeholder, in their order. `None` if each input is itself the line.
+    holes: Option<Vec<Hole>>,
+}
+
+impl Line {
+    /// Fails with a usage error if the quoting cannot be followed, or if a value would be evaluated.
+    pub fn compile(text: &[u8], syntax: &Syntax, evaluation: Evaluation) -> Result<Self, String> {
+        if text.trim_ascii() == syntax.whole_body().as_bytes() && *syntax != Syntax::Literal {
+            return Ok(Self {
+                segments: syntax.parse(text.trim_ascii()),
+                holes: None,
+            });
+        }
+        let segments = syntax.parse(text);
+        let (mut marked, mut are_inputs) = (Vec::new(), Vec::new());
+        for segment in &segments {
+            if let Segment::Text(text) = segment {
+                marked.extend(text);
+            } else {
+                marked.push(MARK);
+                are_inputs.push(segment.is_input());
+            }
+        }
+        let mut found = scanner::scan(&marked, are_inputs)
+            .map_err(|why| format!("cannot follow the quoting of COMMAND: {why}"))?;
+        match (evaluation, found.evaluator) {
+            (Evaluation::Allowed, _) => found.holes.iter_mut().for_each(|it| it.is_number = false),
+            (Evaluation::Refused, Some(evaluator)) => return Err(evaluator.refusal().to_owned()),
+            (Evaluation::Refused, None) => {}
+        }
+        Ok(Self {
+            segments,
+            holes: Some(found.holes),
+        })
+    }
+
+    /// Whether each input is itself a line for the shell.
+    pub fn is_input(&self) -> bool {
+        self.holes.is_none()
+    }
+
+    /// Whether the last placeholder is an argument of a command, as an appended one must be.
+    pub fn ends_with_argument(&self) -> bool {
+        let last = self.holes.iter().flatten().next_back();
+        last.is_some_and(|hole| hole.quoting == Quoting::None && hole.place != Place::Program)
+    }
+
+    /// The script with empty values, for a check of its syntax.
+    pub fn skeleton(&self) -> Vec<u8> {
+        let parts = self.parts().map(|part| match part {
+            (Segment::Text(text), _) => text.clone(),
+            (_, hole) => hole.map_or_else(Vec::new, |it| it.reference(VARIABLE).into_bytes()),
+        });
+        parts.flatten().collect()
+    }
+
+    pub(super) fn segments(&self) -> &[Segment] {
+        &self.segments
+    }
+
+    /// The placeholders whose value a program could take for an option.
+    pub(super) fn possible_options(&self) -> impl Iterator<Item = &Segment> {
+        self.parts()
+            .filter(|(_, hole)| hole.is_some_and(|it| it.place == Place::PossibleOption))
+            .map(|(segment, _)| segment)
+    }
+
+    /// The shell's arguments after `-c`: the script, its name and the values.
+    pub(super) fn arguments(&self, values: &Values<'_>) -> Result<Vec<Vec<u8>>, String> {
+        let mut passed = Vec::new();
+        let line = self.render(values, |hole, value| {
+            passed.push(value);
+            hole.reference(&format!("{VARIABLE}{}", passed.len()))
+        })?;
+        if passed.is_empty() {
+            return Ok(vec![line]);
+        }
+        // Variables keep their values in functions, and after `shift` or `set`. The assignments share
+        // the first line, so that the shell's errors have the user's line numbers.
+        let assignments = (1..=passed.len()).map(|n| format!("{VARIABLE}{n}=${{{n}}}"));
+        let assignments = assignments.collect::<Vec<_>>().join(" ");
+        let script = [assignments.as_bytes(), b"; set --; ", &line].concat();
+        Ok([script, b"sh".to_vec()].into_iter().chain(passed).collect())
+    }
+
+    /// The line with its values in quotes, for users to read.
+    pub(super) fn display(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
+        self.render(values, |hole, value| hole.literal(&value))
+    }
+
+    /// The line with each value replaced by what `write` returns for it.
+    fn render(
+        &self,
+        values: &Values<'_>,
+        mut write: impl FnMut(&Hole, Vec<u8>) -> String,
+    ) -> Result<Vec<u8>, String> {
+        let mut line = Vec::new();
+        for (segment, hole) in self.parts() {
+            let mut words = values.of(segment)?;
+            if let Some(hole) = hole {
+                for word in &mut words {
+                    if hole.is_number {
+                        check_number(word)?;
+                    }
+                    *word = write(hole, std::mem::take(word)).into_bytes();
+                }
+            }
+            line.extend(words.join(&b' '));
+        }
+        Ok(line)
+    }
+
+    /// The segments, each placeholder with its hole.
+    fn parts(&self) -> impl Iterator<Item = (&Segment, Option<&Hole>)> {
+        let mut holes = self.holes.iter().flatten();
+        self.segments.iter().map(move |segment| match segment {
+            Segment::Text(_) => (segment, None),
+            _ => (segment, holes.next()),
+        })
+    }
+}
+
+/// Bash evaluates an operand of arithmetic as an expression, which can run commands.
+fn check_number(value: &[u8]) -> Result<(), String> {
+    let ([b'-' | b'+', digits @ ..] | digits) = value.trim_ascii();
+    if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) {
+        return Ok(());
+    }
+    Err(format!(
+        "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`",
+        escape(value)
+    ))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,36 @@
+//! The tag before each line of a task's output, for `worker run --tag`.
+
+use super::{Arguments, Input, Syntax};
+use std::ffi::CString;
+use work_queue::output::sink::Tag;
+use work_queue::task::line;
+
+pub struct TagTemplate(Option<Arguments>);
+
+impl TagTemplate {
+    /// `syntax` is that of the command. A persistent command has none, but its tag may have `{}`.
+    pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
+        let syntax = match syntax {
+            Syntax::Literal => &Syntax::Standard,
+            Syntax::Standard => &Syntax::Lists {
+                count: 1,
+                separator: None,
+                custom: None,
+            },
+            other => other,
+        };
+        Self(match tag {
+            Tag::Input => None,
+            Tag::Template(text) => Some(Arguments::parse(&[text.into()], syntax)),
+        })
+    }
+
+    /// One line without control characters. An input that cannot fill the template is its own tag.
+    pub fn fill(&self, input: Input<'_>) -> String {
+        let Some(Ok(words)) = self.0.as_ref().map(|template| template.expand(input)) else {
+            return line(input.body);
+        };
+        let words: Vec<_> = words.iter().map(CString::as_bytes).collect();
+        line(&words.join(&b' '))
+    }
+}

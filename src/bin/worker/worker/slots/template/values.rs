@@ -1,0 +1,99 @@
+//! The values that a task gives to placeholders.
+
+use super::fields::Fields;
+use super::parse::{Segment, Syntax};
+use memchr::memmem;
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use work_queue::task::split_values;
+
+const NO_NUMBER: &str = "the task does not say its number, for {#}";
+
+/// More columns than this never fit into the arguments of a process.
+const MAX_COLUMNS: usize = 1_000_000;
+
+/// What placeholders can refer to.
+#[derive(Clone, Copy)]
+pub struct Input<'a> {
+    pub body: &'a [u8],
+    /// The task's position in its list, from 1.
+    pub number: Option<u64>,
+    /// The slot, from 0.
+    pub slot: usize,
+}
+
+pub(super) struct Values<'a> {
+    input: Input<'a>,
+    syntax: &'a Syntax,
+    /// A value from each list, or else the body.
+    items: Vec<Cow<'a, [u8]>>,
+    fields: OnceCell<Result<Fields<'a>, String>>,
+}
+
+impl<'a> Values<'a> {
+    pub fn new(input: Input<'a>, syntax: &'a Syntax) -> Result<Self, String> {
+        let items = match *syntax {
+            Syntax::Lists { count, .. } if count > 1 => {
+                let values = split_values(input.body, count);
+                let values =
+                    values.ok_or_else(|| format!("the task does not have {count} values"))?;
+                values.into_iter().map(Cow::Owned).collect()
+            }
+            _ => vec![input.body.into()],
+        };
+        Ok(Self {
+            input,
+            syntax,
+            items,
+            fields: OnceCell::new(),
+        })
+    }
+
+    /// What replaces `segment`. Only `{}` of [`Syntax::Lists`] has several values, which are separate words.
+    pub fn of(&self, segment: &Segment) -> Result<Vec<Vec<u8>>, String> {
+        let value = match segment {
+            Segment::Body(modifier) if matches!(self.syntax, Syntax::Lists { .. }) => {
+                if self.columns().nth(MAX_COLUMNS).is_some() {
+                    return Err(format!("the task has more than {MAX_COLUMNS} columns"));
+                }
+                return Ok(self.columns().map(|it| modifier(it).to_vec()).collect());
+            }
+            Segment::Text(text) => text.clone(),
+            Segment::Body(modifier) => modifier(self.input.body).to_vec(),
+            Segment::Column(number, modifier) => {
+                let column = self.columns().nth(number - 1);
+                modifier(column.ok_or_else(|| format!("the task has no column {number}"))?).to_vec()
+            }
+            Segment::Field(name) => {
+                let fields = self.fields.get_or_init(|| Fields::parse(self.input.body));
+                fields.as_ref()?.value(name)?
+            }
+            Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
+            Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
+        };
+        Ok(vec![value])
+    }
+
+    fn columns(&self) -> impl Iterator<Item = &[u8]> {
+        let separator = self.syntax.column_separator();
+        let items = self.items.iter();
+        items.flat_map(move |item| columns(item, separator))
+    }
+}
+
+/// The columns of `text`, which is a single one without a separator.
+pub(super) fn columns<'a>(
+    text: &'a [u8],
+    separator: Option<&'a str>,
+) -> impl Iterator<Item = &'a [u8]> {
+    let mut rest = Some(text);
+    std::iter::from_fn(move || {
+        let text = rest.take()?;
+        let found = separator.and_then(|it| Some((memmem::find(text, it.as_bytes())?, it.len())));
+        let Some((end, length)) = found else {
+            return Some(text);
+        };
+        rest = Some(&text[end + length..]);
+        Some(&text[..end])
+    })
+}

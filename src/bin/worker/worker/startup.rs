@@ -1,0 +1,152 @@
+//! Turns the command line into a configuration, installs signal handlers and runs the event loop.
+
+use super::args::WorkerArgs;
+use super::config::Config;
+use super::core::{Ack, Input};
+use super::event_loop::EventLoop;
+use super::executor::Executor;
+use super::inbox::{Incoming, Outbox};
+use super::simulator::Simulator;
+use super::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
+use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
+use signal_hook::iterator::Signals;
+use std::path::Path;
+use std::sync::Arc;
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{
+    ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, on_suspend, spawn,
+    stop_process,
+};
+use work_queue::output::Report;
+use work_queue::output::sink::OutcomeSink;
+
+/// Runs tasks until the worker stops.
+pub fn run(
+    args: &WorkerArgs,
+    command: Option<TaskCommand>,
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    let (outbox, inbox) = Outbox::new();
+    let signals = outbox.clone();
+    let interrupt = on_signal(SignalEscalation::WORKER, move || {
+        signals.input(Input::Signal);
+    })?;
+    forward_slot_signals(outbox.clone())?;
+
+    let name = format!("worker {}", report.worker_id());
+    let retry_for = args.retry_for.unwrap_or(RetryFor::Forever);
+    let mut connector = args.common.connector(name, retry_for, interrupt, None)?;
+    let hosted = args.hosted.as_ref();
+    connector.options.is_supervised = hosted.is_some_and(|it| it.is_tunnelled);
+    let mut config = args.work.config(
+        &args.common,
+        connector,
+        command.as_ref(),
+        report.host(),
+        hosted,
+    )?;
+    config.is_embedded = sink.is_some();
+    warn_about_ack_mode(config.core.ack, report);
+    args.common.check_history_variable(report);
+
+    let logs = args.command.log_dir.as_deref();
+    if let Some(hint) = logs.and_then(|path| command.as_ref()?.log_dir_hint(path)) {
+        report.warn_always(hint);
+    }
+    let open = |path: &Path| {
+        let (path, outbox) = (path.to_owned(), outbox.clone());
+        let interrupt = &config.connector.options.when_interrupted;
+        interruptible(interrupt, move || LogDir::open(&path, outbox))
+    };
+    let logs = logs.map(open).transpose()?;
+    let executor = start_executor(&config, command, logs, sink, report, outbox.clone())?;
+    Ok(EventLoop::new(&config, executor, report, sink, outbox, &inbox)?.run()?)
+}
+
+fn start_executor(
+    config: &Config,
+    command: Option<TaskCommand>,
+    logs: Option<LogDir>,
+    sink: Option<&dyn OutcomeSink>,
+    report: &Report,
+    outbox: Outbox,
+) -> Result<Executor, Fault> {
+    let Some(command) = command else {
+        return Ok(Executor::Simulated(Simulator::new(config.dot)));
+    };
+    let other_files = config
+        .metrics
+        .as_ref()
+        .map_or(0, |_| super::monitoring::OPEN_FILES);
+    let count = config.core.slots;
+    let replies = config.core.replies.clone();
+    let mut output = OutputPlan::new(command.protocol(), replies, report).with_logs(logs);
+    if let Some(sink) = sink {
+        output = output.for_run(sink.settings(), count, &command);
+    }
+    let slots = Slots::open(count, command, output, other_files, report, outbox.clone())?;
+    if config.hosted.is_some() {
+        forward_suspension_signals(slots.suspension(), outbox)?;
+    } else if sink.is_some() {
+        suspend_with_process(slots.suspension(), report)?;
+    }
+    Ok(Executor::Commands(slots))
+}
+
+/// Makes USR1 add a slot and USR2 remove one, as in xargs.
+fn forward_slot_signals(outbox: Outbox) -> Result<(), Fault> {
+    let mut signals = subscribe([SIGUSR1, SIGUSR2])?;
+    spawn("slot signals", move || {
+        for signal in signals.forever() {
+            outbox.send(Incoming::AddSlots(if signal == SIGUSR1 { 1 } else { -1 }));
+        }
+    })
+}
+
+/// Makes TSTP suspend the commands, and CONT continue them. The agent of `-S` sends these. They do not pass
+/// through the event loop, which may be waiting for the same silent link.
+fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Result<(), Fault> {
+    let mut signals = subscribe([SIGTSTP, SIGCONT])?;
+    spawn("suspension", move || {
+        for signal in signals.forever() {
+            if signal == SIGTSTP {
+                suspension.suspend();
+            } else {
+                suspension.resume();
+                outbox.input(Input::Stalled);
+            }
+        }
+    })
+}
+
+/// Makes Ctrl+Z suspend the commands of `worker run`, which have sessions of their own.
+fn suspend_with_process(suspension: Arc<Suspension>, report: &Report) -> Result<(), Fault> {
+    let bar = report.bar().clone();
+    on_suspend(move || {
+        suspension.suspend();
+        bar.suspend(stop_process);
+        suspension.resume();
+    })
+}
+
+fn subscribe(signals: [i32; 2]) -> Result<Signals, Fault> {
+    Signals::new(signals).map_err(|error| {
+        let text = format!("cannot install the signal handlers: {error}");
+        Fault::new(Kind::Other, text)
+    })
+}
+
+fn warn_about_ack_mode(ack: Ack, report: &Report) {
+    match ack {
+        Ack::After => {}
+        Ack::Auto => report.warn(
+            "--ack auto: the broker deletes each task on delivery; if this worker is killed, \
+             its tasks are lost",
+        ),
+        Ack::Never => report.warn(
+            "--ack never: no task is acknowledged; all are requeued when this worker exits, \
+             and the broker's memory grows until then",
+        ),
+    }
+}

@@ -1,0 +1,123 @@
+//! The thread that watches for the end of the job while this worker is elected (`--until-done`).
+
+use super::config::Config;
+use super::core::{Input, Occupation};
+use super::inbox::{Incoming, Outbox};
+use crate::completion::core::{Completion, ENDLESS_SENDER_HINT, Role};
+use crate::completion::{Caller, await_verdict};
+use crate::observe::{JobQueues, QueueStats};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
+use std::cell::Cell;
+use std::time::Instant;
+use work_queue::base::{Fault, Kind, spawn};
+
+pub struct Watcher {
+    outbox: Outbox,
+    /// Dropping this sender stops the thread.
+    thread: Option<Sender<Occupation>>,
+}
+
+impl Watcher {
+    pub fn new(outbox: Outbox) -> Self {
+        Self {
+            outbox,
+            thread: None,
+        }
+    }
+
+    /// Informs the thread, or starts one. It ends with [`Input::JobFinished`] or [`Input::Failed`],
+    /// unless it is stopped.
+    pub fn watch(&mut self, config: &Config, id: Option<u64>, occupation: Occupation) {
+        if let Some(thread) = &self.thread {
+            // A thread that has ended has sent its last input.
+            let _ = thread.send(occupation);
+        } else if let Some(id) = id {
+            let (sender, changes) = unbounded();
+            self.thread = Some(sender);
+            let thread = Thread {
+                outbox: self.outbox.clone(),
+                changes,
+                occupation: Cell::new(occupation),
+                is_embedded: config.is_embedded,
+            };
+            if let Err(fault) = thread.start(config, id) {
+                self.outbox.input(Input::Failed(fault));
+            }
+        }
+    }
+
+    pub fn stop(&mut self) {
+        self.thread = None;
+    }
+}
+
+struct Thread {
+    outbox: Outbox,
+    changes: Receiver<Occupation>,
+    occupation: Cell<Occupation>,
+    is_embedded: bool,
+}
+
+impl Thread {
+    fn start(self, config: &Config, id: u64) -> Result<(), Fault> {
+        let queues = JobQueues {
+            work: config.queue.name.clone(),
+            dead_letters: config.core.dead_letters.clone(),
+            retry_delays: config.core.policy.retry_delays(),
+        };
+        let worker = config.core.worker_id.clone();
+        let connector = config.connector.without_retries();
+        spawn("watcher", move || {
+            connector.prefer_responsive_node();
+            let role = Role::Watcher { id, worker };
+            let core = Completion::new(role, queues.work.clone(), Instant::now());
+            match await_verdict(core, &queues, &connector, &self) {
+                Ok(snapshot) => self.outbox.input(Input::JobFinished {
+                    watcher: id,
+                    dead: snapshot.dead.exact(),
+                }),
+                Err(fault) if fault.kind == Kind::Interrupted => {}
+                Err(fault) => self.outbox.input(Input::Failed(fault)),
+            }
+        })
+    }
+}
+
+impl Caller for Thread {
+    fn warn(&self, text: &str) {
+        // The sender of `worker run` is a part of the same command.
+        if !(self.is_embedded && text.ends_with(ENDLESS_SENDER_HINT)) {
+            self.outbox.warn(text.to_owned());
+        }
+    }
+
+    fn warn_always(&self, text: &str) {
+        self.outbox.warn_always(text.to_owned());
+    }
+
+    fn warn_of_silent_consumer(&self, text: &str) {
+        self.outbox.send(Incoming::SilentConsumer(text.to_owned()));
+    }
+
+    /// The worker itself reports an outage.
+    fn warn_of_connection(&self, _: &str) {}
+
+    fn stats(&self) -> Result<Option<QueueStats>, Fault> {
+        Ok(None)
+    }
+
+    fn sleep_until(&self, mut deadline: Instant) -> Result<bool, Fault> {
+        loop {
+            match self.changes.recv_deadline(deadline) {
+                Ok(occupation) => self.occupation.set(occupation),
+                Err(RecvTimeoutError::Timeout) => {
+                    return Ok(self.occupation.get() == Occupation::Busy);
+                }
+                Err(RecvTimeoutError::Disconnected) => return Err(Fault::interrupted()),
+            }
+            if self.occupation.get() == Occupation::Idle {
+                deadline = Instant::now();
+            }
+        }
+    }
+}
