@@ -1,9 +1,10 @@
 //! Writes RabbitMQ's settings.
 
+use super::directory::Directory;
 use super::idle_stop;
 use super::installation::Installation;
 use super::resources::{MIN_ALARM_BYTES, MIN_MEMORY_BYTES, total_memory};
-use super::state::{Directory, State, USER};
+use super::state::{State, USER};
 use std::fmt::Write as _;
 use std::fs;
 use std::time::Duration;

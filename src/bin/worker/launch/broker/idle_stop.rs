@@ -1,6 +1,6 @@
 //! How long a broker that was started on demand may be without a connection. `timers.erl` applies it.
 
-use super::state::Directory;
+use super::directory::Directory;
 use std::fs;
 use std::path::Path;
 use std::str::FromStr;

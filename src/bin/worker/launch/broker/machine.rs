@@ -3,7 +3,7 @@
 //! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
 //! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
 
-use super::state::load;
+use super::state::{STATE_FILE, load};
 use crate::launch::login::try_login;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
@@ -12,9 +12,6 @@ use std::path::{Path, PathBuf};
 use work_queue::base::private_broker::{directories, is_running, runs_here};
 use work_queue::base::{Endpoint, Fault, Kind, replace_file, state_home};
 use work_queue::output::Report;
-
-/// A directory without this file holds no broker.
-pub(super) const STATE_FILE: &str = "state.json";
 
 /// Names the machine that owns a directory. Release 0.3.0 did not write it.
 const MACHINE_FILE: &str = "machine.json";

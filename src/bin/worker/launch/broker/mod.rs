@@ -9,6 +9,7 @@
 
 mod address;
 mod configuration;
+mod directory;
 mod failure;
 mod flags;
 mod idle_stop;
@@ -21,17 +22,18 @@ mod state;
 mod status;
 mod watch;
 
+pub use directory::{directory, uptime};
 pub use queues::queue_names;
-pub use state::{directory, uptime};
 pub use watch::Watch;
 
 use address::Listen;
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use directory::Directory;
 use flags::Flag;
 use idle_stop::IdleStop;
 use installation::{CONDA_CREATE, Installation};
-use state::{Directory, State};
+use state::State;
 use std::io::{self, Write as _};
 use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, Kind};

@@ -5,9 +5,10 @@
 
 use super::address::free_port;
 use super::configuration::{self, ADVANCED_FILE, TIMERS_FILE};
+use super::directory::Directory;
 use super::flags::Flag;
 use super::installation::Installation;
-use super::state::{Directory, State, cannot_use, secret};
+use super::state::{State, cannot_use, secret};
 use crate::launch::helper::Role;
 use crate::launch::login::try_login;
 use anyhow::{Context as _, Result};

@@ -1,7 +1,7 @@
 //! Lists the queues of the private broker. AMQP cannot do that, so `rabbitmqctl` is asked.
 
+use super::directory::Directory;
 use super::node::{EPMD_PORT_FILE, set_environment};
-use super::state::Directory;
 use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use std::fs;

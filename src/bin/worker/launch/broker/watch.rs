@@ -1,7 +1,7 @@
 //! Looks after the private broker during a run: starts it again if it dies, and explains its alarms.
 
+use super::directory::Directory;
 use super::flags::Flag;
-use super::state::Directory;
 use super::{Lifetime, failure, resources};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

@@ -1,0 +1,103 @@
+//! The broker's directory, and the lock on it.
+
+use super::machine::Location;
+use super::state::{STATE_FILE, State, cannot_use, load};
+use rustix::fs::{FlockOperation, flock};
+use std::fs::{self, DirBuilder, File, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::base::ownership::check_state_owner;
+use work_queue::base::{Fault, replace_file, try_lock};
+use work_queue::output::Report;
+
+/// Each run holds the lock for a login. Only a start or a stop holds it for longer than this.
+const BRIEF_LOCK_TIME: Duration = Duration::from_secs(1);
+const LOCK_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The private directory of this host's broker. No other `worker broker` uses it until this is dropped.
+pub(super) struct Directory {
+    location: Location,
+    host: String,
+    _lock: File,
+}
+
+impl Directory {
+    /// Creates the directory, and waits for other calls.
+    pub fn lock(report: &Report) -> Result<Self, Fault> {
+        let location = Location::find(report.host())?;
+        let path = &location.path;
+        check_state_owner(path)?;
+        let lock = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+            fs::set_permissions(path, Permissions::from_mode(0o700))?;
+            let file = open(&path.join("command.lock"))?;
+            let deadline = Instant::now() + BRIEF_LOCK_TIME;
+            while !try_lock(&file)? {
+                if Instant::now() >= deadline {
+                    report.note("waiting for another command, which starts or stops the broker");
+                    flock(&file, FlockOperation::LockExclusive)?;
+                    break;
+                }
+                thread::sleep(LOCK_INTERVAL);
+            }
+            Ok(file)
+        };
+        let lock = lock().map_err(|error| cannot_use(path, &error))?;
+        location.claim();
+        Ok(Self {
+            location,
+            host: report.host().to_owned(),
+            _lock: lock,
+        })
+    }
+
+    pub fn warn_about_others(&self, report: &Report) {
+        self.location.warn_about_others(report);
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.location.path
+    }
+
+    /// The saved state, or `None` before the first start.
+    pub fn load(&self) -> Result<Option<State>, Fault> {
+        load(self.path(), &self.host)
+    }
+
+    pub fn save(&self, state: &State) -> Result<(), Fault> {
+        let json = serde_json::to_string_pretty(state);
+        let json = json.map_err(|error| cannot_use(self.path(), &error.into()))?;
+        self.write(STATE_FILE, &json)
+    }
+
+    pub fn write(&self, name: &str, content: &str) -> Result<(), Fault> {
+        let path = self.path().join(name);
+        replace_file(&path, content.as_bytes()).map_err(|error| cannot_use(&path, &error))
+    }
+
+    /// Opens a file for locking or appending, and creates it if necessary.
+    pub fn open(&self, name: &str) -> Result<File, Fault> {
+        let path = self.path().join(name);
+        open(&path).map_err(|error| cannot_use(&path, &error))
+    }
+}
+
+/// The directory of this machine's broker.
+pub fn directory(report: &Report) -> Result<PathBuf, Fault> {
+    Ok(Location::find(report.host())?.path)
+}
+
+/// How long ago the broker became ready. Saving the state is the last step of a start.
+pub fn uptime(report: &Report) -> Option<Duration> {
+    let state = fs::metadata(directory(report).ok()?.join(STATE_FILE)).ok()?;
+    Some(state.modified().ok()?.elapsed().unwrap_or_default())
+}
+
+fn open(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.read(true).append(true).create(true).mode(0o600);
+    options.open(path)
+}
