@@ -34,7 +34,8 @@ pub struct Row<'a> {
     pub received: u64,
     /// The exit code and the signal, at least one of which is 0.
     pub exit_status: (u8, u8),
-    pub command: Option<&'a TaskBody>,
+    /// One line, without tabs.
+    pub command: &'a str,
 }
 
 /// Formats a result as a line, with its newline.
@@ -51,7 +52,7 @@ pub fn format_line(result: &TaskResult) -> String {
         sent: body.map_or(0, |body| body.size),
         received: result.stdout.len() as u64,
         exit_status: exit_status(result),
-        command: body,
+        command: &body.map(command).unwrap_or_default(),
     })
 }
 
@@ -67,7 +68,7 @@ pub fn format_row(row: &Row<'_>) -> String {
         row.elapsed.as_secs_f64(),
         row.sent,
         row.received,
-        row.command.map(command).unwrap_or_default(),
+        row.command,
     )
 }
 

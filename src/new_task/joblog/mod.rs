@@ -2,7 +2,7 @@
 
 mod format;
 
-pub use format::Row;
+pub use format::{Row, command};
 
 use super::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
 use super::input::Chunk;
@@ -10,7 +10,7 @@ use super::results::TaskResult;
 use crate::base::{BOM, Fault, Kind, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
-use format::{HEADER, command, format_line, format_row, parse_line};
+use format::{HEADER, format_line, format_row, parse_line};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::hash::{BuildHasher as _, RandomState};
@@ -23,6 +23,8 @@ pub enum LogMode {
     Overwrite,
     /// Keep the lines of earlier `--collect` runs.
     Append,
+    /// Keep the lines of a run's earlier sessions. Its ledger says what is done.
+    Continue,
     Resume(Resend),
 }
 
@@ -33,6 +35,8 @@ pub enum Resend {
     Nothing,
     /// The failed tasks (`--resume-failed`).
     Failed,
+    /// The log does not decide this, so its tasks are not compared or remembered.
+    Undecided,
 }
 
 /// The tasks in the log of an earlier run.
@@ -112,7 +116,8 @@ impl JobLog {
         let resend = match mode {
             LogMode::Resume(resend) => Some(resend),
             LogMode::Append if !is_pipe => Some(Resend::Nothing),
-            LogMode::Append | LogMode::Overwrite => None,
+            LogMode::Continue if !is_pipe => Some(Resend::Undecided),
+            LogMode::Append | LogMode::Continue | LogMode::Overwrite => None,
         };
         let mut log = Self::open_file(path, resend)?;
         if log.was_truncated {
@@ -228,6 +233,9 @@ fn read(mut input: impl BufRead, resend: Resend) -> io::Result<(LoggedTasks, u64
                 "line {number} does not match the header's columns"
             )));
         };
+        if resend == Resend::Undecided {
+            continue;
+        }
         // The last line for a sequence number wins.
         let seq = task.number;
         let command_hash = logged.hash(&task.command);

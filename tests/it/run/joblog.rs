@@ -54,3 +54,15 @@ fn a_log_that_cannot_be_written_leaves_no_job() {
         .says("no/log");
     assert!(user.jobs().is_empty());
 }
+
+#[test]
+fn the_log_has_commands_as_they_ran_and_they_may_differ() {
+    let user = User::new();
+    let mut command = user.command("run --retries 0 --joblog log");
+    command.args([r"printf '%s\n' {}; false", ":::", "a"]);
+    crate::env::spawn(command).ended().expect(1);
+    let log = std::fs::read_to_string(user.path("log")).unwrap();
+    assert!(log.ends_with("\tprintf '%s\\n' a; false\n"), "{log}");
+    user.write("log", log + "1\t:\t0\t0\t0\t0\t1\t0\tin another slot\n");
+    user.worker("run --resume").expect(1).says("1 failed");
+}

@@ -107,6 +107,8 @@ fn a_tag_precedes_each_line_and_stays_text() {
             format!("run -k --tagstring {{#}}:{{1/.}}-{{2}} {options} echo ::: d/a.txt ::: x y");
         let expected = "1:a-x\td/a.txt x\n2:a-y\td/a.txt y\n";
         assert_eq!(user.worker(&line).expect(0).stdout, expected);
+        let tagged = user.worker(&format!("run --tag {options} echo ::: it's ::: x"));
+        assert_eq!(tagged.expect(0).stdout, "it's x\tit's x\n");
     });
 }
 

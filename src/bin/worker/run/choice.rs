@@ -86,7 +86,9 @@ pub(super) fn latest(
             finished_since: None,
         }));
     }
-    let text = format!("no job was started in this directory; {WHERE_TO_LOOK}");
+    let text = format!(
+        "no job was started in this directory; if it has moved, add the job's name and `--workdir .`; {WHERE_TO_LOOK}"
+    );
     latest.ok_or_else(|| Fault::new(Kind::Queue, text))
 }
 

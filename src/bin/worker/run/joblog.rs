@@ -5,7 +5,7 @@ use crate::worker::{CommandArgs, CommandDisplay, Input};
 use std::fs::OpenOptions;
 use std::io;
 use std::path::{self, Path, PathBuf};
-use work_queue::base::{Fault, Kind};
+use work_queue::base::{Fault, Kind, escape};
 use work_queue::cli::without_password;
 use work_queue::new_task::joblog::{self, LogMode, Row};
 use work_queue::output::Report;
@@ -65,12 +65,13 @@ impl JobLog {
             sent: body.size,
             received,
             exit_status: (attempt.exit_code, attempt.signal),
-            command: Some(&command.unwrap_or(body.clone())),
+            command: &command.unwrap_or_else(|| joblog::command(&body)),
         })
     }
 
-    /// The task's command, unless that would not show the input.
-    fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<TaskBody> {
+    /// The task's command, unless that would not show the input. Backslashes stay single, because
+    /// `parallel --retry-failed` runs this column.
+    fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
         if !body.is_whole() || !self.command.contains_body() {
             return None;
         }
@@ -79,7 +80,7 @@ impl JobLog {
             number: Some(position),
             slot: attempt.slot,
         });
-        Some(TaskBody::whole(match String::from_utf8(line.ok()?) {
+        Some(escape(&match String::from_utf8(line.ok()?) {
             Ok(text) => {
                 let words: Vec<_> = text.split(' ').map(without_password).collect();
                 words.join(" ").into_bytes()

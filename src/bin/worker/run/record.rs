@@ -100,7 +100,15 @@ impl Record {
     pub fn typed_words(&self) -> Vec<Word> {
         let is_hidden = |it: &&Word| matches!(it, Word::Text(it) if it.starts_with("--internal-"));
         let options = self.options.iter().filter(|word| !is_hidden(word));
-        options.chain(&self.command).cloned().collect()
+        let order = self
+            .keep_order
+            .then(|| Word::Text("--keep-order".to_owned()));
+        order
+            .iter()
+            .chain(options)
+            .chain(&self.command)
+            .cloned()
+            .collect()
     }
 
     pub fn set_work(&mut self, work: Work) {

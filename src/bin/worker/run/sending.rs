@@ -8,7 +8,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{
-    Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn,
+    Fault, Kind, SignalEscalation, counted, interrupt_handle, on_signal, sleep_until, spawn,
 };
 use work_queue::new_task::List;
 use work_queue::output::{Report, Verbosity};
@@ -54,6 +54,8 @@ impl Sending {
             drop(handle);
         })?;
         let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
+        report.detail("sending the list; the job cannot end before the list does");
+        let progress = report.for_thread(Verbosity::Verbose);
         let (mut job, mut report) = (job.clone(), report.for_thread(Verbosity::Normal));
         let (sender, result) = bounded(1);
         spawn("list", move || {
@@ -65,6 +67,10 @@ impl Sending {
                 job.record.sent = Some(count);
                 // The end of the session saves the record again, and reports an error.
                 let _ = job.save();
+                progress.detail(&format!(
+                    "the list has ended; waiting for {}",
+                    counted(count, "outcome")
+                ));
                 sink.set_length(count);
                 Ok(())
             };

@@ -71,7 +71,7 @@ impl<'a> Session<'a> {
         let worker = work.worker(&options).map_err(unusable)?;
         let mode = list
             .as_ref()
-            .map_or(LogMode::Append, |_| LogMode::Overwrite);
+            .map_or(LogMode::Continue, |_| LogMode::Overwrite);
         let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
         let own = work.run_options().map_err(unusable)?;
         let sink = LedgerSink::open(&self.job, &own, joblog, &self.signals.first, report)?;
@@ -152,6 +152,7 @@ impl<'a> Session<'a> {
                 Err(_) if is_interrupted(&self.signals.first) => break,
                 Err(fault) => return Err(fault.into()),
             }
+            report.detail("starting the workers");
             match worker::run_job(worker, sink, report)? {
                 JobEnd::Stopped => break,
                 end => verdict.is_doubtful |= end == JobEnd::Doubtful,
@@ -177,6 +178,7 @@ impl<'a> Session<'a> {
             });
         }
         if sink.is_complete() {
+            report.detail("every input has an outcome; counting what is left in the queue");
             let count = |connection: &mut Connection| {
                 // A paused or draining worker is no consumer, and may still run a task.
                 let roster =
@@ -204,6 +206,7 @@ impl<'a> Session<'a> {
         connector: &Connector,
         report: &Report,
     ) -> Result<bool, Fault> {
+        report.detail("the workers found no task; waiting for more of the list");
         with_connection(connector, report, |connection| {
             loop {
                 let is_last = sending.is_finished();

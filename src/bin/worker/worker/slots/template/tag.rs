@@ -19,9 +19,23 @@ impl TagTemplate {
             },
             other => other,
         };
-        Self(match tag {
-            Tag::Input => None,
-            Tag::Template(text) => Some(Arguments::parse(&[text.into()], syntax)),
+        Self(match (tag, syntax) {
+            // The body has the values in quotes.
+            (
+                Tag::Input,
+                &Syntax::Lists {
+                    count: count @ 2.., ..
+                },
+            ) => {
+                let syntax = Syntax::Lists {
+                    count,
+                    separator: None,
+                    custom: None,
+                };
+                Some(Arguments::parse(&["{}".into()], &syntax))
+            }
+            (Tag::Input, _) => None,
+            (Tag::Template(text), _) => Some(Arguments::parse(&[text.into()], syntax)),
         })
     }
 
