@@ -86,3 +86,23 @@ fn silent_exits_with_1_suggest_ok_exit() {
     let ended = User::new().worker("run --retries 0 test {} = a ::: a b");
     ended.expect(1).says("add --ok-exit 1");
 }
+
+#[test]
+fn an_interrupt_outranks_a_halt_on_success() {
+    let user = User::new();
+    let mut run = user.start("-j 1 --halt soon,success=1", "slow a");
+    user.wait_until_ran("slow");
+    run.signal(rustix::process::Signal::INT);
+    run.message("stopping");
+    user.write("go", "");
+    run.ended().expect(75);
+}
+
+#[test]
+fn a_halt_on_success_gives_up_a_long_list() {
+    let user = User::new();
+    user.write("list", env::numbered(5000));
+    user.worker("run --halt now,success=1 true :::: list :::: list")
+        .expect(0);
+    assert!(user.jobs()[0]["sent"].is_null());
+}

@@ -62,6 +62,22 @@ fn jobs_are_deleted_by_age_after_a_confirmation() {
 }
 
 #[test]
+fn deleting_by_age_spares_what_was_not_meant() {
+    let user = User::new();
+    let names = ["kept", "used", "old"].map(env::unique);
+    for name in &names {
+        user.worker(&format!("run -q {name} true ::: a")).expect(0);
+    }
+    let delete = |rest: &str| user.worker(&format!("jobs --yes --delete-older-than {rest}"));
+    delete("30").expect(2).says("needs a unit");
+    delete(&format!("0 -q {}", names[2])).expect(0);
+    assert_eq!(user.jobs().len(), 2);
+    env::new_task(env::shared(), &names[1], &["fresh"]).expect(0);
+    delete("0").expect(1).says("added later");
+    assert_eq!(user.jobs().len(), 1);
+}
+
+#[test]
 fn a_job_that_is_deleted_during_the_listing_is_left_out() {
     let user = User::new();
     let name = env::unique("old");

@@ -175,3 +175,12 @@ fn ctrl_z_suspends_the_commands_and_their_timeout() {
         assert_eq!(user.ran(), pid.to_string());
     });
 }
+
+#[test]
+fn waiting_for_a_slow_reader_does_not_count_toward_the_timeout() {
+    let user = User::new();
+    let inner = user.command("run --lb --retries 0 --timeout 3s seq ::: 200000");
+    let reader = ["sh", "-c", r#""$@" | (read -r _; sleep 4; wc -l)"#, "sh"];
+    let ended = env::spawn(user.wrapped(&reader, &inner)).ended();
+    assert_eq!(ended.says("1 done").stdout, "199999\n");
+}

@@ -107,6 +107,20 @@ fn a_job_follows_its_directory_with_workdir() {
 }
 
 #[test]
+fn the_tasks_directory_moves_with_the_jobs() {
+    let user = User::new();
+    fs::create_dir_all(user.path("old/sub")).unwrap();
+    let mut first = user.command("run --retries 0 --workdir sub cat ::: a");
+    first.current_dir(user.path("old"));
+    env::spawn(first).ended().expect(1);
+    fs::rename(user.path("old"), user.path("new")).unwrap();
+    user.write("new/a", "outer\n");
+    user.write("new/sub/a", "inner\n");
+    let resume = format!("run --resume {} --workdir new", user.latest_name());
+    assert_eq!(user.worker(&resume).expect(0).stdout, "inner\n");
+}
+
+#[test]
 fn a_list_that_was_cut_short_never_succeeds() {
     // Ctrl+C may end the writer of the list up to 100 ms before it reaches the reader. On a busy machine, it
     // takes several tries to be that quick.

@@ -41,7 +41,7 @@ fn without_bash_a_line_runs_in_sh() {
 fn a_job_records_its_line_as_typed_and_resumes_it() {
     let user = User::new();
     let line = "worker run --retries 0 'test -e fixed && echo {2} {1}' ::: 'a b' ::: c";
-    user.bash(line).expect(1).says("'a b' c failed");
+    user.bash(line).expect(1).says("`'a b' c` failed");
     let listed = user.worker("jobs").expect(0).stdout;
     assert!(
         listed.contains("'test -e fixed && echo {2} {1}'\n"),

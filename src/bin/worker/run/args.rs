@@ -119,7 +119,7 @@ pub struct JobsArgs {
     pub(super) management: Option<String>,
 
     /// Delete the jobs that started more than DUR ago, such as `30d`, unless they are running
-    #[arg(long, value_name = "DUR", value_parser = duration, conflicts_with = "management")]
+    #[arg(long, value_name = "DUR", value_parser = age, conflicts_with = "management")]
     pub(super) delete_older_than: Option<Duration>,
 
     /// Confirm; without this option, only list the jobs that would be deleted
@@ -177,6 +177,15 @@ fn adapted(arg: Arg) -> Arg {
         (_, Some(help)) => arg.help(help).default_value(None),
         (_, None) => arg,
     }
+}
+
+/// Whoever writes `30` may mean days, and would lose nearly all jobs.
+fn age(text: &str) -> Result<Duration, String> {
+    let age = duration(text)?;
+    if !age.is_zero() && !text.contains(char::is_alphabetic) {
+        return Err("it needs a unit, as in 30d".to_owned());
+    }
+    Ok(age)
 }
 
 /// Parses the value of `--joblog`. GNU parallel reads `-` as stdout, and `+FILE` as a file to append to.

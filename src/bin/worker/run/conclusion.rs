@@ -3,6 +3,7 @@
 use super::broker::{Broker, admin_config, with_connection};
 use super::figures::{Figures, Progress, State};
 use super::habits::WORDS_TIP;
+use super::halting::Halted;
 use super::ledger::Totals;
 use super::others::Others;
 use super::record::End;
@@ -33,6 +34,7 @@ pub(super) struct Conclusion<'a> {
     pub sink: LedgerSink,
     /// `None` if the workers have stopped before the end.
     pub verdict: Option<Verdict>,
+    pub halted: Option<Halted>,
     /// The job is new, and has got no task.
     pub is_empty: bool,
     /// The job is new, and no worker can start with its command line.
@@ -48,7 +50,7 @@ impl Conclusion<'_> {
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         // After a halt that counts as a success, nobody will resume the job for its held output.
-        let halted = self.sink.halted();
+        let halted = self.halted.take();
         if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
             self.sink.finish();
         }

@@ -1,8 +1,9 @@
 //! `worker jobs --delete-older-than`: deletes old jobs, whatever their state.
 
-use super::broker::admin_config;
+use super::broker::{admin_config, with_connection};
 use super::store::Job;
 use crate::admin::{self, Action, Consent};
+use crate::observe::Leftovers;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, counted};
@@ -52,6 +53,14 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
+    let count = |connection: &mut _| Leftovers::count(connection, &job.name);
+    let has_tasks = |it: Leftovers| it.tasks + it.dead > 0;
+    if job.record.has_succeeded()
+        && with_connection(connector, report, count)?.is_some_and(has_tasks)
+    {
+        let text = "its queue has tasks that were added later; `worker delete` deletes those too";
+        return Err(Fault::new(Kind::Other, text));
+    }
     let config = admin_config(connector, &job.name)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
     admin::run(Action::Delete(Consent::Given), &config, &mut silent)?;

@@ -7,6 +7,7 @@ use super::figures::{Figures, Progress, State};
 use super::others::Others;
 use super::prune::{KEPT_JOBS, is_pruned};
 use super::record::display;
+use super::scope::find;
 use super::store::Job;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
@@ -63,6 +64,8 @@ pub fn list_jobs(
         jobs.retain(|job| only.is_none_or(|name| job.name == *name));
         if let Some(age) = args.delete_older_than {
             jobs.retain(|job| job.record.age() > age && !job.is_running());
+            let queue = find(&args.given, "queue");
+            jobs.retain(|job| queue.is_none_or(|it| it.value() == job.name.as_str()));
         }
         let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;

@@ -24,10 +24,9 @@ pub(super) fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<Given
     }
     let directory = if hosts.iter().all(|option| option.value() == ":") {
         given.retain(|option| option.name != "workdir");
-        let mut recorded = job.record.work();
-        recorded.options.retain(|option| option.name != "workdir");
-        job.record.set_work(recorded);
-        existing(&workdir)?
+        let directory = existing(&workdir)?;
+        move_recorded_workdir(job, &directory);
+        directory
     } else if workdir.is_absolute() && workdir.is_dir() {
         workdir
     } else {
@@ -40,6 +39,17 @@ pub(super) fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<Given
     job.record.directory = directory.into_os_string().into();
     job.save()?;
     Ok(given)
+}
+
+/// A `--workdir` within the job's directory has moved with it.
+fn move_recorded_workdir(job: &mut Job, directory: &Path) {
+    let mut work = job.record.work();
+    for option in work.options.iter_mut().filter(|it| it.name == "workdir") {
+        if let Ok(rest) = Path::new(option.value()).strip_prefix(job.record.directory()) {
+            *option = GivenOption::with_value("workdir", directory.join(rest));
+        }
+    }
+    job.record.set_work(work);
 }
 
 /// The absolute name of `directory`. It is not created, because the job's inputs would be missing there.

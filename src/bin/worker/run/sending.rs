@@ -21,8 +21,9 @@ pub(super) type Sent = (u64, Result<(), Fault>);
 
 pub(super) struct Sending {
     result: Receiver<Sent>,
-    /// Gives up the list, if that is a pipe.
-    stop_pipe: Option<Sender<()>>,
+    /// One message gives up a pipe, and two give up any list.
+    stop: Sender<()>,
+    is_pipe: bool,
 }
 
 impl Sending {
@@ -40,9 +41,9 @@ impl Sending {
     ) -> Result<Self, Fault> {
         let may_stall = list.may_stall();
         let (stop, requests) = unbounded();
-        let stop_pipe = may_stall.then(|| stop.clone());
+        let stop_at_signal = stop.clone();
         let signalled = on_signal(SignalEscalation::BESIDE_WORKER, move || {
-            let _ = stop.send(());
+            let _ = stop_at_signal.send(());
         })?;
         let (handle, interrupt) = interrupt_handle();
         let watch = broker.watch.clone();
@@ -76,19 +77,24 @@ impl Sending {
             };
             let _ = sender.send(list.send(queue, &connector, &mut report, record));
         })?;
-        Ok(Self { result, stop_pipe })
+        Ok(Self {
+            result,
+            stop,
+            is_pipe: may_stall,
+        })
     }
 
     pub fn is_finished(&self) -> bool {
         !self.result.is_empty()
     }
 
-    /// Waits for the thread, after the worker has ended.
-    pub fn finish(self, report: &Report) -> Sent {
+    /// Waits for the thread, after the worker has ended. A job that `has_result` needs no further input.
+    pub fn finish(self, has_result: bool, report: &Report) -> Sent {
         let result = self.result.recv_timeout(GRACE).or_else(|_| {
-            match &self.stop_pipe {
-                Some(stop) => stop.send(()).unwrap_or(()),
-                None => report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops that"),
+            if self.is_pipe || has_result {
+                let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
+            } else {
+                report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops that");
             }
             self.result.recv()
         });

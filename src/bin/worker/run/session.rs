@@ -2,6 +2,7 @@
 
 use super::broker::{Broker, admin_config, with_connection};
 use super::conclusion::{Conclusion, Verdict};
+use super::halting::Halted;
 use super::joblog::JobLog;
 use super::record::Word;
 use super::sending::Sending;
@@ -101,7 +102,12 @@ impl<'a> Session<'a> {
         if is_interrupted(&self.signals.first) {
             errors.retain(|error| kind(error) != Some(Kind::StdoutClosed));
         }
-        let sent = sending.map(|sending| sending.finish(report));
+        // An interrupted run never counts as a success.
+        let is_valid =
+            |it: &Halted| it.code != ExitCode::DONE || !is_interrupted(&self.signals.first);
+        let halted = sink.halted().filter(is_valid);
+        let has_result = halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE);
+        let sent = sending.map(|sending| sending.finish(has_result, report));
         let is_mistyped = cannot_start && sent.is_some();
         let is_empty = matches!(sent, Some((0, _)));
         match sent {
@@ -116,6 +122,7 @@ impl<'a> Session<'a> {
             started: self.started,
             sink,
             verdict,
+            halted,
             is_empty,
             is_mistyped,
             errors,

@@ -182,8 +182,8 @@ impl Journal {
     fn compact(&mut self, ledger: &Ledger, slack: u64) {
         if self.end > 2 * self.held_bytes + slack {
             let _ = self.rewrite(ledger);
+            self.limit = 2 * self.end + SLACK;
         }
-        self.limit = 2 * self.end + SLACK;
     }
 
     fn rewrite(&mut self, ledger: &Ledger) -> io::Result<()> {

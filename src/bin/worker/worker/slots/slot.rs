@@ -125,6 +125,7 @@ impl Slot {
             job,
             plan.logs().and_then(begin),
             self.outbox(),
+            &self.control,
         )
     }
 

@@ -7,6 +7,7 @@ use crate::worker::core::{ExitStatus, Job};
 use crate::worker::inbox::Outbox;
 use crate::worker::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::worker::slots::command::input;
+use crate::worker::slots::process::control::Control;
 use crate::worker::slots::template::TagTemplate;
 use std::borrow::Cow;
 use std::io;
@@ -69,7 +70,7 @@ pub struct Capture<'a> {
     stderr: Relay,
     run: RunOutput,
     log: Option<AttemptLog<'a>>,
-    live: Option<LiveOutput>,
+    live: Option<LiveOutput<'a>>,
 }
 
 impl<'a> Capture<'a> {
@@ -79,6 +80,7 @@ impl<'a> Capture<'a> {
         job: &Job,
         log: Option<AttemptLog<'a>>,
         outbox: &Outbox,
+        control: &'a Control,
     ) -> Self {
         let fill = |tag: &TagTemplate| Tagger::new(&tag.fill(input(slot, Some(job))));
         let tagger = plan.tag().map(fill);
@@ -96,6 +98,7 @@ impl<'a> Capture<'a> {
             run: ExitStatus::Exit(0).into(),
             log,
             live: plan.is_live().then(|| LiveOutput {
+                control,
                 job: job.clone(),
                 outbox: outbox.clone(),
             }),

@@ -3,15 +3,23 @@
 use crate::worker::core::Job;
 use crate::worker::inbox::{Incoming, Outbox};
 use crate::worker::run_output::{Lines, OutputStream};
+use crate::worker::slots::lock;
+use crate::worker::slots::process::control::Control;
 use crossbeam_channel::bounded;
+use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
 
-pub(super) struct LiveOutput {
+/// A shorter wait is the usual cost of printing. It counts toward `--timeout`, which must end a command that
+/// prints forever.
+const USUAL_WAIT: Duration = Duration::from_millis(20);
+
+pub(super) struct LiveOutput<'a> {
+    pub control: &'a Control,
     pub job: Job,
     pub outbox: Outbox,
 }
 
-impl LiveOutput {
+impl LiveOutput<'_> {
     /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`.
     ///
     /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
@@ -21,6 +29,7 @@ impl LiveOutput {
         let (lines, rest) = bytes.split_at(end);
         if !lines.is_empty() {
             buffer.push(lines);
+            let sent = Instant::now();
             let (pending, handled) = bounded(0);
             self.outbox.send(Incoming::Lines(Box::new(Lines {
                 job: self.job.clone(),
@@ -29,6 +38,7 @@ impl LiveOutput {
                 _pending: pending,
             })));
             let _ = handled.recv();
+            *lock(&self.control.blocked) += sent.elapsed().saturating_sub(USUAL_WAIT);
         }
         buffer.push(rest);
     }

@@ -8,6 +8,7 @@ use crate::worker::core::ExitStatus;
 use crate::worker::slots::lock;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 use work_queue::task::Task;
 
 /// The current task and command of a slot.
@@ -15,6 +16,8 @@ pub struct Control {
     state: Mutex<State>,
     registration: Option<Registration>,
     pub suspension: Arc<Suspension>,
+    /// How long the slot's commands have waited for a slow reader of their output, in all.
+    pub blocked: Mutex<Duration>,
 }
 
 #[derive(Default)]
@@ -48,6 +51,7 @@ impl Control {
             state: Mutex::default(),
             registration,
             suspension,
+            blocked: Mutex::default(),
         }
     }
 

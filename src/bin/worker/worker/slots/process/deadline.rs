@@ -3,6 +3,7 @@
 use super::control::Control;
 use crate::worker::core::ExitStatus;
 use crate::worker::slots::config::TimeLimits;
+use crate::worker::slots::lock;
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
@@ -18,7 +19,7 @@ pub struct Deadline {
 impl Deadline {
     /// The deadline of a task that starts now.
     pub fn for_task(limits: TimeLimits, control: &Control) -> Self {
-        let suspended = control.suspension.wait_out();
+        let suspended = time_stopped(control);
         let due = limits.timeout.map(|timeout| Instant::now() + timeout);
         Self {
             limits,
@@ -43,7 +44,7 @@ impl Deadline {
 
     /// Waits while the command is suspended, and postpones the deadline. Returns by how much.
     pub fn skip_suspension(&mut self, control: &Control) -> Duration {
-        let total = control.suspension.wait_out();
+        let total = time_stopped(control);
         let pause = total.saturating_sub(std::mem::replace(&mut self.suspended, total));
         self.due = self.due.map(|due| due + pause);
         pause
@@ -64,4 +65,9 @@ impl Deadline {
             self.due = Some(Instant::now() + self.limits.kill_after);
         }
     }
+}
+
+/// Waits out a suspension. Returns for how long the slot's commands could not run so far.
+fn time_stopped(control: &Control) -> Duration {
+    control.suspension.wait_out() + *lock(&control.blocked)
 }

@@ -169,11 +169,14 @@ impl<'a> Scanner<'a> {
         let is_string = self.eat("<<<");
         let is_document = !is_string && self.eat("<<");
         let strips_tabs = is_document && self.eat("-");
-        self.take_while(|byte| b"<>&|".contains(&byte));
+        let duplicates = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
         self.skip_blanks();
         let start = self.rest;
         let target = self.word()?;
         let typed = &start[..start.len() - self.rest.len()];
+        if duplicates && target.has_input() {
+            return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
+        }
         let is_script = usage::reads_script(words);
         if is_string && is_script && target.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);

@@ -127,11 +127,25 @@ fn a_printed_line_does_the_same() {
 }
 
 #[test]
+fn a_second_expansion_is_refused() {
+    for line in [
+        "wc >& {.}.log",
+        "cd . && $SHELL -c \"echo {}\"",
+        "time -p eval echo {}",
+    ] {
+        assert!(compile(line, Evaluation::Refused).is_err(), "{line}");
+    }
+    assert!(compile("wc {} &> {.}.log 2>&1 >&2", Evaluation::Refused).is_ok());
+}
+
+#[test]
 fn arithmetic_takes_only_whole_numbers() {
     for (line, expected) in [
         ("echo $(( {} * 2 ))", "4"),
         (r#"echo "$(( (1 - {}) * {#} ))""#, "-7"),
         ("echo $[{}+1]", "3"),
+        ("for i in {}; do echo $((i+1)); done", "3"),
+        ("set -- {}; echo $(($1+1))", "3"),
         ("(( x = {} )); echo $x", "2"),
         ("for ((i = 1; i < {}; i++)); do echo $i; done", "1"),
         ("let x={}+1; echo $x", "3"),

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
 /// The words that a command may follow.
-const KEYWORDS: &str = "! { if then elif else while until do time command builtin exec";
+const KEYWORDS: &str = "! { if then elif else while until do time -p command builtin exec";
 
 /// The operators of `[[ … ]]` that evaluate their operands.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
@@ -31,6 +31,22 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             .iter()
             .any(Word::has_input)
             .then_some(Evaluator::Eval),
+        b"for" | b"select" => {
+            if let Some((name, values)) = arguments.split_first() {
+                for value in values {
+                    remember(&name.text, value, found);
+                }
+            }
+            None
+        }
+        b"set" => {
+            for value in arguments {
+                for name in b'1'..=b'9' {
+                    remember(&[name], value, found);
+                }
+            }
+            None
+        }
         b"let" => {
             for word in arguments {
                 word.require_numbers(found);
@@ -112,7 +128,7 @@ fn assigned_name(word: &Word) -> Option<&[u8]> {
     (is_assignment && !name.is_empty()).then_some(name)
 }
 
-/// Remembers a variable, because its value may be evaluated later.
+/// Records an assignment, because its value may be evaluated later.
 fn assign(word: &Word, found: &mut Findings) {
     let Some(name) = assigned_name(word) else {
         return;
@@ -121,7 +137,11 @@ fn assign(word: &Word, found: &mut Findings) {
     if name_part(word).contains(&MARK) {
         word.require_numbers(found);
     }
-    // An assignment may be conditional, so the earlier value is not forgotten.
+    remember(name, word, found);
+}
+
+/// An assignment may be conditional, so the earlier value is not forgotten.
+fn remember(name: &[u8], word: &Word, found: &mut Findings) {
     let value = found.variables.entry(name.to_vec()).or_default();
     value.holes.extend(&word.holes);
     value.text.extend(word.has_input().then_some(MARK));

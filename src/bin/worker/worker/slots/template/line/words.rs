@@ -139,6 +139,10 @@ impl Scanner<'_> {
             return Err(AFTER_DOLLAR);
         } else if !self.eat("$") {
             let name = self.take_while(is_name);
+            if name == b"SHELL" {
+                word.text.extend(b"sh");
+                return Ok(());
+            }
             self.variable(word, name);
         }
         self.end_substitution(word, uses);
