@@ -4,7 +4,7 @@
 //! chooses, stores the resulting [`Entry`], and applies it. Only then may the task be acknowledged. Applying
 //! the stored entries to a new ledger restores the old one, so a crash repeats at most the step in progress.
 //!
-//! - [`format`] encodes the entries, and reads them up to a torn one.
+//! - [`mod@format`] encodes the entries, and reads them up to a torn one.
 //! - `journal` is the file, and `syncer` writes it to disk in the background.
 //! - `legacy` reads the files of release 0.4.0.
 

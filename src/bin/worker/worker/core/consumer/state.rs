@@ -38,7 +38,7 @@ pub struct Consumer {
     /// One entry per consumer, the current one last.
     pub(super) deliveries: Vec<Deliveries>,
     pub(super) requeue_is_free: bool,
-    /// An [`Action::Count`] on this channel has no reply yet.
+    /// An `Action::Count` on this channel has no reply yet.
     pub(super) is_counting: bool,
 }
 
