@@ -17,6 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// So many restarts in a row may fail.
 const MAX_RESTARTS: u32 = 3;
 
+/// The wait after a failed start. Memory or a port may be free again soon.
+const RESTART_DELAY: Duration = Duration::from_secs(2);
+
 /// A restart has failed unless the broker then runs for this long.
 const RECOVERY_TIME: Duration = Duration::from_secs(30);
 
@@ -81,7 +84,7 @@ impl Watch {
 fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -> Option<Loss> {
     let (mut restarts, mut restarted_at) = (0, Instant::now());
     let mut last_error = None;
-    let mut explained = None;
+    let (mut explained, mut alarmed_at) = (None, Instant::now());
     loop {
         sleep_until(Instant::now() + POLL_INTERVAL, interrupt).ok()?;
         if Flag::Stopped.is_set(path) {
@@ -94,7 +97,11 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
                 Some(_) => report.warn_always(&resources::describe_memory_alarm()),
                 None => {}
             }
-            explained = alarm.or(explained);
+            if alarm.is_some() {
+                (explained, alarmed_at) = (alarm, Instant::now());
+            } else if alarmed_at.elapsed() >= RECOVERY_TIME {
+                explained = None;
+            }
             continue;
         }
         let was_idle = Flag::Idle.is_set(path);
@@ -112,6 +119,9 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         }
         last_error = restart(report).err().map(|error| format!("{error:#}"));
         (restarts, restarted_at) = (restarts + 1, Instant::now());
+        if last_error.is_some() && restarts < MAX_RESTARTS {
+            sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;
+        }
     }
 }
 
