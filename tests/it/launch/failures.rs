@@ -137,7 +137,7 @@ fn a_cut_connection_costs_no_task_and_the_host_returns() {
     let Some((hosts, mut launcher)) = busy("--until-done --heartbeat 10m") else {
         return;
     };
-    // Its tasks do not wait for the end of its lease, because the next login finds its worker gone.
+    // The host's tasks do not wait for the end of its lease, because the next login finds its worker gone.
     hosts.signal("b", "KILL", "sshd");
     launcher.message("warning: b: lost: ");
     launcher.message("note: b: working again");

@@ -122,7 +122,7 @@ fn queue_names(
     }
 }
 
-/// Those of the `recorded` jobs whose queue exists, the oldest first.
+/// The `recorded` jobs whose queue exists, the oldest first.
 fn with_figures(
     recorded: Vec<Job>,
     connector: &Connector,

@@ -18,7 +18,7 @@ pub(super) enum Flag {
     Stopped,
     /// The broker accepts no tasks, for lack of disk space.
     DiskAlarm,
-    /// The same for memory.
+    /// The broker accepts no tasks, for lack of memory.
     MemoryAlarm,
 }
 

@@ -28,7 +28,7 @@ pub struct Link {
     pub silence_timeout: Duration,
     /// How long its commands keep running.
     pub lease: Duration,
-    /// It reaches the broker only through the launcher.
+    /// The host reaches the broker only through the launcher.
     pub is_tunnelled: bool,
 }
 

@@ -15,7 +15,7 @@ pub enum Syntax {
     Fields,
     /// `-I`: this non-empty string is the only placeholder.
     Custom(String),
-    /// That of `worker run`: the standard placeholders, `{%}`, and `{1}`, `{2}` and so on for the values
+    /// The syntax of `worker run`: the standard placeholders, `{%}`, and `{1}`, `{2}` and so on for the values
     /// from `count` lists. `{}` is all values, each as a word of its own.
     Lists {
         count: usize,
