@@ -2,9 +2,9 @@
 
 use super::{
     Action, Change, EXIT_TIMEOUT, Exit, Failure, GivenUp, MIN_BACKOFF, Phase, REQUEUE_TIME, Reason,
-    Supervisor, Trouble,
+    Supervisor, TICK, Trouble,
 };
-use crate::launch::remote::protocol::Request;
+use crate::launch::remote::protocol::{PING_INTERVAL, Request};
 use std::mem;
 use std::time::Duration;
 use work_queue::base::{ExitCode, rounded};
@@ -98,7 +98,9 @@ impl Supervisor {
     /// The host may not know that its session has ended, so its tasks stay its own for the rest of its lease.
     fn await_lease(&mut self, index: usize) {
         let host = &mut self.hosts[index];
-        let requeued_at = self.now.max(host.heard_at + self.link.lease) + REQUEUE_TIME;
+        // The last renewal may follow the last frame by a ping's interval, and `heard_at` is rounded down.
+        let renewed_at = host.heard_at + PING_INTERVAL + TICK;
+        let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
         host.absence.on_lost(requeued_at);
         if let Some(trouble) = host.trouble.as_mut().filter(|_| !self.settings.until_done) {
             trouble.requeued_at = requeued_at;

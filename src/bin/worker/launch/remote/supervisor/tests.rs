@@ -210,10 +210,12 @@ fn a_loss_after_the_others_have_left_gets_one_try() {
 #[test]
 fn only_a_worker_that_could_have_taken_its_tasks_makes_up_for_a_loss() {
     for (seconds, reason, code) in [
-        (42, Reason::NoTasks, Some(0)),
+        (43, Reason::NoTasks, Some(0)),
+        // The lost host's tunnel may still hold its tasks.
+        (42, Reason::NoTasks, None),
         (6, Reason::NoTasks, None),
-        (42, Reason::MaxTasks, None),
-        (42, Reason::Requested, Some(0)),
+        (43, Reason::MaxTasks, None),
+        (43, Reason::Requested, Some(0)),
         // A job that is told to stop starts no worker.
         (6, Reason::Requested, Some(75)),
     ] {
@@ -259,7 +261,7 @@ fn fail_counts_what_a_lost_worker_has_or_may_have_given_up() {
         );
         (0..failures).for_each(|_| job.on_given_up());
         lose(&mut job, 1);
-        job.pass(42, &[0]);
+        job.pass(43, &[0]);
         job.exit(0, 0, None);
         assert_eq!(job.code(), Some(code));
     }

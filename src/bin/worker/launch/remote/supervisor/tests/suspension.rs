@@ -60,7 +60,7 @@ fn an_idle_worker_returns_for_the_tasks_of_a_host_that_is_not_reached_again() {
     job.pass(7, &[0]);
     job.on_event(1, Event::Failed(Failure::transient("down".to_owned())));
     job.exit(0, 0, None);
-    job.pass(34, &[]);
+    job.pass(35, &[]);
     assert_eq!(job.code(), None);
     assert!(!job.taken().contains(&(0, Action::Connect)));
     job.pass(1, &[]);
