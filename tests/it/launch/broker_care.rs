@@ -68,8 +68,11 @@ fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
     let bind = || TcpListener::bind(address.as_str().unwrap()).ok();
     let squatter = env::wait_for("the port", bind);
     thread::spawn(move || squatter.incoming().for_each(drop));
+    let first_try = Instant::now();
     drop(lock);
     run.message("stopping");
+    // The restarts are 2 s and 4 s apart, in which a port may become free.
+    assert!(first_try.elapsed() >= Duration::from_secs(6));
     release(&owner, "c");
     let failed = run.ended().expect(69).says("worker run --resume");
     failed.says("failed after 3 restarts: the broker cannot listen");

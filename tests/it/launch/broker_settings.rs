@@ -1,7 +1,8 @@
 //! What the private broker's settings and timers achieve. This differs between the series of RabbitMQ.
 
 use super::owner::Owner;
-use crate::env;
+use crate::env::{self, Running};
+use rustix::process::Signal;
 use std::fs;
 
 /// The file as release 0.4.0 wrote it.
@@ -86,31 +87,42 @@ fn check_values(owner: &Owner) {
     assert_eq!(found, format!("{{{}}}", expected.join(",")));
 }
 
-/// A run explains each alarm, and one signal ends it although its list cannot be sent.
+/// Starts a job whose list cannot be sent, and waits until it has explained that with `remedy`.
+fn blocked_run(owner: &Owner, remedy: &str) -> Running {
+    let sessions = || {
+        let jobs = fs::read_dir(owner.file("jobs")).unwrap().flatten();
+        jobs.filter(|job| job.path().join("ledger").exists())
+            .count()
+    };
+    let earlier = sessions();
+    let mut run = owner.start("run echo ::: b");
+    run.message(remedy);
+    env::wait_for("the job", || (sessions() > earlier).then_some(()));
+    run
+}
+
+/// One signal ends a run under an alarm that lasts, but does not cut the list under one that passes.
 fn check_alarms(owner: &Owner) {
-    for (raise, remedy) in [
-        (
-            "vm_memory_monitor:set_vm_memory_high_watermark(0.001)",
-            "low on memory",
-        ),
-        (
-            "vm_memory_monitor:set_vm_memory_high_watermark(0.8), \
-             rabbit_disk_monitor:set_disk_free_limit(1 bsl 60)",
-            "XDG_STATE_HOME",
-        ),
-    ] {
-        owner.eval(raise);
-        let sessions = || {
-            let jobs = fs::read_dir(owner.file("jobs")).unwrap().flatten();
-            jobs.filter(|job| job.path().join("ledger").exists())
-                .count()
-        };
-        let earlier = sessions();
-        let mut run = owner.start("run echo ::: b");
-        run.message(remedy);
-        env::wait_for("the job", || (sessions() > earlier).then_some(()));
-        run.stopped().expect(75);
-    }
+    owner.eval(
+        r#"vm_memory_monitor:set_vm_memory_high_watermark(0.001),
+        spawn(fun Lift() ->
+            case filelib:is_file("lift") of
+                true -> vm_memory_monitor:set_vm_memory_high_watermark(0.8);
+                false -> timer:sleep(50), Lift()
+            end
+        end)"#,
+    );
+    blocked_run(owner, "low on memory").stopped().expect(75);
+
+    let mut run = blocked_run(owner, "low on memory");
+    run.signal(Signal::TERM);
+    run.message("sending the rest of the list");
+    fs::write(owner.file("lift"), "").unwrap();
+    run.ended().expect(75);
+    assert_eq!(owner.worker("run --resume").expect(0).stdout, "b\n");
+
+    owner.eval("rabbit_disk_monitor:set_disk_free_limit(1 bsl 60)");
+    blocked_run(owner, "XDG_STATE_HOME").stopped().expect(75);
     owner.eval("rabbit_disk_monitor:set_disk_free_limit(0)");
 }
 

@@ -16,6 +16,9 @@ use work_queue::output::{Report, Verbosity};
 /// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
 const GRACE: Duration = Duration::from_secs(1);
 
+/// How long an interrupted run waits for a memory alarm to pass. A broker needs a few seconds to page tasks out.
+const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// The number of published tasks, and why they are not the whole list.
 pub(super) type Sent = (u64, Result<(), Fault>);
 
@@ -30,7 +33,7 @@ impl Sending {
     /// Records in the job when the whole list has been sent.
     ///
     /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
-    /// unless there is a second signal or the private broker refuses it, because only a whole list lets the job
+    /// unless there is a second signal or the private broker keeps refusing it, because only a whole list lets the job
     /// succeed later.
     pub fn start(
         list: List,
@@ -105,11 +108,15 @@ impl Sending {
     }
 }
 
-/// Returns at the next request, or as soon as the list would wait for a broker that needs the user.
+/// Returns at the next request, or as soon as the list would wait for a broker that does not recover by itself.
 fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
-    while !watch.is_some_and(Watch::refuses_tasks) {
+    let mut had_memory_at = Instant::now();
+    while !watch.is_some_and(Watch::needs_user) && had_memory_at.elapsed() < MEMORY_ALARM_TIMEOUT {
         if requests.recv_timeout(SIGNAL_DELAY) != Err(RecvTimeoutError::Timeout) {
             return;
+        }
+        if !watch.is_some_and(Watch::lacks_memory) {
+            had_memory_at = Instant::now();
         }
     }
 }

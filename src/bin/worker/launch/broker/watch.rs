@@ -64,8 +64,13 @@ impl Watch {
     }
 
     /// Whether sending would wait for the user.
-    pub fn refuses_tasks(&self) -> bool {
-        self.loss.get().is_some() || ALARMS.iter().any(|alarm| alarm.is_set(&self.directory))
+    pub fn needs_user(&self) -> bool {
+        self.loss.get().is_some() || Flag::DiskAlarm.is_set(&self.directory)
+    }
+
+    /// Whether sending waits for a memory alarm. Most of those pass by themselves.
+    pub fn lacks_memory(&self) -> bool {
+        Flag::MemoryAlarm.is_set(&self.directory)
     }
 
     /// Replaces the `errors` that follow from the loss of the broker with its cause. A stop is no error.
