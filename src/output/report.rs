@@ -228,6 +228,10 @@ impl Report {
         self.verbosity == Verbosity::Quiet
     }
 
+    pub fn is_verbose(&self) -> bool {
+        self.verbosity == Verbosity::Verbose
+    }
+
     /// Records a failure if stdout is a pipe whose reader has gone.
     pub fn check_stdout(&mut self) {
         let stdout = io::stdout();

@@ -240,6 +240,40 @@ fn the_tasks_of_a_killed_launcher_are_requeued_after_their_commands_end() {
 }
 
 #[test]
+fn the_tasks_of_a_launcher_that_fails_are_requeued_after_their_commands_end() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    hosts.send(&["1"]);
+    let stubborn = TICKING.replace("; exit 1", "");
+    let script = stubborn.replace("sleep 0.05", "[ -e print ] && echo; sleep 0.05");
+    let mut command = hosts.command("-S a --kill-after 2s -- sh -c");
+    command.args([&script, "sh", "{}"]);
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut launcher = command.spawn().unwrap();
+    hosts.wait_for_file("a");
+    let mut other = hosts.launch("--log-format json", TICKING);
+    other.event("waiting");
+    drop(launcher.stdout.take());
+    hosts.write("work/print", "");
+    other.event("received");
+    hosts.wait_until_idle("a", None);
+    assert!(!launcher.wait().unwrap().success());
+    assert_no_overlap(&hosts, "1");
+}
+
+#[test]
+fn verbose_names_what_the_launcher_waits_for() {
+    let Some((hosts, launcher)) = busy(&["a"], &["1"], "--until-done --verbose") else {
+        return;
+    };
+    hosts.write("work/go", "");
+    let ended = launcher.ended().expect(0);
+    let ended = ended.says("a: waiting for ssh to log in");
+    ended.says("a: its worker runs as process ");
+}
+
+#[test]
 fn no_task_is_acknowledged_before_its_output_is_printed() {
     let Some(hosts) = Hosts::new(&["a"]) else {
         return;

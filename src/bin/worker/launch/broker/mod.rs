@@ -58,8 +58,8 @@ pub struct BrokerArgs {
 
     /// Only set when a broker that `worker run` has started stops itself [default: 1h]
     ///
-    /// It stops after DUR without a connection, or `never`. The setting is remembered. This starts no
-    /// broker and prints no URL: a broker whose URL `worker broker` has printed runs until it is stopped.
+    /// The broker stops after DUR without a connection, or `never`. The setting is remembered. This option
+    /// starts no broker and prints no URL: a broker whose URL `worker broker` has printed runs until it is stopped.
     #[arg(long, value_name = "DUR", conflicts_with = "listen")]
     idle_stop: Option<IdleStop>,
 }
@@ -161,6 +161,10 @@ fn ensure_running(
     if lifetime == Lifetime::UntilStopped {
         Flag::MayStop.clear(directory.path());
     }
+    let path = directory.path().display();
+    report.detail(&format!(
+        "waiting for a login to the private broker in {path}"
+    ));
     match directory.load()? {
         Some(state) if node::wait_until_ready(directory, &state)? => {
             check_running(&state, listen, report)?;

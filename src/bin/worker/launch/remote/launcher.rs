@@ -198,15 +198,24 @@ impl Launcher<'_> {
         {
             return;
         }
+        let host = self.hosts[index].label();
         let event = match notice {
             Notice::Waiting => Some(Event::Ping),
-            Notice::Connecting(allowance) => Some(Event::Connecting(allowance)),
+            Notice::Connecting(allowance) => {
+                self.output.detail(host, "waiting for ssh to log in");
+                Some(Event::Connecting(allowance))
+            }
             Notice::Copying(bytes) => {
-                self.output.on_copy(self.hosts[index].label(), bytes);
+                self.output.on_copy(host, bytes);
                 Some(Event::Ping)
             }
             Notice::Frame(frame) => self.on_frame(index, frame),
-            Notice::Failed(failure) => Some(Event::Failed(failure)),
+            // The supervisor names a host only at its first failure.
+            Notice::Failed(failure) => {
+                self.output
+                    .detail(host, &format!("its session has ended: {failure}"));
+                Some(Event::Failed(failure))
+            }
         };
         self.record_outcomes(index);
         if let Some(event) = event {
@@ -267,6 +276,8 @@ impl Launcher<'_> {
                     }
                 }
                 Action::CountFree => {
+                    self.output
+                        .detail(host, "its tasks wait until another worker is free");
                     let outbox = self.outbox.clone();
                     self.fleet
                         .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
@@ -332,9 +343,6 @@ impl Launcher<'_> {
 
     fn finish(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.perform_actions();
-        if !self.supervisor.is_finished() {
-            self.abandoned.leave_to_keeper();
-        }
         self.output.print_totals();
         let Some(error) = exit.error else {
             return Ok(exit.code);
@@ -346,5 +354,22 @@ impl Launcher<'_> {
             Kind::Relayed(exit.code)
         };
         Err(Fault::new(kind, error))
+    }
+}
+
+/// However the launcher ends, no task may reach another worker while its command still runs. So the connections to
+/// the broker stay open, and the keeper closes them, as it does after a kill.
+impl Drop for Launcher<'_> {
+    fn drop(&mut self) {
+        if self.keeper.is_none() || self.supervisor.is_finished() {
+            return;
+        }
+        self.abandoned.leave_to_keeper();
+        for connection in self.connections.drain(..).flatten() {
+            if connection.tunnel.has_connections() {
+                connection.session.detach();
+                std::mem::forget(connection.tunnel);
+            }
+        }
     }
 }

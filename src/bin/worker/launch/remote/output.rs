@@ -191,6 +191,13 @@ impl<'a> Output<'a> {
         self.report.flush();
     }
 
+    /// Prints a step of a host under `--verbose`.
+    pub fn detail(&mut self, host: &str, text: &str) {
+        if self.report.is_verbose() {
+            self.report().detail(&format!("{host}: {text}"));
+        }
+    }
+
     pub fn on_copy(&mut self, host: &str, bytes: usize) {
         if !mem::replace(&mut self.has_copied, true) {
             let size = bytes.div_ceil(1_000_000);

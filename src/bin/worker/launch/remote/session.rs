@@ -97,6 +97,11 @@ impl Session {
         lock(&self.renewals).close()
     }
 
+    /// Closes the session's stdin, and leaves its process to exit by itself, which it does after the worker.
+    pub fn detach(self) {
+        *lock(&self.process) = Process::Closed;
+    }
+
     /// The way to the agent's end of the tunnel.
     pub fn emitter(&self) -> Emit {
         let packets = self.packets.clone();

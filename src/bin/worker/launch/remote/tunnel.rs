@@ -61,6 +61,10 @@ impl Tunnel {
         });
     }
 
+    pub fn has_connections(&self) -> bool {
+        !self.connections.is_empty()
+    }
+
     pub fn close_all(&mut self) {
         self.connections.clear();
     }

@@ -36,6 +36,8 @@ impl Launcher<'_> {
                 Event::Ping
             }
             Frame::Started { pid, machine } => {
+                self.output
+                    .detail(host, &format!("its worker runs as process {pid}"));
                 self.check_machine(index, machine.clone());
                 self.workers[index] = Some(Predecessor { pid, machine });
                 return Some(Event::Started);
