@@ -1,4 +1,4 @@
-//! Data that the releases from 38230b5 to f8f11ecc stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 2f9f61dc stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -10,6 +10,9 @@ mod release_7be5546;
 
 /// Marked groups, records of running senders and the lasting index of results, as f8f11ecc (0.3.0) stored them.
 mod release_f8f11ecc;
+
+/// A run's record, success log and held output, as 2f9f61dc (0.4.0) stored them.
+mod release_2f9f61dc;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
