@@ -10,7 +10,7 @@
 # leave behind. `docker stop --time 600` gives running tasks ten minutes to finish.
 ARG BASE=debian:13-slim
 
-# The image without the binaries; scripts/image adds those it finds built.
+# The image without the binaries; scripts/lib/image adds those it finds built.
 FROM ${BASE} AS runtime
 # A number, so that Kubernetes can see that it is not root (runAsNonRoot).
 RUN groupadd --system --gid 10001 work-queue && \

@@ -33,8 +33,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: scripts/supply-chain
-      - run: scripts/sbom
+      - run: scripts/ci/supply-chain
+      - run: scripts/ci/sbom
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
           name: sbom
@@ -62,7 +62,7 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: scripts/rustup
+      - run: scripts/ci/rustup
       - run: scripts/package
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -113,7 +113,7 @@ jobs:
           persist-credentials: false
       - if: runner.os == 'Linux'
         run: sudo apt-get update && sudo apt-get install -y --no-install-recommends musl-tools
-      - run: scripts/rustup "$TARGET"
+      - run: scripts/ci/rustup "$TARGET"
       - run: scripts/archive "$TARGET"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -170,7 +170,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: BUILD=yes BASE_IMAGE=debian:13-slim scripts/image "$IMAGE"
+      - run: BUILD=yes BASE_IMAGE=debian:13-slim scripts/lib/image "$IMAGE"
       - run: docker run --rm --read-only "$IMAGE" worker --version
       - if: github.ref_type == 'tag' && vars.IMAGE
         id: push

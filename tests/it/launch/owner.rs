@@ -14,7 +14,7 @@ use tempfile::TempDir;
 /// Longer than a command waits for RabbitMQ.
 pub const START_DEADLINE: Duration = Duration::from_secs(180);
 
-/// Runs the program of its own name in the tree of `scripts/broker-tree`.
+/// Runs the program of its own name in the tree of `scripts/lib/broker-tree`.
 const IN_TREE: &str = r#"#!/bin/sh
 exec unshare --map-root-user --mount sh -ec '
     for directory in /proc /dev /tmp; do mount --rbind $directory "$0$directory"; done

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/guide/several-machines.md");
 
-/// The blocks for Docker, systemd and Slurm. `scripts/check-docker-run` and `check-package` run the first two.
+/// The blocks for Docker, systemd and Slurm. `scripts/ci/check-docker-run` and `check-package` run the first two.
 const NOT_RUN: [&str; 5] = ["docker run", "groupadd", "chgrp", "systemctl", "sbatch"];
 
 /// Starting two brokers and three calls of `rabbitmqctl` alone take a minute on a busy machine.
