@@ -44,6 +44,8 @@ impl Word {
     /// Records that the shell evaluates this word as arithmetic.
     pub fn require_numbers(&self, found: &mut Findings) {
         let names = self.text.split(|byte| !is_name(*byte));
+        // Here `1` is a number, and not the parameter `$1`.
+        let names = names.filter(|name| !name.first().is_some_and(u8::is_ascii_digit));
         let variables = names.filter_map(|name| found.variables.get(name));
         for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
             found.holes[*index].is_number = true;

@@ -168,6 +168,7 @@ fn arithmetic_takes_only_whole_numbers() {
     for line in [
         "echo $(( $(printf %s {} | wc -c) ))",
         "f={}; echo $(( ${#f} ))",
+        "set -- {}; echo $((1 + 2))",
         "[ {} -gt 1 ] || echo 3",
     ] {
         assert_eq!(run("bash", line, b"a b").unwrap(), b"3\n", "{line}");
