@@ -1,8 +1,8 @@
 //! Starts other programs: RabbitMQ for `worker broker`, and `ssh` for `worker -S`.
 //!
 //! - [`broker`] finds an installed RabbitMQ, and runs it as the current user.
-//! - [`remote`] runs a worker on each host. It knows a worker only by its command line, exit code and
-//!   output, in which [`work_queue::output::marked`] identifies the worker's own messages.
+//! - [`remote`] runs a worker on each host. It relays a worker's output, in which [`work_queue::output::marked`]
+//!   identifies the worker's own messages, and asks the broker only about free and lost workers.
 //! - `helper` lets both run this executable in another role, and `login` lets them check a broker.
 
 pub mod broker;

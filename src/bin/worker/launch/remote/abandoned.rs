@@ -5,13 +5,25 @@ use super::keeper::Keeper;
 use super::session::Session;
 use super::supervisor::{REQUEUE_TIME, TICK};
 use super::tunnel::Tunnel;
+use std::process::Child;
+use std::thread;
 use std::time::{Duration, Instant};
+use work_queue::base::spawn;
 
 struct Held {
     /// The host's position, and the process ID of its worker.
     worker: (usize, Option<u32>),
     until: Instant,
+    /// The process of a session that ends in order. Its exit shows that the commands have ended.
+    process: Option<Child>,
     _tunnel: Tunnel,
+}
+
+impl Held {
+    fn is_needed(&mut self) -> bool {
+        let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
+        Instant::now() < self.until && self.process.as_mut().is_none_or(is_running)
+    }
 }
 
 #[derive(Default)]
@@ -34,6 +46,22 @@ impl Abandoned {
         self.0.push(Held {
             worker,
             until,
+            process: None,
+            _tunnel: tunnel,
+        });
+    }
+
+    /// Ends a `session` that still works, and holds its tunnel until its worker has exited or its `lease` is over.
+    pub fn hold_until_exit(
+        &mut self,
+        host: usize,
+        (session, tunnel): (Session, Tunnel),
+        lease: Duration,
+    ) {
+        self.0.push(Held {
+            worker: (host, None),
+            until: session.end_renewals() + lease + REQUEUE_TIME,
+            process: session.detach(),
             _tunnel: tunnel,
         });
     }
@@ -44,11 +72,16 @@ impl Abandoned {
     }
 
     pub fn release_expired(&mut self) {
-        self.0.retain(|held| Instant::now() < held.until);
+        self.0.retain_mut(Held::is_needed);
     }
 
-    /// Leaves the connections open when the launcher exits, so that the keeper holds them for the rest of the lease.
-    pub fn leave_to_keeper(&mut self) {
-        std::mem::forget(std::mem::take(&mut self.0));
+    /// Goes on releasing the tunnels after the launcher has returned. If the process exits first, the keeper does.
+    pub fn release_in_background(mut self) {
+        let _ = spawn("tunnels", move || {
+            while !self.0.is_empty() {
+                thread::sleep(TICK);
+                self.release_expired();
+            }
+        });
     }
 }

@@ -357,19 +357,18 @@ impl Launcher<'_> {
     }
 }
 
-/// However the launcher ends, no task may reach another worker while its command still runs. So the connections to
-/// the broker stay open, and the keeper closes them, as it does after a kill.
+/// However the launcher ends, no task may reach another worker while its command still runs.
 impl Drop for Launcher<'_> {
     fn drop(&mut self) {
-        if self.keeper.is_none() || self.supervisor.is_finished() {
+        if self.supervisor.is_finished() {
             return;
         }
-        self.abandoned.leave_to_keeper();
-        for connection in self.connections.drain(..).flatten() {
-            if connection.tunnel.has_connections() {
-                connection.session.detach();
-                std::mem::forget(connection.tunnel);
+        let mut abandoned = std::mem::take(&mut self.abandoned);
+        for (index, connection) in self.connections.drain(..).enumerate() {
+            if let Some(open) = connection.filter(|it| it.tunnel.has_connections()) {
+                abandoned.hold_until_exit(index, (open.session, open.tunnel), self.job.lease());
             }
         }
+        abandoned.release_in_background();
     }
 }

@@ -97,9 +97,12 @@ impl Session {
         lock(&self.renewals).close()
     }
 
-    /// Closes the session's stdin, and leaves its process to exit by itself, which it does after the worker.
-    pub fn detach(self) {
-        *lock(&self.process) = Process::Closed;
+    /// Closes the session's stdin instead of killing its process, which then exits after the worker.
+    pub fn detach(self) -> Option<Child> {
+        match std::mem::replace(&mut *lock(&self.process), Process::Closed) {
+            Process::Running(child) => Some(child),
+            Process::NotStarted | Process::Closed => None,
+        }
     }
 
     /// The way to the agent's end of the tunnel.
