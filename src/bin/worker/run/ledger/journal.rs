@@ -2,7 +2,6 @@
 
 use super::syncer::Syncer;
 use super::{Entry, Ledger, format, legacy};
-use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
@@ -156,12 +155,7 @@ impl Journal {
             self.compact(ledger, SLACK);
         }
         if self.allocated < self.end + RESERVE {
-            match fallocate(
-                &*self.file,
-                FallocateFlags::KEEP_SIZE,
-                self.end,
-                2 * RESERVE,
-            ) {
+            match allocate(&self.file, self.end, 2 * RESERVE) {
                 Err(error @ (Errno::NOSPC | Errno::DQUOT)) => return Room::Low(error.into()),
                 // Not every file system can allocate ahead.
                 _ => self.allocated = self.end + 2 * RESERVE,
@@ -252,4 +246,15 @@ fn replace(
     // Some file systems cannot sync a directory.
     let _ = File::open(directory).and_then(|directory| directory.sync_all());
     Ok(file)
+}
+
+/// Allocates disk space without changing the file's size.
+#[cfg(target_os = "linux")]
+fn allocate(file: &File, offset: u64, size: u64) -> Result<(), Errno> {
+    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, offset, size)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn allocate(_file: &File, _offset: u64, _size: u64) -> Result<(), Errno> {
+    Err(Errno::NOTSUP)
 }
