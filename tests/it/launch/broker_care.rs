@@ -52,6 +52,12 @@ fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
     release(&owner, "a");
     wait_for_task(&owner, "b");
 
+    owner.signal_broker(Signal::STOP);
+    let mut newcomer = owner.start("jobs");
+    newcomer.message("the private broker does not respond; waiting");
+    owner.signal_broker(Signal::CONT);
+    newcomer.ended().expect(0);
+
     owner.worker("broker stop").expect(0);
     run.message("`worker broker stop` was called");
     release(&owner, "b");
@@ -70,9 +76,10 @@ fn a_run_restarts_its_broker_unless_that_was_stopped_or_keeps_failing() {
     thread::spawn(move || squatter.incoming().for_each(drop));
     let first_try = Instant::now();
     drop(lock);
-    run.message("stopping");
+    let stop = run.message("note: stopping");
     // The restarts are 2 s and 4 s apart, in which a port may become free.
-    assert!(first_try.elapsed() >= Duration::from_secs(6));
+    let waited = first_try.elapsed();
+    assert!(waited >= Duration::from_secs(6), "{waited:?}: {stop}");
     release(&owner, "c");
     let failed = run.ended().expect(69).says("worker run --resume");
     failed.says("failed after 3 restarts: the broker cannot listen");

@@ -129,6 +129,17 @@ fn a_terminal_shows_the_progress_below_the_output() {
 }
 
 #[test]
+fn without_a_terminal_verbose_names_the_input_that_holds_a_job_up() {
+    let user = User::new();
+    let mut run = user.start("--verbose -j 2", "a slow");
+    let note = run.message("oldest, running for ");
+    let is_right = note.contains("1 done, 0 failed, 1 running") && note.trim().ends_with(": slow");
+    assert!(is_right, "{note}");
+    user.write("go", "");
+    run.ended().expect(0);
+}
+
+#[test]
 fn the_progress_counts_retries_and_names_the_input_that_holds_it_up() {
     let user = User::new();
     let script = "[ $1 = bad ] && exec test -e go; until [ -e go ]; do sleep 0.1; done";

@@ -26,6 +26,7 @@ const FIRST_DELAY: Duration = Duration::from_millis(500);
 const QUIET_TIME: Duration = Duration::from_secs(10);
 
 const BAR_WIDTH: usize = 20;
+const NOTE_WIDTH: usize = 200;
 const GAP: &str = "  ";
 
 /// Shows the progress until it is dropped.
@@ -35,12 +36,15 @@ pub struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    /// Starts the display if stderr is a terminal. The job does not depend on it, so nothing fails.
+    /// Starts the display if stderr is a terminal. Otherwise, under `--verbose`, notes describe a job that stands
+    /// still. The job depends on neither, so nothing fails.
     pub fn start(mut config: Config, lists_workers: bool, report: &Report) -> Option<Self> {
         let bar = report.bar().clone();
-        if !bar.enable(report.is_quiet()) {
+        let has_bar = bar.enable(report.is_quiet());
+        if !has_bar && !report.is_verbose() {
             return None;
         }
+        let notes = report.for_thread(Verbosity::Verbose);
         let (interrupt, when_interrupted) = interrupt_handle();
         config.connector.options.when_interrupted = when_interrupted;
         config.connector.retry_for = RetryFor::Forever;
@@ -55,9 +59,13 @@ impl ProgressDisplay {
                 if let Ok(snapshot) = tracker.poll(&report) {
                     let view = tracker.view(&snapshot);
                     clock.update(&view);
-                    report
-                        .bar()
-                        .draw(|size| rows(&view, &clock, size, lists_workers));
+                    if has_bar {
+                        report
+                            .bar()
+                            .draw(|size| rows(&view, &clock, size, lists_workers));
+                    } else if clock.take_note() {
+                        notes.detail(&standstill(&view, &clock));
+                    }
                 }
                 Ok(())
             });
@@ -79,6 +87,7 @@ impl Drop for ProgressDisplay {
 struct Clock {
     started: Instant,
     last_end: Instant,
+    last_note: Instant,
     ended_attempts: u64,
 }
 
@@ -88,8 +97,18 @@ impl Clock {
         Self {
             started: now,
             last_end: now,
+            last_note: now,
             ended_attempts: 0,
         }
+    }
+
+    /// Whether a note is due. That is so once in each [`QUIET_TIME`] in which no attempt ends.
+    fn take_note(&mut self) -> bool {
+        let is_due = self.last_end.max(self.last_note).elapsed() >= QUIET_TIME;
+        if is_due {
+            self.last_note = Instant::now();
+        }
+        is_due
     }
 
     fn update(&mut self, view: &View) {
@@ -124,6 +143,12 @@ fn rows(
         rows.extend(oldest_task(view, width));
     }
     rows.iter().map(|row| without_end(row, width)).collect()
+}
+
+fn standstill(view: &View, clock: &Clock) -> String {
+    let mut parts = vec![figures(view, clock.started.elapsed())];
+    parts.extend(oldest_task(view, NOTE_WIDTH));
+    parts.join("; ")
 }
 
 /// The figures matter most, so the queue's name and then the bar give way to them.

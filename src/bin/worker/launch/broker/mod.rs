@@ -166,7 +166,7 @@ fn ensure_running(
         "waiting for a login to the private broker in {path}"
     ));
     match directory.load()? {
-        Some(state) if node::wait_until_ready(directory, &state)? => {
+        Some(state) if node::wait_until_ready(directory, &state, report)? => {
             check_running(&state, listen, report)?;
             Ok(state)
         }
@@ -244,7 +244,7 @@ fn start(
         path.display()
     ));
     node::start(directory, &state, &installation)?;
-    if !node::wait_until_ready(directory, &state)? {
+    if !node::wait_until_ready(directory, &state, report)? {
         let cause = failure::explain(path, &installation, &state.password);
         let output = path.join(node::OUTPUT_FILE);
         let output = output.display();

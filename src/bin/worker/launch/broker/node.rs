@@ -16,9 +16,9 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use std::{env, fs, thread};
+use std::{env, fs, mem, thread};
 use work_queue::base::private_broker::{self, PID_FILE};
-use work_queue::base::{Endpoint, Fault, Kind, spawn};
+use work_queue::base::{Endpoint, Fault, Kind, rounded, spawn};
 use work_queue::output::Report;
 
 /// Holds the port at which RabbitMQ's tools find the node.
@@ -35,6 +35,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A stop takes a second or two. KILL loses no confirmed task.
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A broker that is starting refuses a login at once. One that takes this long to fail it is frozen or overloaded.
+const SLOW_LOGIN: Duration = Duration::from_secs(5);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -117,8 +120,12 @@ pub(super) fn set_environment(
 }
 
 /// Waits until the broker accepts a login. Returns `false` if it does not run, or exits meanwhile.
-pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<bool, Fault> {
-    let is_ready = wait_for_login(directory, state);
+pub(super) fn wait_until_ready(
+    directory: &Directory,
+    state: &State,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let is_ready = wait_for_login(directory, state, report);
     // The login has restarted the idle time, so a stop has either begun by now or is far off.
     if !Flag::Idle.is_set(directory.path()) {
         return is_ready;
@@ -129,17 +136,27 @@ pub(super) fn wait_until_ready(directory: &Directory, state: &State) -> Result<b
     }
     // A broker that still runs was started by an earlier release, which has left the flag.
     Flag::Idle.clear(directory.path());
-    wait_for_login(directory, state)
+    wait_for_login(directory, state, report)
 }
 
-fn wait_for_login(directory: &Directory, state: &State) -> Result<bool, Fault> {
+fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Result<bool, Fault> {
     let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
     let deadline = Instant::now() + START_TIMEOUT;
+    let mut has_warned = false;
     while is_running(directory)? {
+        let tried_at = Instant::now();
         match try_login(&endpoint) {
             Ok(()) => return Ok(true),
             Err(fault) if !fault.is_transient() => return Err(fault),
-            Err(_) if Instant::now() < deadline => thread::sleep(POLL_INTERVAL),
+            Err(_) if Instant::now() < deadline => {
+                if tried_at.elapsed() >= SLOW_LOGIN && !mem::replace(&mut has_warned, true) {
+                    let limit = rounded(START_TIMEOUT);
+                    report.warn(&format!(
+                        "the private broker does not respond; waiting for up to {limit}"
+                    ));
+                }
+                thread::sleep(POLL_INTERVAL);
+            }
             Err(_) => {
                 let text = format!(
                     "RabbitMQ runs but does not respond (see {}); try again, or run `worker broker stop`",
