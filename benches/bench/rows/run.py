@@ -62,6 +62,17 @@ def parallel(workload: Workload) -> Contender:
     return Contender("parallel", contender, lacks="no broker")
 
 
+def bare_bash(workload: Workload) -> Contender:
+    """Starts the shell that `worker run` uses for a line, and does nothing else."""
+    size, command = workload
+
+    def contender(lab: Lab) -> Sample:
+        line = command.replace("{}", "$0")
+        return job(lab, size(lab), f"{shlex.quote(lab.tool('xargs'))} -P {SLOTS} -n 1 bash -c {line}")
+
+    return Contender("xargs with bash", contender, is_bound=True)
+
+
 def rows(quick: bool) -> list[Row]:
     # `sleep` adds up its arguments, and `0e7` is zero.
     naps: Workload = (lambda lab: lab.size(100, 20), "sleep 0.1 0e{}")
@@ -101,7 +112,8 @@ def rows(quick: bool) -> list[Row]:
             "run-pipe",
             f"a whole job of {200 if quick else 2000:,} × a line with a pipe, {SLOTS} slots",
             "tasks/s",
-            [ours(piped, is_cold=False), parallel(piped)],
+            [ours(piped, is_cold=False), parallel(piped), bare_bash(piped)],
             [Goal("tasks/s", ">=", 3, peer="parallel")],
+            note="Ours starts bash for each line, which takes most of the time.",
         ),
     ]
