@@ -71,6 +71,8 @@ fn a_sender_that_records_a_history_is_awaited_until_its_input_ends() {
     let mut sender = env::spawn(sender);
     let mut input = sender.stdin();
     writeln!(input, "first").unwrap();
+    // No worker can know of a sender that has not reached the broker.
+    admin.wait_for_ready(1);
     let mut worker = near(&admin, "--until-done --", &sh("true"));
     worker.event("done");
     let mut waiting = near(&admin, "wait", &[]);
@@ -93,6 +95,7 @@ fn a_killed_sender_is_reported_and_not_awaited_for_ever() {
     let mut sender = env::piped(env::shared(), &admin.queue, &["--history", "--file", "-"]);
     let mut input = sender.stdin();
     writeln!(input, "first").unwrap();
+    admin.wait_for_ready(1);
     let mut worker = near(&admin, "--until-done --", &sh("true"));
     worker.message("is still sending");
     sender.kill();
