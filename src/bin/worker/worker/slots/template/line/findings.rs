@@ -4,12 +4,17 @@ use super::MARK;
 use super::hole::Hole;
 use std::collections::HashMap;
 
+/// The parameters that the shell itself may fill with a part of the task, as in a call of a function.
+const IMPLICIT: &str = "1 2 3 4 5 6 7 8 9 @ _ REPLY MAPFILE OPTARG BASH_REMATCH";
+
 /// What is known about the line so far.
 #[derive(Default)]
 pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first command that would evaluate a value.
     pub evaluator: Option<Evaluator>,
+    /// Whether some arithmetic has an operand that is not known before the line runs.
+    pub has_unknown_operand: bool,
     /// For each placeholder, whether it has a part of the task, and not just a number of ours.
     pub are_inputs: Vec<bool>,
     /// The variables that the line has assigned.
@@ -23,6 +28,25 @@ pub(super) struct Findings {
     /// How many pairs of backquotes are open.
     pub backquotes: usize,
     pub depth: usize,
+}
+
+impl Findings {
+    pub fn new(are_inputs: Vec<bool>) -> Self {
+        let mut found = Self {
+            are_inputs,
+            ..Self::default()
+        };
+        for name in IMPLICIT.split(' ') {
+            found.suspect(name.as_bytes());
+        }
+        found
+    }
+
+    /// Records that the variable may get a part of the task in a way that the scan does not follow.
+    pub fn suspect(&mut self, name: &[u8]) {
+        let value = self.variables.entry(name.to_vec()).or_default();
+        value.text.push(MARK);
+    }
 }
 
 /// A word without its quotes.
@@ -45,7 +69,8 @@ impl Word {
     pub fn require_numbers(&self, found: &mut Findings) {
         let names = self.text.split(|byte| !is_name(*byte));
         // Here `1` is a number, and not the parameter `$1`.
-        let names = names.filter(|name| !name.first().is_some_and(u8::is_ascii_digit));
+        let names = names.filter(|name| name.first().is_some_and(|it| !it.is_ascii_digit()));
+        found.has_unknown_operand |= self.has_input() || names.clone().next().is_some();
         let variables = names.filter_map(|name| found.variables.get(name));
         for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
             found.holes[*index].is_number = true;

@@ -37,6 +37,8 @@ pub struct Line {
     segments: Vec<Segment>,
     /// A hole for each placeholder, in their order. `None` if each input is itself the line.
     holes: Option<Vec<Hole>>,
+    /// Whether a value may reach the shell's arithmetic in a way that the scan does not follow.
+    has_unknown_operand: bool,
 }
 
 impl Line {
@@ -46,6 +48,7 @@ impl Line {
             return Ok(Self {
                 segments: syntax.parse(text.trim_ascii()),
                 holes: None,
+                has_unknown_operand: false,
             });
         }
         let segments = syntax.parse(text);
@@ -68,6 +71,7 @@ impl Line {
         Ok(Self {
             segments,
             holes: Some(found.holes),
+            has_unknown_operand: found.has_unknown_operand && evaluation == Evaluation::Refused,
         })
     }
 
@@ -138,6 +142,8 @@ impl Line {
                 for word in &mut words {
                     if hole.is_number {
                         check_number(word)?;
+                    } else if self.has_unknown_operand {
+                        check_substitutions(word)?;
                     }
                     *word = write(hole, std::mem::take(word)).into_bytes();
                 }
@@ -165,6 +171,18 @@ fn check_number(value: &[u8]) -> Result<(), String> {
     }
     Err(format!(
         "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`",
+        escape(value)
+    ))
+}
+
+/// Bash carries out the substitutions in an operand's subscript, as in `a[$(command)]`.
+fn check_substitutions(value: &[u8]) -> Result<(), String> {
+    let has_backquotes = memchr::memchr_iter(b'`', value).count() > 1;
+    if !has_backquotes && !value.windows(2).any(|it| it == b"$(" || it == b"${") {
+        return Ok(());
+    }
+    Err(format!(
+        "`{:.MAX_SHOWN$}` could run a command in the shell's arithmetic; allow it with --body-as-code",
         escape(value)
     ))
 }

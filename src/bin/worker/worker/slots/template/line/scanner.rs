@@ -43,10 +43,7 @@ struct HereDocument {
 
 /// Scans `text`, in which [`MARK`] stands for each placeholder.
 pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
-    let mut found = Findings {
-        are_inputs,
-        ..Findings::default()
-    };
+    let mut found = Findings::new(are_inputs);
     Scanner::new(text, &mut found).commands(End::OfText)?;
     if found.holes.len() != found.are_inputs.len() {
         return Err("it contains a NUL byte");

@@ -176,6 +176,34 @@ fn arithmetic_takes_only_whole_numbers() {
 }
 
 #[test]
+fn no_input_runs_a_command_through_arithmetic_by_a_detour() {
+    for line in [
+        "f={}.x; echo $(( ${f%.x} + 1 ))",
+        "n=$(echo {}); echo $((n + 1))",
+        "read n <<< {}; echo $((n + 1))",
+        "echo {} | while read n; do [[ $n -gt 1 ]] && echo 3; done",
+        "f() { echo $(($1 + 1)); }; f {}",
+        "declare -i n; n={}; echo 3",
+        "for i in 1 2; do m=$((n + 1)); n={}; done; echo $m",
+        "printf -v n %s {}; let n+=1; echo $n",
+    ] {
+        assert_eq!(run("bash", line, b"2").unwrap(), b"3\n", "{line}");
+        for body in ["a[$(echo 1)]", "a[`echo 1`]", "a[${b@P}]"] {
+            let error = run("bash", line, body.as_bytes()).unwrap_err();
+            assert!(error.contains("could run a command"), "{line}: {error}");
+        }
+        let allowed = compile(line, Evaluation::Allowed).unwrap();
+        assert!(allowed.expand(input(b"a[$(echo 1)]")).is_ok(), "{line}");
+    }
+    for (line, body) in [
+        ("i=$((i + 1)); printf %s {}", "[2010] Ke$ha (Don`t stop)"),
+        (": $(({#} * 2)); printf %s {}", "a[$(echo 1)]"),
+    ] {
+        assert_eq!(run("bash", line, body.as_bytes()).unwrap(), body.as_bytes());
+    }
+}
+
+#[test]
 fn a_value_that_would_be_evaluated_needs_consent() {
     for line in [
         "eval echo {}",
@@ -191,6 +219,16 @@ fn a_value_that_would_be_evaluated_needs_consent() {
         "sh -e <<E\necho {}\nE",
         "read {} < x",
         "printf -v {} a",
+        r#"echo {} | while read -r f; do eval "wc $f"; done"#,
+        r#"read <<< {}; sh -c "wc $REPLY""#,
+        r#"printf -v f %s {}; eval "wc $f""#,
+        r#"f() { eval "wc $1"; }; f {}"#,
+        r#"f() { sh -c "wc $*"; }; f {}"#,
+        r#"f() { eval "${@}"; }; f {}"#,
+        "echo {} | xargs sh -c",
+        "echo {} | xargs -I % sh -c 'wc %'",
+        "flock lock -c 'wc {}' > x",
+        "echo {} | source /dev/stdin",
     ] {
         let error = compile(line, Evaluation::Refused).err().unwrap_or_default();
         assert!(error.contains("--body-as-code"), "{line}: {error}");
@@ -204,6 +242,11 @@ fn a_value_that_would_be_evaluated_needs_consent() {
         "bash script {} <<< {}",
         "read x < {}; export y={}",
         "echo eval {}",
+        r#"echo {} | xargs sh -c 'wc "$1"' sh"#,
+        "echo {} | xargs -I % wc %",
+        "flock lock wc -c {} > x",
+        "source {}; . ./env {}",
+        r#"f() { wc "$1"; }; f {} | while read n; do echo "$n"; done"#,
     ] {
         assert!(compile(line, Evaluation::Refused).is_ok(), "{line}");
     }

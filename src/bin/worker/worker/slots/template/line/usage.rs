@@ -53,7 +53,7 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             }
             None
         }
-        b"declare" | b"typeset" | b"local" | b"readonly" | b"export" | b"read" | b"unset" => {
+        b"declare" | b"typeset" | b"local" | b"readonly" | b"export" | b"unset" => {
             for word in arguments {
                 if has_option("-i -ri -ir") {
                     word.require_numbers(found);
@@ -65,13 +65,27 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
                 .any(names_variable)
                 .then_some(Evaluator::Name)
         }
+        b"read" | b"mapfile" | b"readarray" => {
+            for word in arguments {
+                found.suspect(&word.text);
+            }
+            arguments
+                .iter()
+                .any(names_variable)
+                .then_some(Evaluator::Name)
+        }
         b"printf" | b"test" | b"[" | b"[[" => {
-            let is_name = |pair: &[Word]| pair[0].text == b"-v" && pair[1].has_input();
-            arguments.windows(2).any(is_name).then_some(Evaluator::Name)
+            let pairs = arguments.windows(2);
+            let mut names = pairs.filter(|it| it[0].text == b"-v").map(|it| &it[1]);
+            if program.text == b"printf" {
+                names.clone().for_each(|name| found.suspect(&name.text));
+            }
+            names.any(Word::has_input).then_some(Evaluator::Name)
         }
         _ => {
-            let is_piped = found.is_input_piped && reads_script(words);
-            (is_piped || has_input_in_script(command)).then_some(Evaluator::Shell)
+            let is_piped = found.is_input_piped && (reads_script(words) || builds_script(command));
+            let is_script = has_input_in_script(command) || hands_input_to_shell(command);
+            (is_piped || is_script).then_some(Evaluator::Shell)
         }
     };
     found.evaluator = found.evaluator.or(evaluator);
@@ -93,7 +107,19 @@ pub(super) fn is_keyword(word: &Word) -> bool {
 pub(super) fn reads_script(words: &[Word]) -> bool {
     let is_option = |word: &Word| word.text.starts_with(b"-");
     let command = split_prefix(words).1.split_first();
-    command.is_some_and(|(program, rest)| is_shell(&program.text) && rest.iter().all(is_option))
+    command.is_some_and(|(program, rest)| match rest.first() {
+        Some(file) if is_one_of(program, "source .") => file.text == b"/dev/stdin",
+        _ => is_shell(&program.text) && rest.iter().all(is_option),
+    })
+}
+
+/// Whether the command is an `xargs` that makes its stdin a part of a shell's script.
+fn builds_script(command: &[Word]) -> bool {
+    let replaces = |word: &Word| matches!(&word.text[..], [b'-', b'I' | b'i', ..]);
+    let is_script_open = command.last().is_some_and(|word| word.text == b"-c");
+    command.first().is_some_and(|word| word.text == b"xargs")
+        && command.iter().any(|word| is_shell(&word.text))
+        && (is_script_open || command.iter().any(replaces))
 }
 
 /// Whether the command writes a value to its stdout.
@@ -163,4 +189,13 @@ fn has_input_in_script(command: &[Word]) -> bool {
     let words = command.iter().map(|it| OsString::from_vec(it.text.clone()));
     let syntax = Syntax::Custom(char::from(MARK).to_string());
     runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
+}
+
+/// Whether a program passes a line with a value to a shell of its own, as in `flock FILE -c 'wc {}'`.
+fn hands_input_to_shell(command: &[Word]) -> bool {
+    // Without a blank, the option may be that of another program, as in `flock FILE wc -c {}`.
+    let is_line = |word: &Word| word.has_input() && word.text.contains(&b' ');
+    let has_line = |pair: &[Word]| is_one_of(&pair[0], "-c --command") && is_line(&pair[1]);
+    let mut rest = command.iter();
+    rest.any(|word| is_one_of(word, "flock su runuser")) && rest.as_slice().windows(2).any(has_line)
 }

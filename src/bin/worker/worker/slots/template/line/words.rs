@@ -12,7 +12,7 @@ const IN_RANGE: &str =
     "the shell expands a range such as {1..9} before it has the input; write $(seq 1 {})";
 const UNCLOSED_BRACE: &str = "a `${` is not closed";
 
-impl Scanner<'_> {
+impl<'a> Scanner<'a> {
     /// Scans up to the next unquoted blank or operator.
     pub fn word(&mut self) -> Scan<Word> {
         let mut word = Word::default();
@@ -138,7 +138,7 @@ impl Scanner<'_> {
         } else if self.rest.first() == Some(&MARK) {
             return Err(AFTER_DOLLAR);
         } else if !self.eat("$") {
-            let name = self.take_while(is_name);
+            let name = self.name();
             if name == b"SHELL" {
                 word.text.extend(b"sh");
                 return Ok(());
@@ -158,6 +158,14 @@ impl Scanner<'_> {
         }
     }
 
+    /// Scans the name of a parameter.
+    fn name(&mut self) -> &'a [u8] {
+        if self.eat("@") || self.eat("*") {
+            return b"@";
+        }
+        self.take_while(is_name)
+    }
+
     fn variable(&mut self, word: &mut Word, name: &[u8]) {
         if let Some(value) = self.found.variables.get(name) {
             word.add_holes(&value.holes);
@@ -169,12 +177,9 @@ impl Scanner<'_> {
     fn parameter(&mut self, word: &mut Word, quoting: Quoting) -> Scan {
         let is_length = self.eat("#");
         self.eat("!");
-        let name = self.take_while(is_name);
+        let name = self.name();
         if self.rest.first() == Some(&MARK) {
             return Err(AFTER_DOLLAR);
-        }
-        if name.is_empty() {
-            self.take_while(|byte| b"@*".contains(&byte));
         }
         if self.eat("[") {
             self.arithmetic(b']')?;
