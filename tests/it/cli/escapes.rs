@@ -158,12 +158,19 @@ fn text_beside_the_worker_progress_bar_is_escaped() {
     let broker = env::shared();
     let admin = Admin::new(broker, "escapes");
     admin.declare();
-    admin.publish(&[ESCAPES]);
     let mut worker = env::on("worker", &broker.url, &admin.queue);
     worker.args(["-j", "2", "--dot", "700ms", "--max-tasks", "1"]);
-    let (code, written) = on_a_terminal(&worker);
-    assert_eq!(code, 0, "{written}");
-    assert!(written.contains("==>"), "no bar was drawn\n{written}");
+    // A worker that stalls for the length of the task draws no bar.
+    let written = env::wait_until("a run that draws a bar", || {
+        admin.publish(&[ESCAPES]);
+        let (code, written) = on_a_terminal(&worker);
+        assert_eq!(code, 0, "{written}");
+        if written.contains("==>") {
+            Ok(written)
+        } else {
+            Err(written)
+        }
+    });
     assert_no_escapes(&written);
 }
 

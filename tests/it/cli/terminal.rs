@@ -20,11 +20,9 @@ fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
     let admin = Admin::with_queue(env::shared(), "rows", Kind::Plain);
     // A thousand dots keep the task running for the whole test.
     let long = "one ".to_owned() + &".".repeat(1000);
-    admin.publish(&[
-        &long,
-        "two ....................",
-        "three ...................",
-    ]);
+    // This task's bar stays in its first cell for twenty seconds.
+    let second = "two ".to_owned() + &".".repeat(400);
+    admin.publish(&[&long, &second, "three ..................."]);
     let mut terminal = worker(&admin.queue, &["-j", "2", "-p", "3"], 80, 24);
     let screen = terminal.shows("running 2 · prefetched 1 · in queue 0");
     let rows: Vec<_> = screen.lines().collect();
@@ -65,7 +63,13 @@ fn a_disconnected_worker_shows_its_connection_attempts() {
     let mut command = command("worker");
     command.args(["-u", "amqp://localhost:1", "--", "true"]);
     let mut terminal = Terminal::run(&command, 80, 24);
-    terminal.shows("trying to reach the broker for 1s");
+    // Each number is shown for only a second, so a stalled process may skip any of them.
+    env::wait_for("the seconds without a broker", || {
+        let screen = terminal.screen();
+        let (_, rest) = screen.split_once("trying to reach the broker for ")?;
+        let seconds = rest.split_once('s')?.0.parse::<u32>().ok()?;
+        (seconds >= 1).then_some(())
+    });
     terminal.interrupt();
     let (code, screen) = terminal.ended();
     assert_eq!(code, 0, "{screen}");

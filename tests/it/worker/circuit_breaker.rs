@@ -50,10 +50,13 @@ fn a_broken_host_leaves_the_job_to_a_busy_peer() {
             "backing off; last error: exit code 1: no mount",
         );
         watch::counts(&address, queue, "circuit_open", "", 1.0);
-        let mut status = env::on("worker", &broker.url, queue);
-        status.arg("status");
-        let status = env::spawn(status).ended().expect(0);
-        assert!(status.stdout.contains("no mount"), "{status}");
+        // `status` does not wait for a new worker that neither consumes nor is on the roster yet.
+        env::wait_until("the error in the status", || {
+            let mut status = env::on("worker", &broker.url, queue);
+            status.arg("status");
+            let text = env::spawn(status).ended().expect(0).stdout;
+            text.contains("no mount").then_some(()).ok_or(text)
+        });
 
         slow_task.open();
         expect_events(&mut healthy, "done", TASKS);

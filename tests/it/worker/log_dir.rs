@@ -140,12 +140,16 @@ fn a_limit_on_the_file_size_costs_a_warning_and_not_the_task() {
 #[test]
 fn a_line_that_was_written_earlier_comes_first() {
     let admin = Admin::with_queue(shared(), "log-order", Kind::Plain);
-    admin.publish(&["a", "b", "c"]);
+    admin.publish(&["1", "2", "3"]);
     let folder = tempfile::tempdir().unwrap();
     let logs = folder.path().to_str().unwrap();
-    let script = "echo error >&2; sleep 0.2; echo step; sleep 0.2; echo late >&2";
+    // Two pipes keep no order between lines that are both unread. So task N continues only when its
+    // line is in N files.
+    let script = r#"task=$(cat)
+        logged() { until [ $(cat "$0"/* | grep -c $1) = $task ]; do sleep 0.02; done; }
+        echo error >&2; logged error; echo step; logged step; echo late >&2"#;
     let options = ["--exit-when-empty", "--log-dir", logs, "--", "sh", "-c"];
-    run(&admin, &[&options[..], &[script]].concat()).expect(0);
+    run(&admin, &[&options[..], &[script, logs]].concat()).expect(0);
     assert_eq!(contents(folder.path()), ["error\nstep\nlate\n"; 3]);
 }
 
@@ -184,10 +188,14 @@ impl FaultyDisk {
 fn timeouts_cancellations_and_stopping_do_not_wait_for_a_hanging_disk() {
     let admin = Admin::with_queue(shared(), "log-hangs", Kind::Plain);
     let disk = FaultyDisk::with("write-hangs");
-    admin.publish(&["a"]);
-    let script = "head -c 2000000 /dev/zero; exec sleep 600";
+    let script = "echo begun; : >begun; head -c 2000000 /dev/zero; exec sleep 600";
     let options = "--exit-when-empty --retries 0 --timeout 500ms";
-    let ended = disk.worker(&admin, options, script).ended().expect(0);
+    // On a busy machine the timeout may precede the first output, and then no write hangs.
+    let ended = env::wait_for("the command to write before its timeout", || {
+        admin.publish(&["a"]);
+        let ended = disk.worker(&admin, options, script).ended().expect(0);
+        disk.0.path().join("begun").exists().then_some(ended)
+    });
     let failed = ended.says("does not respond").events("failed").remove(0);
     assert_eq!(failed["error"], "took longer than 500ms (--timeout)");
 

@@ -17,9 +17,23 @@ fn in_mid_task(name: &str, options: &[&str]) -> (Admin, env::Running) {
 #[test]
 fn lesson_7_the_first_ctrl_c_finishes_the_task() {
     for signal in [Signal::INT, Signal::TERM] {
-        let (admin, worker) = in_mid_task("first", &["--dot", "300ms"]);
-        worker.signal(signal);
-        let ended = worker.ended().expect(0).says("Ctrl+C again returns it");
+        // No gate holds a simulated task, so a run in which the signal came too late is repeated.
+        let (admin, ended) = env::wait_until("a signal during the first task", || {
+            let (admin, worker) = in_mid_task("first", &["--dot", "300ms"]);
+            worker.signal(signal);
+            let ended = worker.ended().expect(0);
+            let is_late = ended
+                .stdout
+                .lines()
+                .take_while(|line| !line.contains(r#""event":"draining""#))
+                .any(|line| line.contains(r#""event":"done""#));
+            if is_late {
+                Err(ended)
+            } else {
+                Ok((admin, ended))
+            }
+        });
+        let ended = ended.says("Ctrl+C again returns it");
         assert_eq!(ended.bodies("done"), ["running."]);
         assert_eq!(ended.events("stopped")[0]["reason"], "signal");
         admin.wait_for_ready(1);
@@ -118,9 +132,11 @@ fn a_reader_that_exits_with_the_worker_requeues_no_finished_task() {
         admin.publish(&["1", "2"]);
         let gate = Gate::new();
         let worker = env!("CARGO_BIN_EXE_worker");
+        // The PID is printed before the worker starts, so it precedes the reader's message.
+        let with_pid = r#"sh -c 'echo pid $$ >&2; exec "$@"' sh"#;
         // The reader exits first, because it has no tasks to finish.
         let script = format!(
-            "('{worker}' -u {} -q {} -j {slots} -- \"$@\" & echo pid $! >&2; wait $!) |
+            "({with_pid} '{worker}' -u {} -q {} -j {slots} -- \"$@\" & wait $!) |
              (read -r waiting; {} exec <&-; echo nobody reads it >&2)",
             broker.url,
             admin.queue,

@@ -74,10 +74,12 @@ impl User {
 
     /// Runs the commands verbosely in both log formats, expecting `code` and no password.
     fn expect_failure(&self, address: &str, arguments: &[&str], code: i32) {
+        // The timeout also gives 69, so it must not expire while a busy broker prepares its refusal.
+        let timeout = if code == 69 { "2s" } else { "30s" };
         for format in ["text", "json"] {
             let mut running = Vec::new();
             for mut command in self.commands(address) {
-                command.args(["-vv", "--log-format", format, "--connect-timeout", "2s"]);
+                command.args(["-vv", "--log-format", format, "--connect-timeout", timeout]);
                 command.args(["--retry-for", "0s"]).args(arguments);
                 running.push(spawn(command));
             }

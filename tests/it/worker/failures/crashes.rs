@@ -54,22 +54,15 @@ fn a_crash_between_confirm_and_ack_duplicates_the_task() {
     let mut worker = env::on("worker", &proxy.url, &admin.queue);
     worker.args(["--log-format", "json"]);
     // With spare prefetch capacity, the worker sends no further requests on this connection.
-    worker.args([
-        "--backoff",
-        "1h",
-        "--backoff-max",
-        "1h",
-        "-p",
-        "2",
-        "--",
-        "false",
-    ]);
+    worker.args(["--backoff", "1h", "--backoff-max", "1h", "-p", "2"]);
+    let gate = Gate::new();
+    worker.arg("--").args(gate.before("false"));
     let mut worker = spawn(worker);
     admin.publish(&["x"]);
-    // The retry waits two seconds for its new queue.
     worker.event("received");
     // Blocks the first connection, which is the consumer's, so that the ack never arrives.
     proxy.hold(0);
+    gate.open();
     worker.event("retried");
     proxy.wait_for_open(2);
     worker.kill();

@@ -8,7 +8,6 @@ use rustix::process::{Pid, Signal, kill_process};
 fn a_timeout_terminates_the_whole_process_group() {
     let broker = env::shared();
     let admin = Admin::new(broker, "timeout");
-    env::new_task(broker, &admin.queue, &["x"]).expect(0);
     // The shell and its child ignore SIGTERM, so only SIGKILL stops them.
     let script = "trap '' TERM; sleep 4242 & echo $! > \"$0\"; wait; sleep 4242";
     let file = std::env::temp_dir().join(env::unique("pid"));
@@ -21,7 +20,13 @@ fn a_timeout_terminates_the_whole_process_group() {
         "drop",
     ];
     let words = ["sh", "-c", script, file.to_str().unwrap()];
-    let ended = run(broker, &admin.queue, &options, &words).expect(0);
+    // On a busy machine the timeout may precede the trap. The file proves that it has not.
+    let (ended, grandchild) = env::wait_for("the command to start before its timeout", || {
+        env::new_task(broker, &admin.queue, &["x"]).expect(0);
+        let ended = run(broker, &admin.queue, &options, &words).expect(0);
+        let grandchild = std::fs::read_to_string(&file).ok()?;
+        grandchild.ends_with('\n').then_some((ended, grandchild))
+    });
     let failed = &ended.events("failed")[0];
     assert!(
         failed["error"].as_str().unwrap().contains("--timeout"),
@@ -29,7 +34,6 @@ fn a_timeout_terminates_the_whole_process_group() {
     );
     let took = failed["duration_ms"].as_u64().unwrap();
     assert!(took >= 400, "{took} ms");
-    let grandchild = std::fs::read_to_string(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
     wait_for_exit(grandchild.trim());
 }

@@ -155,19 +155,21 @@ for line in sys.stdin: time.sleep(0.3); print(line, end='')";
 #[test]
 fn a_reply_after_its_timeout_fails_no_other_task() {
     let admin = Admin::new(env::shared(), "lines-late");
-    send(&admin, &["3.5", "end", "0", "1.1", "1.2", "1.3"]);
+    send(&admin, &["late", "end", "0", "1.1", "1.2", "1.3"]);
     let program = "import signal, sys, time
-signal.signal(signal.SIGTERM, signal.SIG_IGN)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 for line in sys.stdin:
     if line == 'end\\n': sys.exit(3)
-    time.sleep(float(line)); print(line, end='')";
+    if line == 'late\\n': signal.sigwait([signal.SIGTERM])
+    else: time.sleep(float(line))
+    print(line, end='')";
     let limits = ["--timeout", "3s", "--kill-after", "2s", "--retries", "0"];
     let options = [&limits[..], &["--exit-when-empty"]].concat();
     let ended = python(&admin, &options, program).ended().expect(0);
     // The timeout applies to each task separately.
     assert_eq!(ended.bodies("done"), ["0", "1.1", "1.2", "1.3"]);
     let late = "took longer than 3s (--timeout)";
-    assert_eq!(dead(&ended), [["3.5", late], ["end", "exit code 3"]]);
+    assert_eq!(dead(&ended), [["late", late], ["end", "exit code 3"]]);
 }
 
 #[test]
@@ -193,7 +195,7 @@ for line in sys.stdin:
     worker.signal(Signal::INT);
     worker.ended().expect(130);
     assert_eq!(started.read(), b"0\n60\n");
-    assert_eq!(admin.ready(), 1);
+    admin.wait_for_ready(1);
 }
 
 #[test]
@@ -244,6 +246,8 @@ for line in sys.stdin: os.write(done, line.encode()); print()",
     let mut first = python(&admin, &["-j", "2"], &program);
     first.event_of("done", "1000");
     first.kill();
+    // The broker requeues the killed worker's tasks when it removes its consumer.
+    admin.wait_for_consumers(0);
     let second = python(&admin, &["-j", "2", "--exit-when-empty"], &program);
     second.ended().expect(0);
     let done = String::from_utf8(done.read()).unwrap();
