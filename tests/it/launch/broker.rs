@@ -125,7 +125,8 @@ fn a_private_broker_keeps_its_url_and_tasks() {
     // The processes of a killed broker take a moment to release its lock. This draws that moment out.
     let lock = fs::File::open(home.directory().join("broker.pid")).unwrap();
     flock(&lock, FlockOperation::LockExclusive).unwrap();
-    let dying = TcpListener::bind(address).unwrap();
+    // The port may outlast the lock.
+    let dying = env::wait_for("the port", || TcpListener::bind(address).ok());
     let restart = home.start(&[]);
     let connection = dying.accept().unwrap();
     drop((dying, connection, lock));

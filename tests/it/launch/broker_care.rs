@@ -117,17 +117,24 @@ fn a_broker_that_a_run_has_started_stops_when_idle_unless_its_url_was_printed() 
 
 /// Only a start or a stop is worth a note.
 fn check_brief_lock(owner: &Owner) {
-    let lock = hold_command_lock(owner);
-    let brief = owner.start("broker");
-    env::wait_for("an attempt to lock", || {
-        let open = fs::read_dir(format!("/proc/{}/fd", brief.id())).ok()?;
-        let mut paths = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
-        paths
-            .any(|path| path.ends_with("command.lock"))
-            .then_some(())
+    // The note is due after a second. On a busy machine, it takes several tries to release the lock sooner.
+    let stderr = env::wait_for("a brief lock", || {
+        let lock = hold_command_lock(owner);
+        let started = Instant::now();
+        let brief = owner.start("broker");
+        env::wait_for("an attempt to lock", || {
+            let open = fs::read_dir(format!("/proc/{}/fd", brief.id())).ok()?;
+            let mut paths = open.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
+            paths
+                .any(|path| path.ends_with("command.lock"))
+                .then_some(())
+        });
+        drop(lock);
+        let is_brief = started.elapsed() < Duration::from_secs(1);
+        let stderr = brief.ended().expect(0).stderr;
+        (is_brief || stderr.is_empty()).then_some(stderr)
     });
-    drop(lock);
-    assert_eq!(brief.ended().expect(0).stderr, "");
+    assert_eq!(stderr, "");
     let _lock = hold_command_lock(owner);
     owner.start("broker").message("waiting for another command");
 }

@@ -1,7 +1,7 @@
 //! Hosts that cannot be started, are lost or hang, and a launcher that is stopped.
 
 use super::hosts::{Hosts, PLAIN, Setup};
-use crate::env::{self, Running};
+use crate::env::{self, Admin, Running};
 use rustix::process::Signal;
 use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
@@ -212,6 +212,8 @@ fn a_second_ctrl_c_stops_all_hosts() {
     };
     launcher.signal(Signal::INT);
     launcher.message("stopping after");
+    // A worker that has yet to handle the first signal would count both as one.
+    Admin::new(env::shared(), "counter").wait_for_consumers_of(&hosts.queue, 0);
     launcher.signal(Signal::INT);
     launcher.ended().expect(130).says("2 returned");
     assert_requeued(&hosts);

@@ -49,10 +49,16 @@ fn work_outlives_the_silence_of_all_hosts_and_its_own_timeout() {
     let Some((hosts, mut launcher)) = busy(&["a", "b"], &["1", "2"], &options) else {
         return;
     };
+    // Both fall silent at once, because a task uses up its timeout until its host is suspended.
     for host in ["a", "b"] {
         hosts.signal(host, "STOP", "sshd");
-        launcher.message(&format!("{host}: silent for"));
     }
+    let notices = [(); 2].map(|()| launcher.message(": silent for"));
+    for text in ["a: silent for", "b: silent for"] {
+        assert!(notices.iter().any(|it| it.contains(text)), "{notices:?}");
+    }
+    // The notices take 6 s, so this outlasts the timeout.
+    thread::sleep(Duration::from_secs(4));
     hosts.write("work/go", "");
     for host in ["a", "b"] {
         hosts.signal(host, "CONT", "sshd");
@@ -198,6 +204,8 @@ fn a_host_that_returns_too_late_never_continues_its_commands() {
     other.event("received");
     drop(pipes);
     hosts.wait_until_idle("a", None);
+    // The event precedes the start of the command.
+    env::wait_for("the second start", || (starts(&hosts) != "1").then_some(()));
     assert_eq!(starts(&hosts), "1 1");
     assert_no_overlap(&hosts, "1");
 }
@@ -228,7 +236,8 @@ fn the_tasks_of_a_killed_launcher_are_requeued_after_their_commands_end() {
     };
     hosts.send(&["1"]);
     let stubborn = TICKING.replace("; exit 1", "");
-    let mut launcher = hosts.launch("-S a --kill-after 1s", &stubborn);
+    // The command must get to log the TERM before it is killed, even on a busy machine.
+    let mut launcher = hosts.launch("-S a --kill-after 3s", &stubborn);
     hosts.wait_for_file("a");
     let mut other = hosts.launch("--log-format json", TICKING);
     other.event("waiting");

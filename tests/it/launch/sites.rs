@@ -1,7 +1,7 @@
 //! Logins, host files and settings as people have them.
 
 use super::hosts::{Hosts, PLAIN, Setup};
-use crate::env;
+use crate::env::{self, Admin};
 use std::fs;
 use std::process::Command;
 
@@ -145,6 +145,9 @@ fn a_host_goes_by_the_name_that_was_given() {
     hosts.send(&["x"]);
     let mut launcher = hosts.launch("-S me@alias --retries 0", "exit 2");
     while launcher.line() != " [!] Failed (attempt 1: exit code 2; dead letter; on me@alias) x" {}
+    // A worker runs tasks before it listens to requests.
+    let roster = format!("{}.control.workers", hosts.queue);
+    Admin::new(env::shared(), "roster").wait_for_consumers_of(&roster, 1);
     env::spawn(hosts.command("stop --worker alias"))
         .ended()
         .expect(0);

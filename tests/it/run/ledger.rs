@@ -312,6 +312,8 @@ fn a_success_whose_output_was_lost_does_not_count() {
         let listed = user.worker(&format!("history list -q {name}"));
         listed.stdout.contains("done").then_some(())
     });
+    // A task may run before the broker has confirmed the list.
+    env::wait_for("the list", || user.jobs()[0]["sent"].as_u64());
     blocked.kill().unwrap();
     blocked.wait().unwrap();
     user.write("fail", "");

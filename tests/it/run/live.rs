@@ -156,7 +156,8 @@ fn a_reader_that_has_seen_enough_gets_one_line() {
 #[test]
 fn ctrl_z_suspends_the_commands_and_their_timeout() {
     here_and_on_a_host(|user, options| {
-        let script = "echo $$ >> ran; until [ -e go ]; do sleep 0.02; done";
+        // Without the subshell, dash uses vfork, and never shows as stopped if its child stops before exec.
+        let script = "echo $$ >> ran; until [ -e go ]; do (sleep 0.02); done";
         let options = format!("--timeout 4s --retries 0 --heartbeat 1s {options}");
         let run = start(user, &options, script, &["a"]);
         let pid = env::wait_for("the task", || user.ran().parse::<u32>().ok());

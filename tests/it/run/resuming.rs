@@ -187,15 +187,22 @@ fn a_list_with_an_error_runs_as_far_as_it_was_sent() {
 
 #[test]
 fn a_pipe_may_end_just_after_the_worker() {
-    let user = User::new();
-    let mut command = user.script("--max-tasks 1 --log-format json", "");
-    command.stdin(Stdio::piped());
-    let mut run = env::spawn(command);
-    let mut list = run.stdin();
-    writeln!(list, "a\nb").unwrap();
-    run.event("stopped");
-    drop(list);
-    assert_eq!(run.ended().expect(75).events("job")[0]["sent"], 2);
+    // The run gives up the pipe a second after the worker has stopped. A try that took longer proves nothing.
+    let sent = env::wait_for("a prompt end of the pipe", || {
+        let user = User::new();
+        let mut command = user.script("--max-tasks 1 --log-format json", "");
+        command.stdin(Stdio::piped());
+        let mut run = env::spawn(command);
+        let mut list = run.stdin();
+        writeln!(list, "a\nb").unwrap();
+        let stopped = run.event("stopped");
+        drop(list);
+        let sent = run.ended().expect(75).events("job")[0]["sent"].as_u64();
+        let stopped_at = humantime::parse_rfc3339(stopped["time"].as_str().unwrap()).unwrap();
+        let is_prompt = stopped_at.elapsed().unwrap_or_default() < Duration::from_secs(1);
+        (sent.is_some() || is_prompt).then_some(sent)
+    });
+    assert_eq!(sent, Some(2));
 }
 
 #[test]

@@ -75,8 +75,12 @@ fn what_no_retry_can_fix_costs_at_most_one_attempt() {
 fn a_timeout_ends_the_children_of_a_line() {
     let user = User::new();
     let line = r#"worker run --retries 0 --timeout 1s 'sh -c "echo \$\$ > pid; exec sleep 600" | cat # {}' ::: a"#;
-    user.bash(line).expect(1).says("--timeout");
-    let pid = fs::read_to_string(user.path("pid")).unwrap();
+    // On a busy machine, the timeout may come before the child has written its ID.
+    let pid = env::wait_for("a child that starts in time", || {
+        user.bash(line).expect(1).says("--timeout");
+        let pid = fs::read_to_string(user.path("pid")).ok();
+        pid.filter(|pid| !pid.is_empty())
+    });
     env::wait_for("the child's end", || {
         let state = fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
         (!state.is_ok_and(|state| !state.contains(") Z "))).then_some(())
