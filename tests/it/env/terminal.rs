@@ -49,9 +49,11 @@ impl Terminal {
 
     /// Waits until the screen contains `text`, and returns the whole screen.
     pub fn shows(&self, text: &str) -> String {
-        let is_shown = || self.screen().contains(text);
-        let shown = wait_until(is_shown);
-        let screen = self.screen();
+        let mut screen = String::new();
+        let shown = wait_until(|| {
+            screen = self.screen();
+            screen.contains(text)
+        });
         assert!(shown, "no `{text}` on the screen:\n{screen}");
         screen
     }

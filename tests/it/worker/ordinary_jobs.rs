@@ -130,6 +130,8 @@ fn a_task_that_kills_its_workers_takes_no_neighbour_with_it() {
     let command = sh("test $(cat) != killer || kill -9 $PPID; sleep 0.5");
     let line = "-j 3 --max-redeliveries 4 --exit-when-empty --";
     env::wait_for("a worker to survive", || {
+        // The broker requeues the killed worker's tasks when it removes its consumer.
+        admin.wait_for_consumers(0);
         near(&admin, line, &command)
             .ended()
             .status
