@@ -154,6 +154,7 @@ fn what_parallel_reads_differently_runs_directly_with_a_warning() {
         (r"wc ::: $'a\nb'", r"wc $'a\012b'", "several lines"),
         ("-q cmp wc ::: a", "wc a", "--quote"),
         ("-I @ cp @ {.} ::: a", "cp a '{.}'", "because of -I"),
+        ("-I % cp % {%} ::: a", "cp a '{'a'}'", "not the slot"),
         ("-C , echo {} ::: a,b", "echo 'a,b'", "the whole line"),
         ("grep -c '>' {} ::: a", "grep -c '>' a", ""),
         ("cut {} -d '|' -f 2 ::: a", "cut a -d '|' -f 2", ""),

@@ -14,6 +14,9 @@ const SEVERAL_LINES: &str = "the only word after `:::` has several lines, and is
 
 const WHOLE_ROW: &str = "with --colsep, `{}` is the whole line; the columns are {1}, {2} and so on";
 
+const NO_SLOT: &str =
+    "with -I %, `{%}` is the input in braces, not the slot; write {} for the input instead";
+
 /// A command that runs without a shell.
 struct Direct<'a> {
     command: &'a CommandArgs,
@@ -41,6 +44,9 @@ pub(super) fn about_placeholders(command: &CommandArgs) -> Option<String> {
     let text = text.to_string_lossy();
     if command.has_whole_row() && text.contains("{}") {
         return Some(WHOLE_ROW.to_owned());
+    }
+    if text.contains("{%}") && command.has_placeholder(&"%".into()) {
+        return Some(NO_SLOT.to_owned());
     }
     let mut others = ["{.}", "{/}", "{//}", "{/.}", "{#}"].into_iter();
     let literal = others.find(|it| text.contains(it) && !command.has_placeholder(&it.into()))?;
