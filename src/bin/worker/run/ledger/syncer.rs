@@ -10,7 +10,8 @@ use std::time::Duration;
 use work_queue::base::spawn;
 use work_queue::output::stdout_file;
 
-/// How long an entry waits for others. This leaves a slow disk most of the second that is promised.
+/// The pause after a sync, in which entries form the next group. This leaves a slow disk most of the second
+/// that is promised.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Syncer {
@@ -27,13 +28,13 @@ impl Syncer {
         let (shared, mut directory) = (Arc::clone(&file), File::open(directory).ok());
         let started = spawn("ledger", move || {
             while pending.recv().is_ok() {
-                thread::sleep(INTERVAL);
-                let _ = pending.try_recv();
+                // A lone entry is synced at once, because the broker is about to forget its task.
                 if let Err(error) = sync(&shared) {
                     let _ = report.try_send(error);
                 }
                 // Some file systems cannot sync a directory.
                 let _ = directory.take().map(|directory| directory.sync_all());
+                thread::sleep(INTERVAL);
             }
         });
         started.map_err(io::Error::other)?;
