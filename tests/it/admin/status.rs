@@ -17,8 +17,10 @@ fn workers_and_tasks_are_shown_until_a_worker_freezes() {
     send(&admin, "--id first old\x1b[2J.mov");
     status_when(&admin, |status| status["running"] == 1);
     send(&admin, "--each new.mov waiting.mov");
-    let status = status_when(&admin, |status| status["running"] == 2);
-    assert_eq!(status["waiting"], 1, "{status}");
+    // The broker's count and the worker's reply are from different moments.
+    let status = status_when(&admin, |status| {
+        status["running"] == 2 && status["waiting"] == 1
+    });
     assert_eq!(status["workers"][0]["pid"], worker.id());
     assert_eq!(status["tasks"][0]["id"], "first");
     assert_eq!(status["tasks"][1]["body"], "new.mov");

@@ -28,6 +28,8 @@ fn a_delayed_task_is_waited_for_and_the_workers_dead_letter_queue_counts() {
         &admin,
         &format!("--retries 0 --dead-letter-queue {} -- false", dead.queue),
     );
+    // `wait` learns of that queue only from the worker's reply.
+    status_when(&admin, |status| status["workers"][0].is_object());
     send(&admin, "--delay 3330ms a");
     run(&admin, "wait").expect(1).says("with 1 dead letter");
     admin.delete_queue(&format!("{}.delay.3330", admin.queue));

@@ -21,7 +21,6 @@ fn stuck(what: &str, room: i64, lines: &str) -> (Admin, Scratch, Running, ChildS
 #[test]
 fn unconfirmed_tasks_are_saved_for_a_later_send() {
     let broker = env::shared();
-    let admin = Admin::with_queue(broker, "unsent", Kind::Full(3));
     let file = Scratch::file("list", b"1\n2\r\n3\n4\r\n\n5 \xff\n  6 ");
     let unsent = Scratch::path("unsent");
     let arguments = [
@@ -33,8 +32,18 @@ fn unconfirmed_tasks_are_saved_for_a_later_send() {
         "--confirm-timeout",
         "1s",
     ];
-    env::new_task(broker, &admin.queue, &arguments)
-        .expect(75)
+    // A busy broker may need longer than the timeout for the tasks that fit.
+    let (admin, ended) = env::wait_until("three confirms in time", || {
+        let admin = Admin::with_queue(broker, "unsent", Kind::Full(3));
+        let ended = env::new_task(broker, &admin.queue, &arguments).expect(75);
+        let is_in_time = ended.stderr.contains("confirmed 3");
+        if is_in_time {
+            Ok((admin, ended))
+        } else {
+            Err(ended)
+        }
+    });
+    ended
         .says("is full or unavailable; gave up after 1s")
         .says("sent 6, confirmed 3, failed 3; the 3 unconfirmed are in ");
     assert_eq!(unsent.read(), b"4\r\n5 \xff\n  6 \n");

@@ -131,12 +131,15 @@ fn a_listing_requeues_many_letters_in_order() {
             listed.says("3500 dead letters in queue");
         }
         // An interrupted listing requeues the letters too.
-        let mut listing = env::on("worker", &env::shared().url, &admin.queue);
-        listing.args(["--list-dead", "--log-format", "json"]);
-        let mut listing = env::spawn(listing);
-        listing.event("dead_letter");
-        listing.signal(Signal::INT);
-        listing.ended().expect(130);
+        let interrupted = env::wait_for("a signal before the listing ends", || {
+            let mut listing = env::on("worker", &env::shared().url, &admin.queue);
+            listing.args(["--list-dead", "--log-format", "json"]);
+            let mut listing = env::spawn(listing);
+            listing.event("dead_letter");
+            listing.signal(Signal::INT);
+            Some(listing.ended()).filter(|ended| !ended.status.success())
+        });
+        interrupted.expect(130);
         admin.wait_for_ready_in(&format!("{}.dead", admin.queue), 3_500);
     }
 }

@@ -95,7 +95,10 @@ fn a_worker_with_ack_auto_returns_its_tasks_when_it_is_paused_and_stopped() {
     let mut worker = env::worker_with(env::shared(), &job.queue, &options, &gate.before("true"));
     worker.event_of("received", "running");
     admin.wait_for_ready(0);
+    // A worker runs tasks before it listens to requests.
+    job.await_workers(1);
     job.run(&["pause"]).expect(0);
+    worker.event("paused");
     gate.open();
     worker.event_of("done", "running");
     job.run(&["stop"]).expect(0);

@@ -27,13 +27,17 @@ const ESCAPES: &str = "\x1b[2J\x1b]0;owned\x07\u{9b}31m\u{202e}\r\n";
 /// What the fake broker does once it reaches the chosen step.
 type Behaviour = fn(&mut Peer) -> io::Result<()>;
 
-/// Runs a command against a peer that misbehaves at `step`. The configurable timeouts are short, so
-/// that only built-in ones can delay the exit.
+/// Runs a command against a peer that misbehaves at `step`, but does not drag out the handshake.
 fn run(name: &str, step: Step, behaviour: Behaviour) -> env::Ended {
+    run_with(name, step, behaviour, "30s")
+}
+
+/// The other configurable timeouts are short, so that only built-in ones can delay the exit.
+fn run_with(name: &str, step: Step, behaviour: Behaviour, connect_timeout: &str) -> env::Ended {
     let url = fake_broker(step, behaviour);
     let mut command = command(name);
     command.args(["-u", &url, "--retry-for", "0s", "--heartbeat", "1s"]);
-    command.args(["--connect-timeout", "700ms"]);
+    command.args(["--connect-timeout", connect_timeout]);
     if name == "new_task" {
         command.args(["--confirm-timeout", "1s"]);
     }
@@ -77,7 +81,10 @@ fn run_each(runs: &[(&str, Step, (&str, Behaviour))], code: i32) {
             for (name, step, (what, behaviour)) in some {
                 let thread = std::thread::Builder::new().name((*what).to_owned());
                 let started = thread.spawn_scoped(scope, move || {
-                    run(name, *step, *behaviour).expect(code);
+                    // On a busy machine, a short timeout may end the run before a later step.
+                    let is_handshake = Step::HANDSHAKE.contains(step);
+                    let connect_timeout = if is_handshake { "700ms" } else { "30s" };
+                    run_with(name, *step, *behaviour, connect_timeout).expect(code);
                 });
                 started.unwrap();
             }

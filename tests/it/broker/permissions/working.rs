@@ -125,7 +125,7 @@ fn a_forbidden_dead_letter_queue_requeues_the_task() {
     let words = ["worker", "--on-failure", "dead-letter", "--", "false"];
     let refused = users.run(&no_dead, queue, &words).expect(77);
     refused.says(&format!("access to queue '{queue}.dead'"));
-    assert_eq!(admin.ready(), 1);
+    admin.wait_for_ready(1);
 }
 
 #[test]
@@ -141,6 +141,7 @@ fn a_user_who_may_not_publish_can_still_work() {
     let mut doomed = env::worker(broker, &admin.queue, &["--", "sleep", "60"]);
     doomed.event("received");
     doomed.kill();
+    admin.wait_for_ready(1);
     let url = broker.url_with(&format!("{user}:pw"), "");
     let mut worker = env::on("worker", &url, &admin.queue);
     worker.args(["--no-declare", "--log-format", "json"]);

@@ -82,6 +82,12 @@ fn a_bulk_send_survives_disconnects_crashes_and_alarms() {
         });
     };
     more();
+    // The pipe takes lines before the sender has a connection to close.
+    let admin = Admin::new(&broker, "x");
+    wait_for("the first task", || {
+        (admin.ready_in(&queue) > 0).then_some(())
+    });
+    drop(admin);
     broker.close_connections("tested on purpose");
     sending.message("tested on purpose");
     more();
@@ -117,14 +123,27 @@ fn an_idle_sender_outlasts_a_broker_outage() {
     let broker = env::shared();
     let admin = Admin::new(broker, "idle");
     let proxy = Proxy::start(&broker.url);
-    let mut sender = env::on("new_task", &proxy.url, &admin.queue);
-    sender.args(["--retry-for", "1s", "--connect-timeout", "500ms"]);
     let confirmed = Scratch::file("confirmed", "");
-    sender.args(["--skip-sent", confirmed.as_str()]);
-    sender.args(["-v", "-f", "-"]).stdin(Stdio::piped());
-    let mut sender = env::spawn(sender);
-    let mut stdin = sender.stdin();
-    writeln!(stdin, "1").unwrap();
+    // The short timeouts also apply to the first connection, which a busy broker may delay.
+    let (mut sender, mut stdin) = env::wait_until("the first connection", || {
+        let mut sender = env::on("new_task", &proxy.url, &admin.queue);
+        sender.args(["--retry-for", "1s", "--connect-timeout", "500ms"]);
+        sender.args(["--skip-sent", confirmed.as_str()]);
+        sender.args(["-v", "-f", "-"]).stdin(Stdio::piped());
+        let mut sender = env::spawn(sender);
+        let mut stdin = sender.stdin();
+        // The sender may have given up already.
+        let _ = writeln!(stdin, "1");
+        loop {
+            let line = sender.message("");
+            if line.starts_with("error: ") {
+                return Err(line);
+            }
+            if line.contains("connected to") {
+                return Ok((sender, stdin));
+            }
+        }
+    });
     wait_for("the confirm", || (confirmed.read() == b"1\n").then_some(()));
     proxy.stall();
     proxy.cut();

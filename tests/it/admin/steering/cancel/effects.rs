@@ -46,8 +46,11 @@ fn cancelled_tasks_do_not_run_whether_ready_delayed_or_awaiting_retry() {
         .expect(0)
         .says("recorded the cancellation of 3 task IDs");
     let mut working = env::worker_with(broker, queue, &[], &env::words(&["true"]));
-    for _ in 0..3 {
-        working.event("cancelled");
+    // The delayed tasks may return before or after `second`, so the outcomes have no fixed order.
+    let mut outcomes = 0;
+    while outcomes < 4 {
+        let event: Value = serde_json::from_str(&working.line()).unwrap();
+        outcomes += u32::from(event["event"] == "done" || event["event"] == "cancelled");
     }
     admin.expect_empty(queue);
     let ended = working.stopped().expect(0);
@@ -64,10 +67,14 @@ fn cancelling_terminates_a_running_task_and_notifies_its_sender() {
     let admin = Admin::new(broker, "cancel-running");
     let queue = &admin.queue;
     let options = ["-j", "2", "--kill-after", "1s"];
-    let stubborn = env::sh("read task; trap '' TERM; while [ $task = x ]; do sleep 0.1; done");
+    let trapped = Scratch::file("trapped", "");
+    let script = "read task; trap '' TERM; echo >\"$0\"; while [ $task = x ]; do sleep 0.1; done";
+    let stubborn = env::words(&["sh", "-c", script, trapped.as_str()]);
     let mut running_worker = env::worker_with(broker, queue, &options, &stubborn);
     let send_and_wait = env::send_and_wait(broker, queue, &["x", "--log-format", "json"]);
     let received = running_worker.event("received");
+    // The event precedes the command, which a signal would end at once before its trap.
+    env::wait_for("the trap", || trapped.read().pop());
     let started = Instant::now();
     worker(broker, queue, &["--cancel", &id(&received)]).expect(0);
     let result = &send_and_wait.ended().expect(1).events("result")[0];
