@@ -4,12 +4,15 @@
 //! ssh. All share one home and one working directory.
 
 use crate::env::{self, Running};
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use ring::digest::{SHA256, digest};
 use std::collections::HashMap;
 use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use tempfile::TempDir;
 
 const NAMESPACES: [&str; 7] = [
@@ -32,6 +35,14 @@ mount --bind "$1.passwd" /etc/passwd
 eval "$2"
 echo "$pid"
 cat"#;
+
+const WORKER: &str = env!("CARGO_BIN_EXE_worker");
+
+/// The name under which a host caches this build.
+static BUILD: LazyLock<String> = LazyLock::new(|| {
+    let hash = BASE64_URL_SAFE_NO_PAD.encode(digest(&SHA256, &fs::read(WORKER).unwrap()));
+    format!("{}-{hash:.16}", env!("CARGO_PKG_VERSION"))
+});
 
 /// What a host has that others lack.
 #[derive(Clone, Copy)]
@@ -57,8 +68,18 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Plain hosts with these names, or `None` if this user may not create namespaces.
+    /// Plain hosts with these names, or `None` if this user may not create namespaces. They have the worker
+    /// already, because copying it takes two seconds of CPU time.
     pub fn new(names: &[&str]) -> Option<Self> {
+        let hosts = Self::without_worker(names)?;
+        let cache = hosts.path("home/.cache/work-queue").join(&*BUILD);
+        fs::create_dir_all(&cache).unwrap();
+        symlink(WORKER, cache.join("worker")).unwrap();
+        Some(hosts)
+    }
+
+    /// Hosts to which the launcher must copy itself.
+    pub fn without_worker(names: &[&str]) -> Option<Self> {
         if !env::may_unshare(&NAMESPACES) {
             return None;
         }

@@ -16,7 +16,7 @@ const MEET: &str = r#"touch "$(hostname)"; until [ -e a ] && [ -e b ]; do sleep 
 #[test]
 fn every_login_shell_runs_the_same_job_from_one_copy() {
     const SHELLS: [&str; 4] = ["bash", "zsh", "fish", "tcsh"];
-    let Some(mut hosts) = Hosts::new(&[]) else {
+    let Some(mut hosts) = Hosts::without_worker(&[]) else {
         return;
     };
     for name in SHELLS {
@@ -74,7 +74,7 @@ fn every_login_shell_runs_the_same_job_from_one_copy() {
 
 #[test]
 fn the_output_is_that_of_one_worker() {
-    let Some(hosts) = Hosts::new(&["a", "b"]) else {
+    let Some(hosts) = Hosts::without_worker(&["a", "b"]) else {
         return;
     };
     hosts.send(&["good", "bad"]);

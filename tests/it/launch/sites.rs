@@ -20,7 +20,8 @@ fn a_name_that_looks_like_a_mistake_may_be_an_alias() {
     hosts.write("ssh_config", &config.replace("Host a\n", "Host 10 n1:22\n"));
     hosts.send(&["1", "2"]);
     let launcher = hosts.launch("-S 10,n1:22 --max-tasks 1", "true");
-    launcher.ended().expect(0).says("stopped: 2 done");
+    let ended = launcher.ended().expect(0).says("stopped: 2 done");
+    assert!(!ended.stderr.contains("copying the worker"), "{ended}");
     hosts.configure("Host 4 n2:22\nProxyCommand false");
     let ended = hosts.launch("-S 4,n2:22", "true").ended().expect(69);
     ended
@@ -86,7 +87,7 @@ fn a_host_file_gives_each_host_one_worker_with_all_its_slots() {
 
 #[test]
 fn hosts_get_a_directory_variables_and_new_task() {
-    let Some(hosts) = Hosts::new(&["a"]) else {
+    let Some(hosts) = Hosts::without_worker(&["a"]) else {
         return;
     };
     let script = r#"#!/bin/sh
@@ -157,7 +158,7 @@ fn a_host_goes_by_the_name_that_was_given() {
 #[test]
 fn one_home_gets_one_compressed_copy_and_loses_its_unused_ones() {
     let names = ["a", "b", "c"];
-    let Some(hosts) = Hosts::new(&names) else {
+    let Some(hosts) = Hosts::without_worker(&names) else {
         return;
     };
     let cache = hosts.path("home/.cache/work-queue");
