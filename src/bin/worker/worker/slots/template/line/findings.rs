@@ -2,10 +2,10 @@
 
 use super::MARK;
 use super::hole::Hole;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
-/// The parameters that the shell itself may fill with a part of the task, as in a call of a function.
-const IMPLICIT: &str = "1 2 3 4 5 6 7 8 9 @ _ REPLY MAPFILE OPTARG BASH_REMATCH";
+/// The variables that the shell itself may fill with a part of the task.
+const IMPLICIT: &str = "_ OPTARG BASH_REMATCH";
 
 /// What is known about the line so far.
 #[derive(Default)]
@@ -13,12 +13,16 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first command that would evaluate a value.
     pub evaluator: Option<Evaluator>,
-    /// Whether some arithmetic has an operand that is not known before the line runs.
-    pub has_unknown_operand: bool,
+    /// Whether a part of the task may reach arithmetic, if only after it was edited or printed.
+    pub has_input_in_arithmetic: bool,
     /// For each placeholder, whether it has a part of the task, and not just a number of ours.
     pub are_inputs: Vec<bool>,
     /// The variables that the line has assigned.
     pub variables: HashMap<Vec<u8>, Word>,
+    /// The functions that the line has defined.
+    pub functions: HashSet<Vec<u8>>,
+    /// Whether some command gets a part of the task on its stdin, where `read` may find it.
+    pub has_input_on_stdin: bool,
     /// How often a word has received a part of the task.
     pub uses: usize,
     /// Whether `[[` is open.
@@ -40,6 +44,20 @@ impl Findings {
             found.suspect(name.as_bytes());
         }
         found
+    }
+
+    /// The start of a further pass, which knows what gets a part of the task later in the line.
+    pub fn next_pass(self) -> Self {
+        let mut next = Self {
+            are_inputs: self.are_inputs,
+            has_input_on_stdin: self.has_input_on_stdin,
+            ..Self::default()
+        };
+        for (name, _) in self.variables.iter().filter(|(_, value)| value.has_input()) {
+            next.suspect(name);
+        }
+        next.functions = self.functions;
+        next
     }
 
     /// Records that the variable may get a part of the task in a way that the scan does not follow.
@@ -70,8 +88,8 @@ impl Word {
         let names = self.text.split(|byte| !is_name(*byte));
         // Here `1` is a number, and not the parameter `$1`.
         let names = names.filter(|name| name.first().is_some_and(|it| !it.is_ascii_digit()));
-        found.has_unknown_operand |= self.has_input() || names.clone().next().is_some();
         let variables = names.filter_map(|name| found.variables.get(name));
+        found.has_input_in_arithmetic |= self.has_input() || variables.clone().any(Self::has_input);
         for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
             found.holes[*index].is_number = true;
         }

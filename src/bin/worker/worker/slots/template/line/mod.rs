@@ -38,7 +38,7 @@ pub struct Line {
     /// A hole for each placeholder, in their order. `None` if each input is itself the line.
     holes: Option<Vec<Hole>>,
     /// Whether a value may reach the shell's arithmetic in a way that the scan does not follow.
-    has_unknown_operand: bool,
+    has_input_in_arithmetic: bool,
 }
 
 impl Line {
@@ -48,7 +48,7 @@ impl Line {
             return Ok(Self {
                 segments: syntax.parse(text.trim_ascii()),
                 holes: None,
-                has_unknown_operand: false,
+                has_input_in_arithmetic: false,
             });
         }
         let segments = syntax.parse(text);
@@ -71,7 +71,8 @@ impl Line {
         Ok(Self {
             segments,
             holes: Some(found.holes),
-            has_unknown_operand: found.has_unknown_operand && evaluation == Evaluation::Refused,
+            has_input_in_arithmetic: found.has_input_in_arithmetic
+                && evaluation == Evaluation::Refused,
         })
     }
 
@@ -142,7 +143,7 @@ impl Line {
                 for word in &mut words {
                     if hole.is_number {
                         check_number(word)?;
-                    } else if self.has_unknown_operand {
+                    } else if self.has_input_in_arithmetic {
                         check_substitutions(word)?;
                     }
                     *word = write(hole, std::mem::take(word)).into_bytes();

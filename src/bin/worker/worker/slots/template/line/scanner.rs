@@ -41,10 +41,19 @@ struct HereDocument {
     is_script: bool,
 }
 
+/// In a loop or a function, a value may be used earlier in the line than it is assigned. Each further pass
+/// follows one such step back.
+const PASSES: usize = 4;
+
 /// Scans `text`, in which [`MARK`] stands for each placeholder.
 pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
     let mut found = Findings::new(are_inputs);
-    Scanner::new(text, &mut found).commands(End::OfText)?;
+    for pass in 1..=PASSES {
+        Scanner::new(text, &mut found).commands(End::OfText)?;
+        if pass < PASSES {
+            found = found.next_pass();
+        }
+    }
     if found.holes.len() != found.are_inputs.len() {
         return Err("it contains a NUL byte");
     }
@@ -94,7 +103,12 @@ impl<'a> Scanner<'a> {
             let words = self.command(&mut open, &mut documents)?;
             usage::examine(&words, self.found);
             let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
-            self.found.is_input_piped = is_pipe && usage::prints_input(&words);
+            let prints_input = usage::prints_input(&words);
+            self.found.is_input_piped = is_pipe && prints_input;
+            // A substitution may be the `<(…)` that a loop reads.
+            self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
+            let function = usage::defined_function(&words, self.rest);
+            self.found.functions.extend(function.map(<[u8]>::to_vec));
             match self.next() {
                 None if end == End::OfText => return Ok(()),
                 None => return Err("a `$(` is not closed"),
@@ -175,6 +189,7 @@ impl<'a> Scanner<'a> {
             return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
         }
         let is_script = usage::reads_script(words);
+        self.found.has_input_on_stdin |= is_string && target.has_input();
         if is_string && is_script && target.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);
         }
@@ -210,6 +225,7 @@ impl<'a> Scanner<'a> {
         if !document.is_quoted {
             Scanner::new(text, self.found).expanded_text(&mut word, Quoting::Text)?;
         }
+        self.found.has_input_on_stdin |= word.has_input();
         if document.is_script && word.has_input() {
             self.found.evaluator.get_or_insert(Evaluator::Shell);
         }

@@ -186,6 +186,8 @@ fn no_input_runs_a_command_through_arithmetic_by_a_detour() {
         "declare -i n; n={}; echo 3",
         "for i in 1 2; do m=$((n + 1)); n={}; done; echo $m",
         "printf -v n %s {}; let n+=1; echo $n",
+        "while read n; do echo $((n + 1)); done < <(echo {})",
+        "g() { echo $(($1 + 1)); }; function f { shift; g $1; }; f a {}",
     ] {
         assert_eq!(run("bash", line, b"2").unwrap(), b"3\n", "{line}");
         for body in ["a[$(echo 1)]", "a[`echo 1`]", "a[${b@P}]"] {
@@ -198,6 +200,11 @@ fn no_input_runs_a_command_through_arithmetic_by_a_detour() {
     for (line, body) in [
         ("i=$((i + 1)); printf %s {}", "[2010] Ke$ha (Don`t stop)"),
         (": $(({#} * 2)); printf %s {}", "a[$(echo 1)]"),
+        (": $((RANDOM % 5)); printf %s {}", "use `ls`"),
+        ("for ((i = 0; i < 1; i++)); do printf %s {}; done", "${a}"),
+        ("s=$(date +%s); printf %s {}; : $(($(date +%s) - s))", "`a`"),
+        ("f() { a[$1]={}; }; f 0; printf %s \"$a\"", "a b"),
+        ("read i <<< ${x:+{}}0; a[$i]={}; printf %s \"$a\"", "a b"),
     ] {
         assert_eq!(run("bash", line, body.as_bytes()).unwrap(), body.as_bytes());
     }
@@ -224,10 +231,13 @@ fn a_value_that_would_be_evaluated_needs_consent() {
         r#"printf -v f %s {}; eval "wc $f""#,
         r#"f() { eval "wc $1"; }; f {}"#,
         r#"f() { sh -c "wc $*"; }; f {}"#,
+        "function f { eval wc {}; }; f",
         r#"f() { eval "${@}"; }; f {}"#,
         "echo {} | xargs sh -c",
         "echo {} | xargs -I % sh -c 'wc %'",
         "flock lock -c 'wc {}' > x",
+        "flock -w 5 lock -c {} > x",
+        "su -s /bin/sh me -c 'wc {}' > x",
         "echo {} | source /dev/stdin",
     ] {
         let error = compile(line, Evaluation::Refused).err().unwrap_or_default();
@@ -245,6 +255,15 @@ fn a_value_that_would_be_evaluated_needs_consent() {
         r#"echo {} | xargs sh -c 'wc "$1"' sh"#,
         "echo {} | xargs -I % wc %",
         "flock lock wc -c {} > x",
+        r#"flock lock grep -c "error {}" log > x"#,
+        r#"runuser -u me -- psql -c "VACUUM {}" > x"#,
+        r#"echo {} | xargs -I % sh -c 'wc "$1"' sh %"#,
+        "echo {} | xargs docker run -i image bash run.sh",
+        r#"while read -r l; do export "$l"; done < .env; wc {}"#,
+        r#"read pid < app.pid; trap "kill $pid" EXIT; wc {}"#,
+        r#"mapfile -t -n {} a < f; read -p "Go {}? " b"#,
+        r#"f() { sh -c "$1"; }; f 'make clean'; wc {}"#,
+        r#"f() { printf -v "$1" %s "$2"; }; f out {}"#,
         "source {}; . ./env {}",
         r#"f() { wc "$1"; }; f {} | while read n; do echo "$n"; done"#,
     ] {
