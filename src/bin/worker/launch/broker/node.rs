@@ -30,6 +30,10 @@ pub(super) const OUTPUT_FILE: &str = "output.log";
 /// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
 
+/// With busy waiting, RabbitMQ's tools take six times as long while tasks occupy all CPUs.
+const ERLANG_FLAGS: &str =
+    "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none";
+
 /// A start takes five seconds, and longer if it must recover millions of tasks.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -111,7 +115,7 @@ pub(super) fn set_environment(
         .env("LC_ALL", "C.UTF-8")
         .env("ERL_EPMD_ADDRESS", "127.0.0.1")
         .env("ERL_EPMD_PORT", epmd_port.to_string())
-        .env("ERL_FLAGS", "-kernel inet_dist_use_interface {127,0,0,1}")
+        .env("ERL_FLAGS", ERLANG_FLAGS)
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
         .env("RABBITMQ_NODENAME", "work-queue@localhost")
         // The script then executes Erlang in the foreground, which thus inherits the lock.
