@@ -117,6 +117,7 @@ impl Owner {
             .env("HOME", self.file(""))
             .env("PATH", format!("{prefix}/bin:/usr/sbin:/usr/bin:/bin"))
             .env("LC_ALL", "C.UTF-8")
+            .env("ERL_FLAGS", "+sbwt none +sbwtdcpu none +sbwtdio none")
             .env("ERL_EPMD_PORT", port)
             .env("RABBITMQ_NODENAME", "work-queue@localhost");
         let ended = env::spawn(command).ended_within(START_DEADLINE).expect(0);
