@@ -1,11 +1,11 @@
 //! Schedules with one bad host, which may run several workers, among healthy workers that stay, and without any other fault.
 
+use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::{Kind, PlannedTask, WorkerPlan};
 use crate::sim::fleet::FleetPlan;
 use crate::sim::ledger::{Ledger, Origin};
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind, task};
-use crate::worker::core::{BreakerMode, OnFailure};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::publisher::core::Destination;

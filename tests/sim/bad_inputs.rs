@@ -1,5 +1,6 @@
 //! Schedules with bad tasks on healthy hosts. Workers start and drain at any time, and one stays.
 
+use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::{Kind, WorkerPlan};
 use crate::sim::fault::Fault;
 use crate::sim::fleet::FleetPlan;
@@ -7,7 +8,6 @@ use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind};
 use crate::sim::{bad_hosts, distances};
-use crate::worker::core::{BreakerMode, OnFailure};
 use std::rc::Rc;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! Schedules with broken hosts, outages, circuit breakers, rate limits and concurrency changes.
 
+use crate::consumer::core::BreakerMode;
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind};
-use crate::worker::core::BreakerMode;
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::time::Duration;

@@ -1,6 +1,7 @@
 //! Schedules in which the job must end promptly at any distance: nothing goes wrong, except that one of
 //! several workers may lose its link for a moment.
 
+use crate::consumer::core::{BreakerMode, OnFailure};
 use crate::sim::actors::Kind;
 use crate::sim::fault::Fault;
 use crate::sim::fleet::FleetPlan;
@@ -8,7 +9,6 @@ use crate::sim::ledger::Ledger;
 use crate::sim::random::Random;
 use crate::sim::scenario::{Scenario, ScheduleKind};
 use crate::sim::{bad_hosts, distances};
-use crate::worker::core::{BreakerMode, OnFailure};
 use std::time::Duration;
 
 /// Replaces the job of some seeds.

@@ -4,7 +4,7 @@
 //! The rules: every input is printed, in order if that is asked for. An input that the ledger has on disk never
 //! runs or prints again. Only the output that was being written, or a power cut's unsynced entries, may repeat.
 
-use crate::run::ledger::{Entry, Ledger, Order, Step, format};
+use crate::run::job::ledger::{Entry, Ledger, Order, Step, format};
 use crate::sim::random::Random;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Cursor;

@@ -1,5 +1,6 @@
 //! Generates a scenario from a seed.
 
+use crate::consumer::core::{BreakerMode, OnFailure, PrefetchMode};
 use crate::sim::actors::{Kind, Mode, PlannedTask, SenderPlan, WorkerPlan};
 use crate::sim::broker::declaration::Kind as QueueKind;
 use crate::sim::broker::{DIRECT_REPLY_PREFIX, DIRECT_REPLY_TO, Series};
@@ -9,7 +10,6 @@ use crate::sim::ledger::{Ledger, Origin, body};
 use crate::sim::random::Random;
 use crate::sim::world::ActorId;
 use crate::sim::{busy_hosts, cancelling, fatal_bodies, result_queue};
-use crate::worker::core::{BreakerMode, OnFailure, PrefetchMode};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 const CRATE_ROOTS: [&str; 2] = ["src/lib.rs", "src/bin/worker/main.rs"];
 
 /// The only file outside `amqp` that may use the client library: it generates foreign messages for tests.
-const GENERATOR: &str = "src/bin/worker/worker/core/fuzz/properties.rs";
+const GENERATOR: &str = "src/bin/worker/consumer/core/fuzz/properties.rs";
 
 /// The text and the folder of each crate root.
 fn crate_roots() -> [(String, PathBuf); 2] {
@@ -29,11 +29,14 @@ fn mapped(root: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Each file below `folder`, with its code but without comments.
+/// Each file of the module in `folder`, with its code but without comments.
 fn files(folder: &Path) -> Vec<(PathBuf, String)> {
+    let paths = match fs::read_dir(folder) {
+        Ok(entries) => entries.map(|entry| entry.unwrap().path()).collect(),
+        Err(_) => vec![folder.with_extension("rs")],
+    };
     let mut all = Vec::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
+    for path in paths {
         if path.is_dir() {
             all.extend(files(&path));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -61,7 +64,12 @@ fn imported(code: &str) -> Vec<&str> {
 fn each_map_names_all_modules_and_only_those() {
     for (root, folder) in crate_roots() {
         let entries = fs::read_dir(&folder).unwrap().map(|it| it.unwrap().path());
-        let modules = entries.filter(|path| path.join("mod.rs").is_file());
+        let entries = entries.filter(|path| !path.ends_with("bin"));
+        let modules = entries.filter_map(|path| match path.extension() {
+            None => Some(path),
+            Some(_) if path.ends_with("lib.rs") || path.ends_with("main.rs") => None,
+            Some(_) => Some(path.with_extension("")),
+        });
         let mapped = mapped(&root).into_iter().map(|name| folder.join(name));
         assert_eq!(mapped.collect::<BTreeSet<_>>(), modules.collect());
         let quoted = root.split('`').skip(1).step_by(2);

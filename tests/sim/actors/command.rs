@@ -1,7 +1,7 @@
 //! Simulated commands.
 
+use crate::consumer::core::{ExitStatus, Outcome};
 use crate::sim::random::Random;
-use crate::worker::core::{ExitStatus, Outcome};
 use std::time::Duration;
 
 /// How a task's command behaves.

@@ -3,6 +3,7 @@
 
 mod tests;
 
+use crate::consumer::core::{OnFailure, PrefetchMode};
 use crate::sim::actors::{Kind, Mode, PlannedTask, Sender, SenderPlan, WorkerActor, WorkerPlan};
 use crate::sim::broker::{Broker, Series, Settings};
 use crate::sim::fault::WORK;
@@ -10,7 +11,6 @@ use crate::sim::fleet::FleetPlan;
 use crate::sim::ledger::{Ledger, Origin, body};
 use crate::sim::random::Random;
 use crate::sim::world::{DispatchEvent, Trace, Turn, World};
-use crate::worker::core::{OnFailure, PrefetchMode};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::rc::Rc;

@@ -4,10 +4,10 @@ mod finished;
 mod invariants;
 mod rate;
 
+use crate::consumer::core::{ExitStatus, Outcome};
 use crate::sim::actors::Kind;
 use crate::sim::broker::Time;
 use crate::sim::world::ActorId;
-use crate::worker::core::{ExitStatus, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 use work_queue::task::{Task, headers};
 

@@ -1,10 +1,10 @@
 //! Checks for completion and progress.
 
 use super::{PROGRESS_DEADLINE, Run};
+use crate::consumer::core::OnFailure;
 use crate::sim::actors::{Kind, Sender};
 use crate::sim::fault::{RESULTS, WORK};
 use crate::sim::scenario::ScheduleKind;
-use crate::worker::core::OnFailure;
 
 impl Run {
     /// Checks that a full dead-letter queue does not block other tasks.

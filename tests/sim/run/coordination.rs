@@ -2,9 +2,9 @@
 
 use super::Run;
 use super::plan::Plan;
+use crate::consumer::core::{Action, Input, PeerSurvey};
 use crate::sim::actors::{ProcessState, WorkerActor};
 use crate::sim::sabotage::Sabotage;
-use crate::worker::core::{Action, Input, PeerSurvey};
 use std::time::Duration;
 use work_queue::control::WorkerStatus;
 

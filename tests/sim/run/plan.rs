@@ -1,13 +1,13 @@
 //! Scheduled faults, repairs and worker restarts.
 
 use super::{HEARTBEAT_TIMEOUT, Run};
+use crate::consumer::core::Input;
 use crate::sim::actors::{Host, ProcessState, WorkerActor};
 use crate::sim::broker::Power;
 use crate::sim::broker::method::ConnectionId;
 use crate::sim::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
 use crate::sim::scenario::ScheduleKind;
 use crate::sim::world::{ActorId, InFlight};
-use crate::worker::core::Input;
 use std::time::Duration;
 use work_queue::control::Request;
 

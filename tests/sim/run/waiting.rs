@@ -2,6 +2,7 @@
 
 use super::Run;
 use crate::completion::core::{OnUnknown, Role, SMALL_FLEET};
+use crate::consumer::core::{Input, Occupation};
 use crate::observe::HOLD_TIME;
 use crate::sim::actors::{ProcessState, Sender, Waiter};
 use crate::sim::broker::Time;
@@ -9,7 +10,6 @@ use crate::sim::fault::{Fault, WORK};
 use crate::sim::held_delays;
 use crate::sim::scenario::ScheduleKind;
 use crate::sim::world::{ActorEvent, Port};
-use crate::worker::core::{Input, Occupation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

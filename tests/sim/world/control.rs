@@ -4,11 +4,11 @@
 //! connections instead.
 
 use super::{ActorEvent, Port, World};
+use crate::consumer::fleet::core::{Notice, ReplyAddress};
 use crate::sim::broker::Time;
 use crate::sim::broker::method::ConnectionId;
 use crate::sim::fault::WORK;
 use crate::sim::random::Random;
-use crate::worker::fleet::core::{Notice, ReplyAddress};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Pause, Record};

@@ -1,10 +1,10 @@
 //! The command line of `worker`: the options of a worker, or a subcommand.
 
 use crate::admin::{Action, AdminCommand, AdminFlags};
-use crate::launch::broker::BrokerArgs;
-use crate::launch::remote::HOST_LIST_TIP;
+use crate::broker::BrokerArgs;
+use crate::consumer::WorkerArgs;
 use crate::run::{self, JobsArgs, RunArgs};
-use crate::worker::WorkerArgs;
+use crate::ssh::HOST_LIST_TIP;
 use clap::{Arg, Parser, Subcommand, value_parser};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};

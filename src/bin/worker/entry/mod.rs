@@ -2,12 +2,14 @@
 
 mod administer;
 mod args;
+mod helpers;
 
 pub use args::EntryArgs;
+pub use helpers::run_if_helper;
 
 use crate::admin::{Config, ProgressDisplay};
-use crate::worker::{self, WorkerArgs};
-use crate::{launch, run};
+use crate::consumer::{self, WorkerArgs};
+use crate::{broker, run};
 use administer::administer;
 use args::WorkerCommand;
 use std::env;
@@ -34,11 +36,11 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     match (&args.subcommand, args.admin_action()) {
         (Some(WorkerCommand::Run(args)), _) => run::run(args, job.as_ref(), common, report),
         (Some(WorkerCommand::Jobs(args)), _) => run::list_jobs(args, job.as_ref(), common, report),
-        (Some(WorkerCommand::Broker(args)), _) => launch::broker::run(args, report),
+        (Some(WorkerCommand::Broker(args)), _) => broker::run(args, report),
         (_, Some(action)) => Ok(administer(action, args, common, report)?),
         (_, None) => {
             let _progress = progress_of_hosts(&args.worker, report);
-            worker::run(&args.worker, report)
+            consumer::run(&args.worker, report)
         }
     }
 }

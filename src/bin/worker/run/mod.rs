@@ -2,61 +2,26 @@
 //!
 //! This module does what a careful script would: choose a broker and a new queue, send the list, work
 //! until the job is done, report, and clean up. The sender and the worker run in this process, from
-//! command lines that `plan` writes for them.
+//! command lines that `line::plan` writes for them.
 //!
-//! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`.
-//! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. `habits` has the advice
-//!   for what is refused, and `doubts` the warnings for what may surprise.
-//! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. The ledger
-//!   decides what is done; `sink` carries that out on `stdout` and in the `joblog`, and `others` adds the
-//!   history's outcomes.
-//! - `start` and `resume`, after its `choice` of a job and any `relocation`, each prepare a `session`, in which
-//!   `sending` and the worker run. Its `conclusion` draws the `figures`, chooses the exit code, and prints a `summary`.
-//! - `options` has what only a run offers: `halting`, tags and live output. `failures` lists failed inputs.
-//! - `prune` deletes old jobs that are done, `delete` those that the user asks for, and `jobs` lists the others.
-//!   `lookup` finds the job of `--job`.
+//! - [`mod@line`]: what the user typed, and the plan that follows from it.
+//! - [`job`]: what is stored, and how jobs are found, listed and deleted.
+//! - [`session`]: one start or continuation of a job.
+//! - [`output`]: stdout, the job log and the summary.
 
-mod args;
-mod broker;
-mod choice;
-mod command;
-mod conclusion;
-mod delete;
-mod doubts;
-mod dry_run;
-mod failures;
-mod figures;
-mod habits;
-mod halting;
-mod inputs;
-mod joblog;
-mod jobs;
-pub mod ledger;
-mod lookup;
-mod options;
-mod others;
-mod plan;
-mod prune;
-mod record;
-mod relocation;
-mod resume;
-mod scope;
-mod sending;
+pub mod job;
+mod line;
+mod output;
 mod session;
-mod signals;
-mod sink;
-mod spellings;
-mod start;
-mod stdout;
-mod store;
-mod summary;
 
-pub use args::{JobsArgs, RunArgs};
-pub use jobs::list_jobs;
-pub use lookup::{has_jobs, select_job};
-pub use prune::forget;
-pub use spellings::tip;
+pub use job::list::list_jobs;
+pub use job::lookup::{has_jobs, select_job};
+pub use job::prune::forget;
+pub use line::args::{JobsArgs, RunArgs};
+pub use line::spellings::tip;
 
+use line::spellings;
+use session::{resume, start};
 use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
 use work_queue::cli::Common;
 use work_queue::output::Report;

@@ -5,10 +5,10 @@ mod requests;
 mod settling;
 
 use super::connection_fault;
+use crate::consumer::core::Input;
 use crate::sim::broker::Time;
 use crate::sim::broker::method::{ChannelId, ConnectionId, ConsumerTag, Reply};
 use crate::sim::world::{ActorEvent, InFlight, Port, World};
-use crate::worker::core::Input;
 use requests::Counting;
 use settling::Channels;
 use std::sync::Arc;

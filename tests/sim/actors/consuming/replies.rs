@@ -2,10 +2,10 @@
 
 use super::super::{channel_fault, may_be_false};
 use super::{Consuming, Step};
+use crate::consumer::core::{Counts, Input, Job};
 use crate::sim::broker::method::{ChannelId, ConnectionId, Reply, Request};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{InFlight, World};
-use crate::worker::core::{Counts, Input, Job};
 use std::sync::Arc;
 use work_queue::amqp::AckToken;
 use work_queue::base::refusal::Mismatch;

@@ -2,14 +2,14 @@
 
 use super::super::command::Kind;
 use super::{Host, ProcessState, Run, WorkerActor};
-use crate::sim::ledger::{Ledger, Origin};
-use crate::sim::sabotage::Sabotage;
-use crate::sim::world::{ActorEvent, DispatchEvent, InFlight, World};
-use crate::worker::core::{
+use crate::consumer::core::{
     Action, CannotRun, ConsumeOn, Event, ExitStatus, Input, Job, Outcome, Outgoing, PublishOutcome,
     TaskEvent,
 };
-use crate::worker::fleet::core::Notice;
+use crate::consumer::fleet::core::Notice;
+use crate::sim::ledger::{Ledger, Origin};
+use crate::sim::sabotage::Sabotage;
+use crate::sim::world::{ActorEvent, DispatchEvent, InFlight, World};
 use std::rc::Rc;
 use std::time::Duration;
 use work_queue::amqp::AckToken;

@@ -8,15 +8,15 @@ mod threads;
 use super::consuming::Consuming;
 use super::publishing::{Output, Publishing, Results, unknown};
 use super::sender::type_name;
+use crate::consumer::core::{
+    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
+    PublishOutcome, Worker, watcher_id,
+};
+use crate::consumer::fleet::core::{Fleet, Notice};
 use crate::sim::fleet::FleetPlan;
 use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ActorEvent, ActorId, DispatchEvent, InFlight, Port, Role, Wakes, World};
-use crate::worker::core::{
-    Action, ExitStatus, HoldCause, Input, Moment, Occupation, OnFailure, Outcome, PrefetchMode,
-    PublishOutcome, Worker, watcher_id,
-};
-use crate::worker::fleet::core::{Fleet, Notice};
 use settings::{config, fleet_settings, settings};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,9 +3,9 @@
 use super::super::command::FATAL;
 use super::super::sender::work_queue;
 use super::WorkerPlan;
+use crate::consumer::core::{Ack, ExitSettings, FailurePolicy, Settings};
+use crate::consumer::fleet;
 use crate::sim::world::ActorId;
-use crate::worker::core::{Ack, ExitSettings, FailurePolicy, Settings};
-use crate::worker::fleet;
 use std::num::NonZeroU16;
 use std::time::Duration;
 use work_queue::amqp::Prefetch;

@@ -2,12 +2,12 @@
 
 use super::WorkerActor;
 use super::settings::policy;
+use crate::consumer::core::Input;
+use crate::consumer::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
 use crate::sim::broker::Time;
 use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ControlEvent, DispatchEvent, World};
-use crate::worker::core::Input;
-use crate::worker::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
 use std::time::Duration;
 use work_queue::base::milliseconds;
 use work_queue::control::WorkerStatus;

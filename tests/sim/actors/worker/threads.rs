@@ -1,9 +1,9 @@
 //! Simulates the fleet's threads: the listener, the follower and the responder.
 
+use crate::consumer::fleet::core::{Command, Duty, Notice, Outbound, StreamEvent};
 use crate::sim::broker::method::ConnectionId;
 use crate::sim::broker::{Power, Time};
 use crate::sim::world::{ActorEvent, CONTROL_LATENCY, ControlEvent, Port, World};
-use crate::worker::fleet::core::{Command, Duty, Notice, Outbound, StreamEvent};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use work_queue::base::{Fault, Kind};

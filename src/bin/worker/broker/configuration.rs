@@ -1,0 +1,106 @@
+//! Writes RabbitMQ's settings.
+
+use super::directory::Directory;
+use super::idle_stop;
+use super::installation::Installation;
+use super::resources::{ADVANCED_FILE, MIN_ALARM_BYTES, MIN_MEMORY_BYTES, total_memory};
+use super::state::{State, USER};
+use std::fmt::Write as _;
+use std::fs;
+use std::time::Duration;
+use work_queue::base::Fault;
+
+/// In effect no limit. Before RabbitMQ 4.3, a worker cannot lift the default of 30 minutes itself.
+const CONSUMER_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// RabbitMQ keeps the log and one predecessor, each of this size.
+const LOG_BYTES: u64 = 10_000_000;
+
+/// RabbitMQ's default for the write-ahead log of quorum queues, which it also holds in memory.
+const MAX_WAL_BYTES: u64 = 512 << 20;
+
+/// Starts an [`ADVANCED_FILE`] that is not the user's own.
+const ADVANCED_HEADER: &str =
+    "% `worker broker` rewrites this file, unless you remove this line.\n";
+
+/// RabbitMQ 3 raises its memory alarm at this share of the memory, and later series at a larger one.
+const DEFAULT_ALARM_SHARE: f64 = 0.4;
+
+/// The milliseconds after which RabbitMQ sends a due task to the work queue again, unless that has confirmed it.
+///
+/// A start holds back delayed tasks for up to two such periods, so the broker starts with the short one, which
+/// clients read in `connection.start`. But a stall of one period doubles tasks, so [`TIMERS_FILE`] then returns
+/// to the long one, which is RabbitMQ's default.
+const SHORT_CONFIRM_TIMEOUT: u32 = 2000;
+const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
+
+/// The Erlang expressions that the broker evaluates when it has started.
+pub(super) const TIMERS_FILE: &str = "timers.erl";
+
+pub(super) fn write(
+    directory: &Directory,
+    state: &State,
+    installation: &Installation,
+) -> Result<(), Fault> {
+    directory.write("rabbitmq.conf", &settings(state, installation))?;
+    let advanced = fs::read(directory.path().join(ADVANCED_FILE)).ok();
+    let is_ours = advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
+    if is_ours {
+        directory.write(ADVANCED_FILE, &advanced_settings())?;
+    }
+    let timers = format!(
+        "DefaultIdleSeconds = {}.\n\
+         RaisesTimeout = {is_ours}.\n\
+         ShortTimeout = {SHORT_CONFIRM_TIMEOUT}.\n\
+         LongTimeout = {LONG_CONFIRM_TIMEOUT}.\n\n{}",
+        idle_stop::DEFAULT.as_secs(),
+        include_str!("timers.erl")
+    );
+    directory.write(TIMERS_FILE, &timers)?;
+    directory.write("enabled_plugins", "[].\n")
+}
+
+fn advanced_settings() -> String {
+    const NAME: &str = "dead_letter_worker_publisher_confirm_timeout";
+    format!(
+        "{ADVANCED_HEADER}\
+         % This timeout applies to the start only. {TIMERS_FILE} raises it then.\n\
+         [{{rabbit, [\n  \
+           {{{NAME}, {SHORT_CONFIRM_TIMEOUT}}},\n  \
+           {{server_properties, [{{{NAME}, \"{SHORT_CONFIRM_TIMEOUT}\"}}]}}\n\
+         ]}}].\n"
+    )
+}
+
+fn settings(state: &State, installation: &Installation) -> String {
+    // Without a cluster name, RabbitMQ looks up the host's name for each connection.
+    let mut text = format!(
+        "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
+         cluster_name = work-queue\n\
+         default_user = {USER}\n\
+         default_pass = {}\n\
+         consumer_timeout = {}\n\
+         log.file.rotation.size = {LOG_BYTES}\n\
+         log.file.rotation.count = 1\n",
+        state.password,
+        CONSUMER_TIMEOUT.as_millis()
+    );
+    // RabbitMQ does not see the limit of a cgroup, and would be killed before its alarm.
+    if let Some(total) = total_memory().map(|total| total.max(MIN_MEMORY_BYTES)) {
+        let _ = writeln!(text, "total_memory_available_override_value = {total}");
+        let share = MIN_ALARM_BYTES as f64 / total as f64;
+        if share > DEFAULT_ALARM_SHARE {
+            let _ = writeln!(text, "vm_memory_high_watermark.relative = {share:.2}");
+        }
+        // Earlier series refuse the new name, and later ones ignore the old one.
+        let has_new_name = installation.version.series() >= (4, 3);
+        let group = if has_new_name { "quorum_queue" } else { "raft" };
+        let wal = MAX_WAL_BYTES.min(total / 16);
+        let _ = writeln!(text, "{group}.wal_max_size_bytes = {wal}");
+    }
+    for (number, socket) in state.address.listeners().iter().enumerate() {
+        let (ip, port) = (socket.ip(), socket.port());
+        let _ = writeln!(text, "listeners.tcp.{number} = {ip}:{port}");
+    }
+    text
+}

@@ -1,0 +1,223 @@
+//! Finds this machine's broker among those in a home that other machines may share.
+//!
+//! No single fact identifies a machine. A laptop changes its name, nodes that boot one image may share
+//! a machine ID or get a new one with each boot, and a container has neither ID nor hardware.
+
+use super::state::{STATE_FILE, load};
+use crate::login::try_login;
+use ring::hmac;
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::path::{Path, PathBuf};
+use work_queue::base::private_broker::{directories, is_running, runs_here};
+use work_queue::base::{Endpoint, Fault, Kind, replace_file, state_home};
+use work_queue::output::Report;
+
+/// Names the machine that owns a directory. Release 0.3.0 did not write it.
+const MACHINE_FILE: &str = "machine.json";
+
+#[derive(Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(default)]
+struct Machine {
+    host: String,
+    /// A digest of the machine ID.
+    id: Option<String>,
+    /// A digest of the permanent addresses of the network cards.
+    hardware: Option<String>,
+}
+
+/// What the place of a directory shows about its owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Place {
+    /// The broker runs here, or has stopped and is on a disk that no other machine uses.
+    Here,
+    RunningElsewhere,
+    Unknown,
+}
+
+impl Machine {
+    fn this(host: &str) -> Self {
+        let read = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
+        let cards = fs::read_dir("/sys/class/net").into_iter().flatten();
+        let cards = cards.flatten().map(|card| card.path()).filter(|card| {
+            card.join("device").exists() && read(card.join("addr_assign_type")) == "0\n"
+        });
+        let mut addresses: Vec<_> = cards.map(|card| read(card.join("address"))).collect();
+        addresses.sort();
+        Self {
+            host: host.to_owned(),
+            id: digest(read("/etc/machine-id".into()).trim()),
+            hardware: digest(&addresses.concat()),
+        }
+    }
+
+    /// Whether this machine owns the directory `name`, which has recorded `owner`.
+    fn owns(&self, name: &str, owner: Option<&Self>, place: Place) -> bool {
+        let has_name = name == self.host || owner.is_some_and(|it| it.host == self.host);
+        let has_hardware =
+            self.hardware.is_some() && owner.is_some_and(|it| it.hardware == self.hardware);
+        if owner.is_some_and(|it| it.id != self.id) {
+            return has_name && has_hardware;
+        }
+        has_name || place == Place::Here || (has_hardware && place == Place::Unknown)
+    }
+}
+
+/// machine-id(5) asks that the ID be stored only as a keyed hash.
+fn digest(text: &str) -> Option<String> {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, b"work-queue");
+    let tag = hmac::sign(&key, text.as_bytes());
+    let start = tag.as_ref().first_chunk().filter(|_| !text.is_empty())?;
+    Some(format!("{:032x}", u128::from_be_bytes(*start)))
+}
+
+fn owner(directory: &Path) -> Option<Machine> {
+    let bytes = fs::read(directory.join(MACHINE_FILE)).ok()?;
+    Some(serde_json::from_slice(&bytes).unwrap_or_default())
+}
+
+fn place(directory: &Path) -> Place {
+    if runs_here(directory) {
+        Place::Here
+    } else if is_running(directory).unwrap_or(true) {
+        Place::RunningElsewhere
+    } else if is_on_private_disk(directory) {
+        Place::Here
+    } else {
+        Place::Unknown
+    }
+}
+
+/// Whether the broker is among this machine's processes, and knows the directory's password. That outweighs
+/// any record of the owner.
+fn serves_here(directory: &Path, host: &str) -> bool {
+    let log_in = || {
+        let state = load(directory, host).ok()??;
+        try_login(&Endpoint::parse(&state.url_at(state.address.loopback())).ok()?).ok()
+    };
+    runs_here(directory) && log_in().is_some()
+}
+
+/// Whether the file system is a local one, and this machine exports nothing by NFS.
+fn is_on_private_disk(directory: &Path) -> bool {
+    const LOCAL: &str = "bcachefs btrfs ecryptfs ext2 ext3 ext4 f2fs overlay tmpfs xfs zfs";
+    let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+    let (directory, mounts) = (directory.canonicalize(), read("/proc/self/mounts"));
+    let mounts = mounts.lines().filter_map(|line| {
+        let mut fields = line.split(' ').skip(1);
+        let point = fields.next()?.replace("\\040", " ");
+        let contains = directory.as_ref().ok()?.starts_with(&point);
+        contains.then_some((point.len(), fields.next()?))
+    });
+    let kind = mounts.max_by_key(|(length, _)| *length);
+    kind.is_some_and(|(_, kind)| LOCAL.split(' ').any(|local| local == kind))
+        && read("/var/lib/nfs/etab").is_empty()
+}
+
+/// The directory of this machine's broker, which may not exist yet.
+pub(super) struct Location {
+    pub path: PathBuf,
+    /// A sentence on each other broker in the home.
+    others: Vec<String>,
+    machine: Machine,
+}
+
+impl Location {
+    pub fn find(host: &str) -> Result<Self, Fault> {
+        let machine = Machine::this(host);
+        let named = state_home()?.join("broker").join(host);
+        let mut all = directories();
+        all.retain(|path| path.join(STATE_FILE).exists());
+        let (mut own, foreign): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)
+        });
+        // Release 0.3.0 has created a directory for each name of the machine.
+        own.sort_by_cached_key(|path| {
+            let started = fs::metadata(path.join(STATE_FILE)).and_then(|it| it.modified());
+            let is_claimed = owner(path).is_some();
+            (runs_here(path), is_claimed, *path == named, started.ok())
+        });
+        let path = own.pop().unwrap_or(named);
+        if foreign.contains(&path) {
+            let text = format!(
+                "the broker in {} belongs to another machine with this name; set XDG_STATE_HOME \
+                 to another directory, or if it was this machine, remove {MACHINE_FILE} there",
+                path.display()
+            );
+            return Err(Fault::new(Kind::Config, text));
+        }
+        let remedy = format!(
+            "; to use it, stop this broker and move {} away",
+            path.display()
+        );
+        let others = [
+            (foreign, "another machine", ""),
+            (own, "an earlier host name", &remedy),
+        ];
+        let others = others.iter().flat_map(|(paths, whose, remedy)| {
+            paths.iter().map(move |path| {
+                let path = path.display();
+                format!(
+                    "a broker of {whose} exists in {path}; its tasks are not available here{remedy}"
+                )
+            })
+        });
+        Ok(Self {
+            path,
+            others: others.collect(),
+            machine,
+        })
+    }
+
+    pub fn warn_about_others(&self, report: &Report) {
+        for other in &self.others {
+            report.warn(other);
+        }
+    }
+
+    /// Records this machine as the owner. A full disk must not prevent a stop, so errors are ignored.
+    pub fn claim(&self) {
+        if owner(&self.path).as_ref() != Some(&self.machine) {
+            let json = serde_json::to_vec(&self.machine).unwrap_or_default();
+            let _ = replace_file(&self.path.join(MACHINE_FILE), &json);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `HOST ID HARDWARE`, where `-` is unknown.
+    fn machine(text: &str) -> Option<Machine> {
+        let mut words = text.split(' ').map(|it| (it != "-").then(|| it.to_owned()));
+        Some(Machine {
+            host: words.next()??,
+            id: words.next()?,
+            hardware: words.next()?,
+        })
+    }
+
+    #[test]
+    fn a_machine_owns_its_directory_under_any_name_and_no_other() {
+        use Place::{Here, RunningElsewhere, Unknown};
+        for (what, this, owner, place, owns) in [
+            ("renamed, with a dock", "b 1 y", "a 1 x", Here, true),
+            ("renamed, on NFS", "b 1 x", "a 1 x", Unknown, true),
+            ("new ID at boot", "a 2 x", "a 1 x", Unknown, true),
+            ("new container", "b - -", "a - -", Here, true),
+            ("0.3.0, renamed", "b 1 x", "-", Here, true),
+            ("0.3.0, on NFS", "a 1 x", "-", Unknown, true),
+            ("0.3.0, second node", "b 2 y", "-", Unknown, false),
+            ("second node", "b 2 y", "a 1 x", Here, false),
+            ("clone", "b 1 y", "a 1 x", Unknown, false),
+            ("clone without cards", "b 1 -", "a 1 -", Unknown, false),
+            ("namesake", "a 2 y", "a 1 x", Unknown, false),
+            ("other container", "b - x", "a - x", RunningElsewhere, false),
+        ] {
+            let (this, owner) = (machine(this).unwrap(), machine(owner));
+            assert_eq!(this.owns("a", owner.as_ref(), place), owns, "{what}");
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Starts and stops RabbitMQ's processes.
+//!
+//! They form one process group, and hold a lock on [`PID_FILE`] as their stdin. The lock shows whether
+//! the broker runs: unlike a process ID, it is never stale after a kill or a reboot.
+
+use super::address::free_port;
+use super::configuration::{self, TIMERS_FILE};
+use super::directory::Directory;
+use super::flags::Flag;
+use super::installation::Installation;
+use super::resources::ADVANCED_FILE;
+use super::state::{State, cannot_use, secret};
+use crate::helper::Role;
+use crate::login::try_login;
+use anyhow::{Context as _, Result};
+use rustix::fs::{FlockOperation, flock};
+use rustix::process::{Pid, Signal, kill_process_group};
+use std::process::Command;
+use std::time::{Duration, Instant};
+use std::{env, fs, mem, thread};
+use work_queue::base::private_broker::{self, PID_FILE};
+use work_queue::base::{Endpoint, Fault, Kind, rounded, spawn};
+use work_queue::output::Report;
+
+/// Holds the port at which RabbitMQ's tools find the node.
+pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
+
+/// What RabbitMQ prints, such as the reason for a failed start. Its log is in `log/`.
+pub(super) const OUTPUT_FILE: &str = "output.log";
+
+/// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
+const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
+
+/// With busy waiting, RabbitMQ's tools take six times as long while tasks occupy all CPUs.
+const ERLANG_FLAGS: &str =
+    "-kernel inet_dist_use_interface {127,0,0,1} +sbwt none +sbwtdcpu none +sbwtdio none";
+
+/// A start takes five seconds, and longer if it must recover millions of tasks.
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A stop takes a second or two. KILL loses no confirmed task.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A broker that is starting refuses a login at once. One that takes this long to fail it is frozen or overloaded.
+const SLOW_LOGIN: Duration = Duration::from_secs(5);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+fn is_running(directory: &Directory) -> Result<bool, Fault> {
+    private_broker::is_running(directory.path())
+        .map_err(|error| cannot_use(directory.path(), &error))
+}
+
+/// Starts the processes without waiting for them.
+pub(super) fn start(
+    directory: &Directory,
+    state: &State,
+    installation: &Installation,
+) -> Result<()> {
+    configuration::write(directory, state, installation)?;
+    // The cookie gives full access through the distribution port, and Erlang's own are guessable.
+    directory.write(".erlang.cookie", &secret()?)?;
+    directory.write(OUTPUT_FILE, "")?;
+    directory.write(PID_FILE, "")?;
+    let (lock, output) = (directory.open(PID_FILE)?, directory.open(OUTPUT_FILE)?);
+    // Another command may be checking the lock for a moment.
+    let locked = flock(&lock, FlockOperation::LockExclusive);
+    locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
+
+    let mut command = Role::Daemon.command()?;
+    command.args(["/bin/sh", "-c", SUPERVISE]);
+    command.arg(&installation.script).arg(PID_FILE);
+    let amqp_port = state.address.socket.port();
+    let epmd_port = free_port(&[amqp_port])?;
+    directory.write(EPMD_PORT_FILE, &epmd_port.to_string())?;
+    set_environment(&mut command, directory, installation, epmd_port)?;
+    let distribution_port = free_port(&[amqp_port, epmd_port])?;
+    command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
+    let timers = format!("-run file eval {TIMERS_FILE}");
+    command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
+    command.current_dir(directory.path());
+    command
+        .stdin(lock)
+        .stdout(output.try_clone()?)
+        .stderr(output);
+    let mut child = command.spawn().context("cannot start RabbitMQ")?;
+    // A run may outlive its broker, which would otherwise remain as a zombie.
+    let _ = spawn("broker exit", move || drop(child.wait()));
+    Ok(())
+}
+
+/// Replaces the environment, so that no setting and no file of another RabbitMQ applies.
+pub(super) fn set_environment(
+    command: &mut Command,
+    directory: &Directory,
+    installation: &Installation,
+    epmd_port: u16,
+) -> Result<()> {
+    let inherited = env::var_os("PATH").unwrap_or_default();
+    let mut path = vec![installation.prefix.join("bin")];
+    path.extend(env::split_paths(&inherited).chain(["/usr/bin".into(), "/bin".into()]));
+    let files = [
+        ("RABBITMQ_ADVANCED_CONFIG_FILE", ADVANCED_FILE),
+        ("RABBITMQ_CONFIG_FILE", "rabbitmq.conf"),
+        ("RABBITMQ_CONFIG_FILES", "conf.d"),
+        ("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins"),
+        ("RABBITMQ_LOG_BASE", "log"),
+        ("RABBITMQ_MNESIA_BASE", "data"),
+    ];
+    command
+        .env_clear()
+        .envs(env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)))
+        .envs(files.map(|(name, file)| (name, directory.path().join(file))))
+        .env("HOME", directory.path())
+        .env("PATH", env::join_paths(path)?)
+        .env("LC_ALL", "C.UTF-8")
+        .env("ERL_EPMD_ADDRESS", "127.0.0.1")
+        .env("ERL_EPMD_PORT", epmd_port.to_string())
+        .env("ERL_FLAGS", ERLANG_FLAGS)
+        .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
+        .env("RABBITMQ_NODENAME", "work-queue@localhost")
+        // The script then executes Erlang in the foreground, which thus inherits the lock.
+        .env("RUNNING_UNDER_SYSTEMD", "true");
+    Ok(())
+}
+
+/// Waits until the broker accepts a login. Returns `false` if it does not run, or exits meanwhile.
+pub(super) fn wait_until_ready(
+    directory: &Directory,
+    state: &State,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let is_ready = wait_for_login(directory, state, report);
+    // The login has restarted the idle time, so a stop has either begun by now or is far off.
+    if !Flag::Idle.is_set(directory.path()) {
+        return is_ready;
+    }
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while is_running(directory)? && Instant::now() < deadline {
+        thread::sleep(POLL_INTERVAL);
+    }
+    // A broker that still runs was started by an earlier release, which has left the flag.
+    Flag::Idle.clear(directory.path());
+    wait_for_login(directory, state, report)
+}
+
+fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Result<bool, Fault> {
+    let endpoint = Endpoint::parse(&state.url_at(state.address.loopback()))?;
+    let deadline = Instant::now() + START_TIMEOUT;
+    let mut has_warned = false;
+    while is_running(directory)? {
+        let tried_at = Instant::now();
+        match try_login(&endpoint) {
+            Ok(()) => return Ok(true),
+            Err(fault) if !fault.is_transient() => return Err(fault),
+            Err(_) if Instant::now() < deadline => {
+                if tried_at.elapsed() >= SLOW_LOGIN && !mem::replace(&mut has_warned, true) {
+                    let limit = rounded(START_TIMEOUT);
+                    report.warn(&format!(
+                        "the private broker does not respond; waiting for up to {limit}"
+                    ));
+                }
+                thread::sleep(POLL_INTERVAL);
+            }
+            Err(_) => {
+                let text = format!(
+                    "RabbitMQ runs but does not respond (see {}); try again, or run `worker broker stop`",
+                    directory.path().join(OUTPUT_FILE).display()
+                );
+                return Err(Fault::new(Kind::Unreachable, text));
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// Stops the processes, and waits until they have exited.
+pub(super) fn stop(directory: &Directory, report: &Report) -> Result<(), Fault> {
+    // A full disk must not prevent a stop.
+    let _ = Flag::Stopped.set(directory.path());
+    if !is_running(directory)? {
+        report.note("the broker is not running");
+        directory.warn_about_others(report);
+        return Ok(());
+    }
+    let pid_file = directory.path().join(PID_FILE);
+    for signal in [Signal::TERM, Signal::KILL] {
+        let deadline = Instant::now() + STOP_TIMEOUT;
+        let mut is_sent = false;
+        while Instant::now() < deadline {
+            // A broker that is just starting may not have written its ID yet.
+            let text = fs::read_to_string(&pid_file).unwrap_or_default();
+            let id = text.trim().parse().ok().filter(|id| *id > 1);
+            if let Some(group) = id.and_then(Pid::from_raw).filter(|_| !is_sent) {
+                is_sent = kill_process_group(group, signal).is_ok();
+            }
+            thread::sleep(POLL_INTERVAL);
+            if !is_running(directory)? {
+                report.note("the broker has stopped; `worker broker` starts it with its tasks");
+                return Ok(());
+            }
+        }
+    }
+    let text = format!("cannot stop the process group in {}", pid_file.display());
+    Err(Fault::new(Kind::Other, text))
+}

@@ -1,0 +1,84 @@
+//! What the broker needs of the disk and the memory, and what to tell a user who lacks it.
+
+use std::fs;
+use std::path::Path;
+use work_queue::base::system::memory;
+
+/// RabbitMQ's default `disk_free_limit`. Below it, the broker accepts no tasks.
+const MIN_FREE_BYTES: u64 = 50_000_000;
+
+/// An idle RabbitMQ takes up to 180 MB. With its alarm below that, it would never accept a task.
+pub(super) const MIN_ALARM_BYTES: u64 = 256 << 20;
+
+/// The memory in which the alarm still comes before the kernel's OOM killer.
+pub(super) const MIN_MEMORY_BYTES: u64 = 320 << 20;
+
+/// With at least this much, a lack of memory is not the first suspect.
+const AMPLE_MEMORY_BYTES: u64 = 500_000_000;
+
+/// RabbitMQ's settings in Erlang's syntax, which may have the user's own limits.
+pub(super) const ADVANCED_FILE: &str = "advanced.config";
+
+pub(super) const OTHER_DISK: &str = "set XDG_STATE_HOME to a directory on another disk";
+
+/// The memory of the machine or the cgroup.
+pub(super) fn total_memory() -> Option<u64> {
+    Some(memory(Path::new("/")).ok()?.total)
+}
+
+/// The space that this user has on the disk of `directory`, which need not exist yet.
+pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
+    let mut disks = directory.ancestors().map(rustix::fs::statvfs);
+    // Some FUSE file systems report no blocks at all.
+    let disk = disks.find_map(Result::ok).filter(|it| it.f_blocks > 0)?;
+    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+}
+
+/// Explains a disk on which the broker will accept no tasks. RabbitMQ itself judges a limit of the user's.
+pub(super) fn lack_of_space(directory: &Path) -> Option<String> {
+    let has_own_limit = || {
+        let files = fs::read_dir(directory.join("conf.d")).into_iter().flatten();
+        let files = files.flatten().map(|entry| entry.path());
+        let files = files.chain([directory.join(ADVANCED_FILE)]);
+        let mut texts = files.filter_map(|path| fs::read_to_string(path).ok());
+        texts.any(|text| text.contains("disk_free_limit"))
+    };
+    let is_short = free_bytes(directory)? < MIN_FREE_BYTES;
+    (is_short && !has_own_limit()).then(|| describe_disk_alarm(directory))
+}
+
+pub(super) fn describe_disk_alarm(directory: &Path) -> String {
+    let free = free_bytes(directory).unwrap_or(0);
+    let need = if free < MIN_FREE_BYTES {
+        format!("{} MB", megabytes(MIN_FREE_BYTES))
+    } else {
+        "its disk_free_limit".to_owned()
+    };
+    format!(
+        "the private broker accepts no tasks with less than {need} free, and {} has {} MB; free \
+         some space, or for new jobs {OTHER_DISK}",
+        directory.display(),
+        megabytes(free)
+    )
+}
+
+pub(super) fn describe_memory_alarm() -> String {
+    let remedy = lack_of_memory().unwrap_or_else(|| {
+        "if that lasts, finish or delete the jobs that `worker jobs` lists".to_owned()
+    });
+    format!("the private broker accepts no tasks while it is low on memory; {remedy}")
+}
+
+/// Says how much memory is needed, if there is little.
+pub(super) fn lack_of_memory() -> Option<String> {
+    let total = total_memory().filter(|total| *total < AMPLE_MEMORY_BYTES)?;
+    Some(format!(
+        "this cgroup or machine has {} MB of memory, so allow {} MB plus what the commands need",
+        megabytes(total),
+        megabytes(AMPLE_MEMORY_BYTES)
+    ))
+}
+
+pub(super) fn megabytes(bytes: u64) -> u64 {
+    bytes / 1_000_000
+}

@@ -1,0 +1,327 @@
+//! The options that describe the command and how it receives its task.
+
+use super::failures::exit_code;
+use crate::consumer::slots::{
+    CommandConfig, EnvironmentConfig, Mode, Protocol, Shell, TimeLimits, find_program,
+    is_task_variable,
+};
+use crate::template::{
+    Arguments, CommandDisplay, Evaluation, Line, ScriptMistake, Syntax, literal_placeholder_hints,
+    script_mistake,
+};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args, ValueHint};
+use std::ffi::OsString;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+use work_queue::base::{Fault, Kind, duration};
+use work_queue::cli::Common;
+
+#[derive(Args, Debug)]
+#[command(group = ArgGroup::new("task_format").requires("command"))]
+pub struct CommandArgs {
+    /// Command to run for each task, with its arguments; exit code 0 means done
+    #[arg(last = true, value_name = "COMMAND", value_hint = ValueHint::CommandWithArguments)]
+    command: Vec<OsString>,
+
+    /// Allow placeholders in a shell's `-c` script, which runs the task's body as code
+    #[arg(long, requires = "command")]
+    body_as_code: bool,
+
+    /// Give COMMAND the body on stdin even if it is among its arguments
+    #[arg(long, requires = "command")]
+    stdin: bool,
+
+    /// Keep COMMAND running; each task and each reply is a line
+    ///
+    /// Each slot has one process. The reply is the task's output; a reply that starts with the character NAK
+    /// (octal 025) fails the task and gives the reason. If COMMAND crashes or writes a surplus line, the task
+    /// fails and COMMAND is restarted. A stray line on stdout can be mistaken for a reply, so prefer
+    /// --json-lines for programs that load libraries.
+    #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin"])]
+    lines: bool,
+
+    /// Keep COMMAND running; tasks and replies are JSON lines
+    ///
+    /// A request has the fields `id`, `body`, `attempt` and `headers`. The reply repeats `id` and has `output`
+    /// or `error`. Any other line on stdout is log output. Bytes that are not UTF-8 travel in `body_base64` and
+    /// `output_base64`.
+    #[arg(long, group = "task_format", conflicts_with_all = ["body_as_code", "stdin", "null"])]
+    json_lines: bool,
+
+    /// With --lines: tasks and replies end with NUL and may contain newlines
+    #[arg(short = '0', long, requires = "lines", conflicts_with_all = ["fields", "replace"])]
+    null: bool,
+
+    /// Split the body at each STR into columns, `{1}`, `{2}` and so on
+    ///
+    /// `\t` is a tab, and quotes have no meaning.
+    #[arg(long, value_name = "STR", value_parser = column_separator, group = "task_format")]
+    colsep: Option<String>,
+
+    /// Replace `{name}` in the arguments with that field of a JSON body
+    ///
+    /// `{a.b}` is a nested field, and path modifiers apply, as in `{file/.}`. Names match exactly, or else
+    /// ignoring case. `{{` and `}}` are literal braces. A task that lacks a field becomes a dead letter.
+    #[arg(long, group = "task_format")]
+    fields: bool,
+
+    /// Replace STR in the arguments with the body; `{}` and all other placeholders stay literal
+    #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
+    replace: Option<String>,
+
+    /// Join the words of COMMAND, and run them in a shell
+    #[arg(long = "internal-shell", hide = true, requires = "command")]
+    shell: bool,
+
+    /// Each body has a value from each of N lists, and the placeholders are those of `worker run`
+    #[arg(
+        long = "internal-lists",
+        value_name = "N",
+        hide = true,
+        requires = "command"
+    )]
+    lists: Option<NonZeroUsize>,
+
+    /// Set the environment variable VAR to the slot number, counted from 0
+    #[arg(long, value_name = "VAR", value_parser = variable_name, requires = "command")]
+    process_slot_var: Option<String>,
+
+    /// Give COMMAND the broker's URL in `AMQP_URL`, so it can send tasks
+    ///
+    /// The URL includes the password, which is read when the worker starts: restart the worker after
+    /// changing it.
+    #[arg(long, requires = "command")]
+    pub(super) pass_url: bool,
+
+    /// Also write each attempt's stdout and stderr to a file in DIR
+    ///
+    /// The file is ID.ATTEMPT.log, and is written as the output is produced. `worker status`, `history list` and
+    /// `dead list` name it. COMMAND's stdout is then a pipe, never the terminal. Nothing removes old files.
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "command")]
+    pub log_dir: Option<PathBuf>,
+
+    /// Print the command that a task with this body would run, quoted for a shell, then exit
+    #[arg(long, value_name = "BODY", requires = "command")]
+    pub dry_run: Option<OsString>,
+
+    /// Treat these exit codes like 0, separated by commas, as in `--ok-exit 1` for grep
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code, requires = "command", conflicts_with_all = ["lines", "json_lines"], help_heading = "Failures")]
+    ok_exit: Vec<u8>,
+
+    /// After DUR, send TERM to COMMAND and its children; the task fails
+    #[arg(value_parser = duration, long, value_name = "DUR", requires = "command", help_heading = "Failures")]
+    timeout: Option<Duration>,
+
+    /// Send KILL if COMMAND still runs DUR after TERM, or a persistent one DUR after the end of its input
+    #[arg(value_parser = duration, long, value_name = "DUR", default_value = "5s", help_heading = "Failures")]
+    kill_after: Duration,
+}
+
+impl CommandArgs {
+    /// Whether the user gave a command.
+    pub fn is_given(&self) -> bool {
+        !self.command.is_empty()
+    }
+
+    /// The command and its arguments.
+    pub fn words(&self) -> &[OsString] {
+        &self.command
+    }
+
+    /// Whether `word` contains a placeholder.
+    pub fn has_placeholder(&self, word: &OsString) -> bool {
+        self.syntax().has_placeholder(word.as_encoded_bytes())
+    }
+
+    /// The placeholder for the whole body, unless the command line says how the command gets its task.
+    pub fn missing_placeholder(&self) -> Option<&str> {
+        let is_given = self.stdin
+            || self.protocol().is_some()
+            || self.command.iter().any(|word| self.has_placeholder(word));
+        (!is_given).then(|| self.replace.as_deref().unwrap_or("{}"))
+    }
+
+    /// Whether `{}` is all columns of `--colsep` as one word.
+    pub fn has_whole_row(&self) -> bool {
+        matches!(self.syntax(), Syntax::Columns { .. })
+    }
+
+    /// How long a persistent command may take to exit after its last task.
+    pub fn closing_time(&self) -> Duration {
+        self.protocol().map_or(Duration::ZERO, |_| self.kill_after)
+    }
+
+    /// The compiled line, if a shell runs the command. Fails with a usage error.
+    pub fn line(&self) -> Result<Option<Line>, String> {
+        let evaluation = if self.body_as_code {
+            Evaluation::Allowed
+        } else {
+            Evaluation::Refused
+        };
+        let text = self.command.join(" ".as_ref());
+        let compile = || Line::compile(text.as_encoded_bytes(), &self.syntax(), evaluation);
+        self.shell.then(compile).transpose()
+    }
+
+    /// Fails if the command cannot run on this machine.
+    pub(super) fn check_program(&self) -> Result<(), Fault> {
+        match (self.line().map_err(usage_fault)?, self.command.first()) {
+            (Some(line), _) => Shell::for_line(&line).map(drop),
+            (None, Some(program)) => find_program(program).map(drop),
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// What shows the command of each task to users.
+    pub fn display(&self) -> Result<CommandDisplay, Fault> {
+        let (line, syntax) = (self.line().map_err(usage_fault)?, self.syntax());
+        let arguments = self.command.get(1..).unwrap_or_default();
+        Ok(CommandDisplay {
+            program: self.command.first().filter(|_| line.is_none()).cloned(),
+            arguments: match line {
+                Some(line) => Arguments::of_line(line, &syntax),
+                None => Arguments::parse(arguments, &syntax),
+            },
+        })
+    }
+
+    /// The settings of the command, if the user gave one.
+    pub(in crate::consumer) fn config(
+        &self,
+        common: &Common,
+    ) -> Result<Option<CommandConfig>, Fault> {
+        let Some((program, arguments)) = self.command.split_first() else {
+            return Ok(None);
+        };
+        Ok(Some(CommandConfig {
+            program: program.clone(),
+            arguments: arguments.to_vec(),
+            line: self.line().map_err(usage_fault)?,
+            warns_about_dashes: false,
+            mode: match self.protocol() {
+                Some(protocol) => Mode::Persistent(protocol),
+                None => Mode::OneShot {
+                    syntax: self.syntax(),
+                    force_stdin: self.stdin,
+                },
+            },
+            allows_body_as_code: self.body_as_code,
+            ok_exit: self.ok_exit.clone(),
+            limits: TimeLimits {
+                timeout: self.timeout,
+                kill_after: self.kill_after,
+            },
+            environment: EnvironmentConfig {
+                queue: common.work_queue().name.as_str().to_owned(),
+                url: self
+                    .pass_url
+                    .then(|| common.url_with_password())
+                    .transpose()?,
+                slot_variable: self.process_slot_var.clone(),
+                secret_files: secret_files(common),
+            },
+        }))
+    }
+
+    /// Warnings about arguments that look like placeholders but are passed literally.
+    pub fn hints(&self) -> Vec<String> {
+        literal_placeholder_hints(&self.command, &self.syntax())
+    }
+
+    /// A usage error that clap cannot detect.
+    pub fn mistake(&self) -> Option<String> {
+        if self.shell && self.protocol().is_none() {
+            return self.line().err();
+        }
+        if self.protocol().is_some() {
+            let option = if self.lines {
+                "--lines"
+            } else {
+                "--json-lines"
+            };
+            let text = format!(
+                "with {option} COMMAND reads its tasks from stdin, so `{{}}` cannot be used"
+            );
+            return self.command.iter().any(|word| word == "{}").then_some(text);
+        }
+        let default = if self.fields { "{name}" } else { "{}" };
+        let placeholder = self.replace.as_deref().unwrap_or(default);
+        let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
+        match script_mistake(&self.command, &self.syntax())? {
+            ScriptMistake::RunsTask if self.body_as_code => None,
+            ScriptMistake::RunsTask => Some(format!(
+                "`{placeholder}` in a shell's script would run the task's body as code; pass it as an \
+                 argument, as in: {example} (or allow it with --body-as-code)"
+            )),
+            ScriptMistake::LacksName => Some(format!(
+                "the first word after a shell's script is its name, `$0`; write one before \
+                 `{placeholder}`, as in: {example}"
+            )),
+        }
+    }
+
+    fn protocol(&self) -> Option<Protocol> {
+        if self.json_lines {
+            return Some(Protocol::JsonLines);
+        }
+        let terminator = if self.null { b'\0' } else { b'\n' };
+        self.lines.then_some(Protocol::Lines { terminator })
+    }
+
+    fn syntax(&self) -> Syntax {
+        if self.protocol().is_some() {
+            Syntax::Literal
+        } else if self.fields {
+            Syntax::Fields
+        } else if let Some(count) = self.lists {
+            Syntax::Lists {
+                count: count.get(),
+                separator: self.colsep.clone(),
+                custom: self.replace.clone(),
+            }
+        } else if let Some(placeholder) = self.replace.clone() {
+            Syntax::Custom(placeholder)
+        } else if let Some(separator) = self.colsep.clone() {
+            Syntax::Columns { separator }
+        } else {
+            Syntax::Standard
+        }
+    }
+}
+
+fn usage_fault(text: String) -> Fault {
+    Fault::new(Kind::Config, text)
+}
+
+/// The files that may hold the broker's password or private key. A CA certificate is public.
+fn secret_files(common: &Common) -> Vec<PathBuf> {
+    let files = common
+        .files()
+        .into_iter()
+        .filter(|(option, _)| *option != "--cacert");
+    files.filter_map(|(_, path)| path.clone()).collect()
+}
+
+fn column_separator(text: &str) -> Result<String, &'static str> {
+    // GNU parallel takes a regular expression, in which these two characters need a backslash.
+    let text = text
+        .replace("\\t", "\t")
+        .replace("\\|", "|")
+        .replace("\\.", ".");
+    if text.is_empty() || text.contains('\\') {
+        return Err("it must be plain text, not a regular expression");
+    }
+    Ok(text)
+}
+
+fn variable_name(name: &str) -> Result<String, &'static str> {
+    if name.is_empty() || name.contains('=') {
+        return Err("it must be the name of a variable, without `=`");
+    }
+    if is_task_variable(name) || name == "AMQP_URL" {
+        return Err("the worker sets this variable itself; choose another name");
+    }
+    Ok(name.to_owned())
+}

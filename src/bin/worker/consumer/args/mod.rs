@@ -1,0 +1,108 @@
+//! The options of a worker that runs tasks.
+
+mod command;
+mod failures;
+mod work;
+
+use crate::observe::JobQueues;
+use crate::ssh::{self as remote, Hosted, RemoteArgs};
+use clap::Args;
+pub use command::CommandArgs;
+pub use work::WorkArgs;
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::Fault;
+use work_queue::cli::{Common, GivenOption};
+
+#[derive(Args, Debug)]
+pub struct WorkerArgs {
+    #[command(flatten)]
+    pub command: CommandArgs,
+
+    #[command(flatten, next_help_heading = None)]
+    pub(super) work: WorkArgs,
+
+    #[command(flatten, next_help_heading = None)]
+    pub remote: RemoteArgs,
+
+    /// What `-S` tells the worker that it starts
+    #[arg(long = "internal-hosted", hide = true)]
+    pub(super) hosted: Option<Hosted>,
+
+    /// With -S: the options for the hosts.
+    #[arg(skip)]
+    given: Vec<GivenOption>,
+
+    /// Retry for DUR, or `forever`, while the broker is unreachable [default: forever]
+    ///
+    /// For subcommands other than `wait` and `status --watch`, the default is 10s.
+    #[arg(long, value_name = "DUR", help_heading = "Broker")]
+    pub retry_for: Option<RetryFor>,
+
+    #[command(flatten, next_help_heading = "Broker")]
+    pub common: Common,
+}
+
+impl WorkerArgs {
+    /// A usage error that clap cannot detect.
+    pub fn mistake(&self) -> Option<String> {
+        if self.has_hosts() && self.work.has_metrics_socket() {
+            let text = "--metrics cannot name a Unix socket with -S, as hosts may share the path";
+            return Some(text.to_owned());
+        }
+        self.work.mistake().or_else(|| self.command.mistake())
+    }
+
+    /// Keeps the options as they were given, if hosts need them.
+    pub fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
+        if self.has_hosts() {
+            self.given = options();
+        }
+    }
+
+    /// Whether `-S` is given.
+    pub fn has_hosts(&self) -> bool {
+        self.remote.has_hosts()
+    }
+
+    /// Fails if the command is to run on this machine, and its program is missing.
+    pub fn check_program(&self) -> Result<(), Fault> {
+        if self.has_hosts() {
+            return Ok(());
+        }
+        self.command.check_program()
+    }
+
+    /// Whether commands may send tasks.
+    pub fn passes_url(&self) -> bool {
+        self.command.pass_url
+    }
+
+    pub fn has_command(&self) -> bool {
+        self.command.is_given()
+    }
+
+    /// The queues that these options name for the work queue of `common`.
+    pub fn job_queues(&self, common: &Common) -> Result<JobQueues, Fault> {
+        let work = common.work_queue().name;
+        Ok(JobQueues {
+            dead_letters: self.work.dead_letters(&work)?,
+            retry_delays: self.work.retry_delays(),
+            work,
+        })
+    }
+
+    /// The settings for `-S`, if workers are to run on hosts.
+    pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
+        let is_remote = self.has_hosts() && self.command.dry_run.is_none();
+        let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);
+        is_remote.then(|| remote::Config {
+            args: &self.remote,
+            options: &self.given,
+            command: self.command.words(),
+            common: &self.common,
+            settings: self
+                .work
+                .remote_settings(self.command.closing_time(), retry_for),
+        })
+    }
+}

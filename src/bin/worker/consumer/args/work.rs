@@ -1,0 +1,333 @@
+//! The options that control how tasks are consumed and when the worker exits.
+
+use super::failures::FailureArgs;
+use crate::consumer::config::Config;
+use crate::consumer::core::{
+    Ack, BreakerMode, ExitSettings, OnFailure, PrefetchMode, Settings, watcher_id,
+};
+use crate::consumer::host::{HostLimits, MinMemory, concurrency, max_load, min_memory};
+use crate::consumer::monitoring::ListenAddress;
+use crate::consumer::slots::TaskCommand;
+use crate::ssh::{self as remote, Hosted};
+use clap::builder::PossibleValue;
+use clap::{Args, ValueEnum};
+use std::hash::{BuildHasher as _, RandomState};
+use std::num::{NonZeroU16, NonZeroU64};
+use std::time::{Duration, UNIX_EPOCH};
+use work_queue::amqp::Prefetch;
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::base::{Fault, Kind, duration, milliseconds};
+use work_queue::cli::{Common, positive};
+use work_queue::queues::{QueueName, ReplyPolicy};
+
+#[derive(Args, Debug)]
+pub struct WorkArgs {
+    /// Run up to N tasks at once; `100%` is one per CPU
+    ///
+    /// `-1` is one fewer than the number of CPUs, and `+1` one more.
+    #[arg(short = 'j', long, value_name = "N", value_parser = concurrency, default_value = "1", allow_hyphen_values = true)]
+    concurrency: NonZeroU16,
+
+    /// Limit task starts across all workers, as in `5/s` or `1000/h`
+    ///
+    /// Starts are evenly spaced, and retries count. Give every worker the same RATE.
+    #[arg(long, value_name = "RATE", value_parser = start_interval)]
+    rate: Option<Duration>,
+
+    /// Hold up to N unacknowledged tasks, or `auto`; 0 is unlimited [default: `auto` with COMMAND,
+    /// otherwise --concurrency]
+    ///
+    /// `auto` prefetches only short tasks: about 40 ms of work (160 ms if results are sent) plus a
+    /// round trip. If a task then runs for more than a second, the prefetched tasks go to the end of
+    /// the queue for other workers, if there are any. N equal to --concurrency prefetches nothing.
+    /// With 0, the broker distributes tasks round robin, even to busy workers.
+    #[arg(short, long, value_name = "N", value_parser = prefetch)]
+    prefetch: Option<PrefetchOption>,
+
+    /// When to acknowledge a task
+    #[arg(long, value_name = "WHEN", default_value = "after")]
+    ack: Ack,
+
+    /// Without COMMAND: simulate DUR of work per dot [default: 1s]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    dot: Option<Duration>,
+
+    /// Allow tasks to request their result in queue NAME; may be repeated
+    #[arg(long = "reply-to", value_name = "NAME")]
+    reply_to: Vec<QueueName>,
+
+    /// Exit when no task is waiting and this worker's own retries are done
+    #[arg(long)]
+    exit_when_empty: bool,
+
+    /// Exit when no task is waiting, delayed or running on any worker
+    ///
+    /// Use this for a job on several machines, where any worker may have to take over the last
+    /// tasks. The rule is that of `worker wait`. A worker that stops earlier exits with 75. With
+    /// --fail, dead letters in the queue give 1.
+    #[arg(long, conflicts_with_all = ["exit_when_empty", "no_declare"])]
+    until_done: bool,
+
+    /// Exit after DUR without a task
+    ///
+    /// The time does not run during a pause, and starts again at the resume.
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    idle_timeout: Option<Duration>,
+
+    /// Exit after N tasks
+    #[arg(long, value_name = "N", value_parser = positive::<NonZeroU64>)]
+    max_tasks: Option<NonZeroU64>,
+
+    /// After the first signal, wait at most DUR for running tasks [default: no limit]
+    #[arg(value_parser = duration, long, value_name = "DUR")]
+    grace: Option<Duration>,
+
+    #[command(flatten, next_help_heading = "Failures")]
+    failures: FailureArgs,
+
+    /// Put dead letters in queue NAME [default: QUEUE.dead]
+    #[arg(long, value_name = "NAME")]
+    dead_letter_queue: Option<QueueName>,
+
+    /// Serve Prometheus metrics and health probes at ADDR: `IP:PORT`, or the path of a Unix socket
+    ///
+    /// The paths are /metrics, /livez and /readyz. Examples of ADDR are `127.0.0.1:9090`, `[::1]:0`
+    /// (the system chooses the port) and `/run/worker.sock`. There is no authentication.
+    #[arg(long, value_name = "ADDR", help_heading = "Monitoring")]
+    metrics: Option<ListenAddress>,
+
+    /// Start no task while the load average is above N, or `N%` of the CPUs
+    ///
+    /// This is the one-minute load average. Prefetched tasks go to other workers.
+    #[arg(long, value_name = "N", value_parser = max_load, help_heading = "Host")]
+    max_load: Option<f64>,
+
+    /// Start no task while less than SIZE of memory is available, such as `500M`, `2G` or `10%`
+    ///
+    /// The memory limit of a container or systemd unit counts too. Prefetched tasks go to other
+    /// workers.
+    #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
+    min_memory: Option<MinMemory>,
+}
+
+impl WorkArgs {
+    /// A usage error that clap cannot detect.
+    pub fn mistake(&self) -> Option<String> {
+        if self.until_done && self.ack == Ack::Never {
+            return Some(
+                "with --ack never no task is ever finished, so --until-done cannot work".to_owned(),
+            );
+        }
+        let option = match self.failures.circuit_breaker {
+            _ if self.ack == Ack::After => return None,
+            _ if self.prefetch == Some(PrefetchOption::Auto) => "--prefetch auto",
+            Some(BreakerMode::Outage(_)) => "--circuit-breaker",
+            _ => return None,
+        };
+        Some(format!("{option} works only with --ack after"))
+    }
+
+    pub fn has_metrics_socket(&self) -> bool {
+        matches!(self.metrics, Some(ListenAddress::Unix(_)))
+    }
+
+    /// The settings for `-S`. `closing_time` is that of the command.
+    pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
+        let drops = self.failures.policy().on_failure == OnFailure::Drop;
+        remote::Settings {
+            // `--until-done` counts the dead letters in their queue.
+            counts_failures: self.failures.fail && (!self.until_done || drops),
+            until_done: self.until_done,
+            has_max_tasks: self.max_tasks.is_some(),
+            closing_time: closing_time + self.rate.unwrap_or_default(),
+            retry_for,
+        }
+    }
+
+    pub fn retry_delays(&self) -> Vec<Duration> {
+        self.failures.policy().retry_delays()
+    }
+
+    /// The configuration of a worker on the machine named `host`.
+    pub fn config(
+        &self,
+        common: &Common,
+        connector: Connector,
+        command: Option<&TaskCommand>,
+        host: &str,
+        hosted: Option<&Hosted>,
+    ) -> Result<Config, Fault> {
+        let queue = common.work_queue();
+        let slots = hosted.and_then(|it| {
+            NonZeroU16::new(
+                self.concurrency
+                    .get()
+                    .saturating_mul(it.shares)
+                    .saturating_add(it.slots),
+            )
+        });
+        let slots = slots.unwrap_or(self.concurrency);
+        let core = Settings {
+            queue: queue.name.clone(),
+            dead_letters: self.dead_letters(&queue.name)?,
+            replies: ReplyPolicy::new(&queue.name, self.reply_to.clone()),
+            worker_id: uuid::Uuid::now_v7().to_string(),
+            host: host.to_owned(),
+            slots: slots.get().into(),
+            is_simulated: command.is_none(),
+            is_persistent: command.is_some_and(TaskCommand::is_persistent),
+            prefetch: self.initial_prefetch(slots),
+            prefetch_mode: match self.prefetch {
+                Some(PrefetchOption::Auto) => PrefetchMode::Auto,
+                None if self.ack == Ack::After && command.is_some() => {
+                    PrefetchMode::AutoUnlessOrdered
+                }
+                _ => PrefetchMode::Fixed,
+            },
+            ack: self.ack,
+            policy: self.failures.policy(),
+            breaker: match self.ack {
+                Ack::After => self.failures.circuit_breaker.unwrap_or(BreakerMode::Peers),
+                Ack::Auto | Ack::Never => BreakerMode::Off,
+            },
+            start_interval: self.rate,
+            // Simulated work kills no worker.
+            max_redeliveries: command.map_or(0, |_| self.failures.max_redeliveries),
+            exit: ExitSettings {
+                exit_when_empty: self.exit_when_empty,
+                until_done: self.until_done.then(new_watcher_id),
+                idle_timeout: self.idle_timeout,
+                max_tasks: self.max_tasks,
+                grace: self.grace,
+                kill_after: command.map(TaskCommand::kill_after),
+            },
+            // A silent broker is given up after two heartbeats, and the timer may be one late.
+            loss_detection_time: connector.options.heartbeat * 3,
+        };
+        Ok(Config {
+            queue,
+            connector,
+            core,
+            dot: self.dot.unwrap_or(Duration::from_secs(1)),
+            may_lack_command: command.is_none() && self.dot.is_none(),
+            fail: self.failures.fail,
+            is_embedded: false,
+            hosted: hosted.cloned(),
+            metrics: self.metrics.clone(),
+            records_history: common.records_history(),
+            host: HostLimits {
+                max_load: self.max_load,
+                min_memory: self.min_memory,
+            },
+        })
+    }
+
+    /// The dead-letter queue of the work queue `work`.
+    pub fn dead_letters(&self, work: &QueueName) -> Result<QueueName, Fault> {
+        match &self.dead_letter_queue {
+            Some(name) if name == work => Err(Fault::new(
+                Kind::Config,
+                "--dead-letter-queue names the work queue itself: a task that fails would be \
+                 redelivered for ever; name another queue",
+            )),
+            Some(name) => Ok(name.clone()),
+            None => Ok(work.dead_letters()),
+        }
+    }
+
+    fn initial_prefetch(&self, slots: NonZeroU16) -> Prefetch {
+        match self.prefetch {
+            Some(PrefetchOption::Count(count)) => count.into(),
+            // Without acknowledgements, any limit would stop deliveries once it is reached.
+            None if self.ack == Ack::Never => Prefetch::Unlimited,
+            _ => Prefetch::AtMost(slots),
+        }
+    }
+}
+
+fn new_watcher_id() -> u64 {
+    let now = milliseconds(UNIX_EPOCH.elapsed().unwrap_or_default());
+    watcher_id(now, RandomState::new().hash_one(std::process::id()))
+}
+
+impl ValueEnum for Ack {
+    fn value_variants<'a>() -> &'a [Self] {
+        &[Self::After, Self::Auto, Self::Never]
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(match self {
+            Self::After => PossibleValue::new("after").help("After the work"),
+            Self::Auto => {
+                PossibleValue::new("auto").help("On delivery: a killed worker loses tasks")
+            }
+            Self::Never => PossibleValue::new("never")
+                .help("Never: the broker's memory grows, and it requeues all tasks at exit"),
+        })
+    }
+}
+
+/// The value of `--prefetch`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PrefetchOption {
+    Auto,
+    Count(u16),
+}
+
+fn prefetch(text: &str) -> Result<PrefetchOption, String> {
+    if text == "auto" {
+        return Ok(PrefetchOption::Auto);
+    }
+    let count = text.parse().map(PrefetchOption::Count);
+    count.map_err(|_| "it must be a number up to 65535, or `auto`".to_owned())
+}
+
+/// Parses a rate such as `5/s` or `3/10m` into the time between two starts.
+fn start_interval(text: &str) -> Result<Duration, String> {
+    const FORMAT: &str = "write it as `5/s`, `100/m`, `1000/h` or `3/10s`";
+    let (count, period) = text.split_once('/').ok_or(FORMAT)?;
+    let count: f64 = count.trim().parse().map_err(|_| FORMAT)?;
+    let period = match period.trim() {
+        // `M` would mean a month.
+        unit if unit.ends_with('M') || !unit.ends_with(char::is_alphabetic) => {
+            return Err(FORMAT.to_owned());
+        }
+        unit if unit.starts_with(char::is_alphabetic) => duration(&format!("1{unit}")),
+        period => duration(period),
+    };
+    let seconds = period.map_err(|_| FORMAT)?.as_secs_f64() / count;
+    let interval = Duration::try_from_secs_f64(seconds).unwrap_or_default();
+    let range = Duration::from_micros(100)..=Duration::from_secs(24 * 60 * 60);
+    if !range.contains(&interval) {
+        return Err("it must be between 1/d and 10000/s".to_owned());
+    }
+    Ok(interval)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_parsed_into_intervals() {
+        for (rate, milliseconds) in [
+            ("5/s", 200),
+            ("2.5/s", 400),
+            ("100/m", 600),
+            ("100 / min", 600),
+            ("1000/h", 3600),
+            ("4/10s", 2500),
+        ] {
+            assert_eq!(
+                start_interval(rate),
+                Ok(Duration::from_millis(milliseconds)),
+                "{rate}"
+            );
+        }
+        for rate in [
+            "", "5", "5/", "0/s", "-1/s", "NaN/s", "5/0s", "5/x", "100/M", "5/2", "10001/s", "1/2d",
+        ] {
+            assert!(start_interval(rate).is_err(), "{rate}");
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! The configuration of a worker that runs tasks, independent of the command line.
+
+use super::core::Settings;
+use super::host::HostLimits;
+use super::monitoring::ListenAddress;
+use crate::ssh::Hosted;
+use std::time::Duration;
+use work_queue::amqp::connector::Connector;
+use work_queue::queues::WorkQueue;
+
+pub struct Config {
+    pub queue: WorkQueue,
+    pub connector: Connector,
+    pub core: Settings,
+    /// The simulated work per dot, for a worker without a command.
+    pub dot: Duration,
+    /// Neither a command nor `--dot` was given, so the user may have forgotten the command.
+    pub may_lack_command: bool,
+    /// `--fail`: exit with 1 if a task was given up.
+    pub fail: bool,
+    /// The worker belongs to a `worker run`, which prints the output of tasks and judges the job.
+    pub is_embedded: bool,
+    /// `worker -S` has started this worker.
+    pub hosted: Option<Hosted>,
+    pub metrics: Option<ListenAddress>,
+    pub host: HostLimits,
+    pub records_history: bool,
+}
+
+impl Config {
+    /// The name that `-S` has for this host.
+    pub fn alias(&self) -> Option<&str> {
+        self.hosted.as_ref()?.alias.as_deref()
+    }
+}

@@ -1,0 +1,146 @@
+//! Confirms that nothing is left for this worker (`--exit-when-empty`).
+//!
+//! When the broker reports an empty queue, a delivery may still be in transit. The worker therefore
+//! cancels its consumer and counts a second time before it exits. That count is repeated while it
+//! may hide tasks: during an election, or while a lost connection may still hold deliveries.
+
+use super::retries::Retries;
+use super::{Decision, Situation};
+use crate::consumer::core::consumer::Phase;
+use crate::consumer::core::{Counts, StopReason};
+use std::time::{Duration, Instant};
+use work_queue::amqp::ELECTION_TIME;
+
+/// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How often it counts during a pause or a wait for the broker, which may take minutes.
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Progress {
+    #[default]
+    NotStarted,
+    /// Counting while the consumer is active.
+    FirstCount,
+    /// The first count was zero, and the consumer is being cancelled.
+    Cancelling,
+    /// Counting without a consumer.
+    FinalCount,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct EmptyCheck {
+    progress: Progress,
+    next_poll: Option<Instant>,
+    /// The earliest time for the final count, if it cannot follow the cancel at once.
+    final_count_at: Option<Instant>,
+    has_explained_wait: bool,
+}
+
+impl EmptyCheck {
+    pub fn restart(&mut self) {
+        self.progress = Progress::NotStarted;
+    }
+
+    pub fn is_confirming(&self) -> bool {
+        matches!(self.progress, Progress::Cancelling | Progress::FinalCount)
+    }
+
+    pub fn is_counting(&self) -> bool {
+        matches!(self.progress, Progress::FirstCount | Progress::FinalCount)
+    }
+
+    /// Takes the next step, if one is due.
+    pub fn step(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
+        let now = situation.now;
+        let has_pending_retry = retries.is_any_pending(now);
+        if self.next_poll(situation).is_some_and(|at| at <= now) {
+            let interval = if situation.is_paused {
+                SLOW_POLL_INTERVAL
+            } else {
+                POLL_INTERVAL
+            };
+            self.next_poll = Some(now + interval);
+            return (!has_pending_retry).then(|| self.count(Progress::FirstCount, retries));
+        }
+        if !self.has_cancelled(situation) {
+            return None;
+        }
+        if has_pending_retry {
+            return Some(Decision::Consume);
+        }
+        let is_due = situation.may_count && self.final_count_at.is_none_or(|at| at <= now);
+        is_due.then(|| self.count(Progress::FinalCount, retries))
+    }
+
+    /// When [`Self::step`] has something to do.
+    pub fn deadline(&self, situation: Situation) -> Option<Instant> {
+        let is_waiting = self.has_cancelled(situation) && situation.may_count;
+        let final_count = self.final_count_at.filter(|_| is_waiting);
+        self.next_poll(situation).or(final_count)
+    }
+
+    /// Applies the reply to this check's count. With `may_hide_tasks`, a lost connection may still
+    /// hold deliveries.
+    pub fn on_counts(
+        &mut self,
+        counts: Counts,
+        may_hide_tasks: bool,
+        situation: Situation,
+    ) -> Option<Decision> {
+        let is_empty =
+            counts.ready == 0 && counts.delayed == 0 && situation.is_idle && situation.may_count;
+        match self.progress {
+            Progress::FirstCount if is_empty => {
+                self.progress = Progress::Cancelling;
+                // Any consumer in the count would have proved that the queue has a leader.
+                if counts.includes_cancelled && counts.consumers == 0 {
+                    self.final_count_at = Some(situation.now + ELECTION_TIME);
+                }
+                Some(Decision::CancelConsumer)
+            }
+            Progress::FinalCount if is_empty && may_hide_tasks => {
+                self.await_redeliveries(situation.now)
+            }
+            Progress::FinalCount if is_empty => Some(Decision::Stop(StopReason::Empty)),
+            _ => {
+                self.restart();
+                None
+            }
+        }
+    }
+
+    pub fn on_counts_unknown(&mut self) {
+        if self.progress != Progress::Cancelling {
+            self.restart();
+        }
+    }
+
+    fn count(&mut self, progress: Progress, retries: &Retries) -> Decision {
+        self.progress = progress;
+        self.final_count_at = None;
+        Decision::Count(retries.queues())
+    }
+
+    /// Repeats the final count. The worker stays without a consumer, so that several workers that
+    /// have lost a connection do not wait for each other.
+    fn await_redeliveries(&mut self, now: Instant) -> Option<Decision> {
+        self.progress = Progress::Cancelling;
+        self.final_count_at = Some(now + SLOW_POLL_INTERVAL);
+        let text = "the queue is empty, but the broker may still hold tasks for the lost \
+                    connection; waiting for them";
+        let is_first = !std::mem::replace(&mut self.has_explained_wait, true);
+        is_first.then(|| Decision::LongWait(text.to_owned()))
+    }
+
+    fn has_cancelled(&self, situation: Situation) -> bool {
+        self.progress == Progress::Cancelling && situation.phase == Phase::Stopped
+    }
+
+    fn next_poll(&self, situation: Situation) -> Option<Instant> {
+        let may_poll =
+            situation.follows_queue && situation.may_count && self.progress == Progress::NotStarted;
+        may_poll.then(|| self.next_poll.unwrap_or(situation.now))
+    }
+}

@@ -1,0 +1,292 @@
+//! The circuit breaker: keeps a worker whose tasks all fail from dead-lettering the whole job.
+//!
+//! After several different tasks fail in a row, the worker checks its peers. If one is healthy, the
+//! fault is probably this host's, and the breaker opens: the worker runs only single probe tasks,
+//! at a falling `pace`, until one succeeds or runs far longer than the failures did.
+//!
+//! Workers never wait for each other in a circle. A worker with an open breaker is not a healthy
+//! peer, and each failed probe repeats the check.
+
+use super::Attempt;
+use super::pace::Pace;
+use super::thresholds::Streak;
+use crate::consumer::core::{BreakerMode, Event};
+use humantime::format_duration;
+use std::time::{Duration, Instant};
+use work_queue::base::counted;
+
+/// A probe counts as a success when it has run this many times as long as the slowest failure.
+const CONVINCING_FACTOR: u32 = 3;
+
+/// A busy host can stretch even an instant failure to seconds.
+const MIN_CONVINCING_RUN_TIME: Duration = Duration::from_secs(5);
+
+/// What a survey says about the other workers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fleet {
+    HasHealthyPeer,
+    /// None is healthy, and tasks have succeeded only on workers that have left.
+    SuccessfulPeersLeft,
+    /// None is healthy, or there is none.
+    AllFail,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    Closed,
+    /// The threshold was just reached. No task starts until the peers have replied.
+    Tripped,
+    BackingOff {
+        until: Instant,
+    },
+    /// The next task may start as a probe.
+    AwaitingProbe {
+        since: Instant,
+    },
+    Probing {
+        slot: usize,
+    },
+    /// The probe failed, and the peers have not replied yet.
+    ProbeFailed,
+}
+
+/// The results of the peer checks since the last success.
+#[derive(Debug, Default)]
+struct Checks {
+    is_any_done: bool,
+    /// See [`Breaker::is_stranded`].
+    is_stranded: bool,
+    /// When the worker first found no healthy peer.
+    outage_since: Option<Instant>,
+}
+
+#[derive(Debug)]
+pub(super) struct Breaker {
+    mode: BreakerMode,
+    state: State,
+    streak: Streak,
+    checks: Checks,
+    pace: Pace,
+    awaits_survey: bool,
+    has_hinted: bool,
+}
+
+impl Breaker {
+    pub fn new(mode: BreakerMode) -> Self {
+        Self {
+            mode,
+            state: State::Closed,
+            streak: Streak::default(),
+            checks: Checks::default(),
+            pace: Pace::default(),
+            awaits_survey: false,
+            has_hinted: false,
+        }
+    }
+
+    pub fn is_open(&self) -> bool {
+        !matches!(self.state, State::Closed | State::Tripped)
+    }
+
+    pub fn blocks_starts(&self) -> bool {
+        !matches!(self.state, State::Closed | State::AwaitingProbe { .. })
+    }
+
+    /// The number of different tasks that have failed since the last success.
+    pub fn failed_tasks(&self) -> usize {
+        self.streak.len()
+    }
+
+    pub fn last_error(&self) -> &str {
+        self.streak.last_error()
+    }
+
+    /// Whether the breaker stays open only because the peers that succeeded have left. Failed probes then
+    /// use up retries, since the tasks may simply be bad.
+    pub fn is_stranded(&self) -> bool {
+        self.checks.is_stranded
+    }
+
+    /// When failures count again, if the worker is waiting out an outage.
+    pub fn outage_ends_at(&self) -> Option<Instant> {
+        let BreakerMode::Outage(limit) = self.mode else {
+            return None;
+        };
+        let since = self.checks.outage_since.filter(|_| self.is_open())?;
+        since.checked_add(limit)
+    }
+
+    pub fn awaits_survey(&self) -> bool {
+        self.awaits_survey
+    }
+
+    pub fn probe_slot(&self) -> Option<usize> {
+        match self.state {
+            State::Probing { slot } => Some(slot),
+            _ => None,
+        }
+    }
+
+    /// How long a probe must run to show that it has not failed like the tasks before it.
+    pub fn convincing_run_time(&self) -> Duration {
+        MIN_CONVINCING_RUN_TIME.max(self.streak.longest_failure() * CONVINCING_FACTOR)
+    }
+
+    pub fn next_probe(&self) -> Option<Instant> {
+        match self.state {
+            State::BackingOff { until } => Some(until),
+            _ => None,
+        }
+    }
+
+    pub fn awaits_probe_since(&self) -> Option<Instant> {
+        match self.state {
+            State::AwaitingProbe { since } => Some(since),
+            _ => None,
+        }
+    }
+
+    /// Returns whether a probe has become due. Must not be called while a probe runs.
+    pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
+        let is_due = match self.state {
+            State::BackingOff { until } => until <= now,
+            // The last probe proved nothing: it was cancelled, or was itself at fault.
+            State::Probing { .. } => true,
+            _ => false,
+        };
+        if is_due {
+            self.state = State::AwaitingProbe { since: now };
+        }
+        is_due
+    }
+
+    /// Records that a task starts in `slot`, and returns whether it is a probe.
+    pub fn on_start(&mut self, slot: usize) -> bool {
+        let is_probe = self.awaits_probe_since().is_some();
+        if is_probe {
+            self.state = State::Probing { slot };
+        }
+        is_probe
+    }
+
+    /// Keeps the pause that began at `paused_at` from counting as a part of an outage.
+    pub fn on_resume(&mut self, paused_at: Instant, now: Instant) {
+        if let Some(since) = &mut self.checks.outage_since {
+            *since += now.saturating_duration_since(paused_at.max(*since));
+        }
+    }
+
+    /// Makes the next probe due, if it waits because all workers were failing.
+    pub fn on_peer_recovered(&mut self, now: Instant) {
+        if let (State::BackingOff { until }, Some(_)) = (&mut self.state, self.checks.outage_since)
+        {
+            *until = now.min(*until);
+        }
+    }
+
+    pub fn on_success(&mut self) -> Option<Event> {
+        self.reset("a task succeeded")
+    }
+
+    pub fn on_long_probe(&mut self) -> Option<Event> {
+        self.reset("a task has run much longer than those that failed")
+    }
+
+    fn reset(&mut self, reason: &str) -> Option<Event> {
+        self.streak.record_success();
+        self.checks = Checks::default();
+        self.awaits_survey = false;
+        self.close(reason)
+    }
+
+    /// Records a failure, after which the breaker may await a survey.
+    pub fn on_failure(&mut self, failure: &Attempt, has_fresh_survey: bool) {
+        self.streak
+            .record_failure(failure.task, failure.outcome, failure.elapsed);
+        let is_over_threshold = self.streak.is_suspicious(failure.still_running);
+        match self.state {
+            State::Probing { slot } if failure.slot == Some(slot) => {
+                self.state = State::ProbeFailed;
+            }
+            State::Closed if is_over_threshold && self.mode != BreakerMode::Off => {
+                if !self.checks.is_any_done {
+                    self.state = State::Tripped;
+                } else if has_fresh_survey {
+                    return;
+                }
+            }
+            _ => return,
+        }
+        self.awaits_survey = true;
+    }
+
+    /// A hint at `--circuit-breaker`, once, after a long run of failures that was not stopped.
+    pub fn take_hint(&mut self) -> Option<Event> {
+        let applies =
+            self.mode == BreakerMode::Peers && self.state == State::Closed && self.streak.is_long();
+        if !applies || self.has_hinted {
+            return None;
+        }
+        self.has_hinted = true;
+        Some(Event::Note(format!(
+            "{} tasks failed in a row; to wait out an outage instead of using up retries, add \
+             --circuit-breaker 10m",
+            self.failed_tasks()
+        )))
+    }
+
+    /// Opens or closes the breaker, if it has been waiting for this survey. `probing_peers` back off too.
+    pub fn on_survey(&mut self, fleet: Fleet, probing_peers: usize, now: Instant) -> Option<Event> {
+        if !std::mem::take(&mut self.awaits_survey) {
+            return None;
+        }
+        self.checks.is_any_done = true;
+        self.checks.is_stranded = false;
+        if fleet == Fleet::HasHealthyPeer {
+            let gap = self.pace.beside_healthy_peer();
+            return self.open(now + gap, " here, but not on another worker");
+        }
+        let gap = self.pace.shared_by(probing_peers + 1);
+        let reason = match self.mode {
+            BreakerMode::Outage(limit) if self.streak.suggests_outage() => {
+                let since = *self.checks.outage_since.get_or_insert(now);
+                let remaining = limit.saturating_sub(now.saturating_duration_since(since));
+                let limit = format_duration(limit);
+                if !remaining.is_zero() {
+                    let text = format!(", which may be an outage (--circuit-breaker {limit})");
+                    return self.open(now + gap.min(remaining), &text);
+                }
+                format!("tasks still fail after {limit} (--circuit-breaker)")
+            }
+            _ => "no other worker is healthy".to_owned(),
+        };
+        if fleet == Fleet::SuccessfulPeersLeft {
+            self.checks.is_stranded = true;
+            let text = " here, and the workers on which tasks succeeded have left";
+            return self.open(now + gap, text);
+        }
+        self.close(&reason)
+    }
+
+    fn open(&mut self, until: Instant, circumstances: &str) -> Option<Event> {
+        let was_open = self.is_open();
+        self.state = State::BackingOff { until };
+        (!was_open).then(|| Event::CircuitOpened {
+            reason: format!(
+                "{} failed in a row{circumstances}",
+                counted(self.failed_tasks() as u64, "task")
+            ),
+            error: self.streak.last_error().to_owned(),
+        })
+    }
+
+    fn close(&mut self, reason: &str) -> Option<Event> {
+        let was_open = self.is_open();
+        self.state = State::Closed;
+        self.pace = Pace::default();
+        was_open.then(|| Event::CircuitClosed {
+            reason: reason.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,140 @@
+//! Gives a task its last attempt on the worker where it is most likely to succeed.
+//!
+//! The circuit breaker needs a streak of failures, which small jobs and partly broken hosts do not
+//! provide. So each retry records where the task has failed, and a worker *defers* a last attempt
+//! while a peer has a better [`Prospect`]: it puts a copy back in the queue, and no retry is used.
+//!
+//! All workers apply the same order, so they never defer to each other in a circle.
+
+use super::Placement;
+use super::peers::{Peer, Peers};
+use crate::consumer::core::{BreakerMode, Moment, messages};
+use std::time::Duration;
+use work_queue::task::Task;
+use work_queue::task::headers::{self, Place, has_failed_on};
+
+/// How long a worker defers to peers that complete nothing, unless `--circuit-breaker` has a DUR.
+const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The broker delivers round-robin, so a few immediate copies of a deferred task reach a peer that has
+/// a free slot. After these the peers are evidently busy, and further copies wait like a first retry.
+pub const IMMEDIATE_DEFERRALS: u64 = 10;
+
+/// A peer whose tasks have all run for longer is not expected to have a free slot soon.
+const SHORT_TASK: Duration = Duration::from_secs(5);
+
+/// A worker that could run the attempt: this one or a peer.
+pub(super) struct Candidate<'a> {
+    pub id: &'a str,
+    pub host: &'a str,
+    pub done: u64,
+    pub failed: u64,
+    pub failures_in_a_row: u64,
+}
+
+impl<'a> Candidate<'a> {
+    fn of(peer: &'a Peer) -> Self {
+        let status = &peer.status;
+        Self {
+            id: &status.id,
+            host: &status.host,
+            done: status.done,
+            failed: status.failed,
+            failures_in_a_row: status.failures_in_a_row,
+        }
+    }
+
+    fn prospect(&self, task: &Task) -> Prospect {
+        let is_new_worker = !has_failed_on(task, Place::Worker(self.id));
+        Prospect {
+            // Release 0.2.0 records only the worker.
+            is_new_host: is_new_worker && !has_failed_on(task, Place::Host(self.host)),
+            is_new_worker,
+            has_succeeded: self.done > 0,
+            is_not_failing: self.failures_in_a_row == 0,
+            has_never_failed: self.failed == 0,
+        }
+    }
+}
+
+/// How promising a worker is for a task. The fields are compared in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Prospect {
+    /// The task has not failed on this host.
+    is_new_host: bool,
+    is_new_worker: bool,
+    has_succeeded: bool,
+    is_not_failing: bool,
+    has_never_failed: bool,
+}
+
+impl Prospect {
+    const BEST: Self = Self {
+        is_new_host: true,
+        is_new_worker: true,
+        has_succeeded: true,
+        is_not_failing: true,
+        has_never_failed: true,
+    };
+}
+
+/// How long a task waits for a better peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Wait {
+    /// The sender is blocked, so the task waits only for a peer that can start it soon.
+    Briefly,
+    /// Until the peer has completed nothing for this time.
+    WhileItProgresses(Duration),
+    /// Nothing speaks for this host, so the peer's tasks may take any time.
+    WhileItWorks,
+}
+
+impl Wait {
+    /// The wait for a task whose sender is not blocked. `is_patient` says that the worker has never
+    /// succeeded, and is not expected to exit before its peers.
+    pub fn of(mode: BreakerMode, is_patient: bool) -> Self {
+        match mode {
+            _ if is_patient => Self::WhileItWorks,
+            BreakerMode::Outage(limit) => Self::WhileItProgresses(limit),
+            BreakerMode::Peers | BreakerMode::Off => Self::WhileItProgresses(DEFERRAL_TIMEOUT),
+        }
+    }
+
+    /// Whether the peer may still get to the task in good time.
+    fn lasts(self, peer: &Peer, task: &Task, now: Moment) -> bool {
+        let (stalled_since, timeout) = match self {
+            Self::Briefly if !peer.has_had_room_within(SHORT_TASK) => return false,
+            Self::Briefly => (Some(peer.unchanged_since), DEFERRAL_TIMEOUT),
+            Self::WhileItProgresses(timeout) => (Some(peer.unchanged_since), timeout),
+            Self::WhileItWorks => (peer.idle_since, DEFERRAL_TIMEOUT),
+        };
+        stalled_since.is_none_or(|since| peer.seen_at.saturating_duration_since(since) < timeout)
+            || messages::deferred_for(task, now.wall) < timeout
+            // The task may have spent that time behind a hanging command.
+            || headers::count(task, headers::DEFERRALS) < IMMEDIATE_DEFERRALS
+    }
+}
+
+/// Leaves the task to a better peer, if one is worth waiting for.
+pub(super) fn place(
+    task: &Task,
+    own: &Candidate,
+    peers: &Peers,
+    wait: Wait,
+    now: Moment,
+) -> Placement {
+    let own = own.prospect(task);
+    if own == Prospect::BEST {
+        return Placement::Here;
+    }
+    if !peers.is_fresh(now.instant) {
+        return Placement::Unknown;
+    }
+    let is_better = |peer: &&Peer| Candidate::of(peer).prospect(task) > own;
+    let mut better = peers.candidates().filter(is_better);
+    if better.any(|peer| wait.lasts(peer, task, now)) {
+        Placement::Peer
+    } else {
+        Placement::Here
+    }
+}

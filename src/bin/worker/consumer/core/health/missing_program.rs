@@ -1,0 +1,74 @@
+//! Recognizes a host that lacks a program which the command runs. Shells report that as 126 or 127.
+//!
+//! If several tasks end like this and none otherwise, the worker stops: it would fail every task,
+//! faster than other workers can do them. A persistent command that keeps exiting while it loads, for
+//! longer than a service needs to start, is as good as missing.
+
+use crate::consumer::core::{ExitStatus, Outcome, messages};
+use std::collections::BTreeSet;
+use work_queue::base::{Fault, Kind, escape};
+use work_queue::task::Task;
+use work_queue::task::stderr::error_line;
+
+/// If the first this many tasks all exit as if a program were missing, the host is at fault.
+const THRESHOLD: usize = 3;
+
+#[derive(Debug, Default)]
+pub(super) struct MissingProgram {
+    /// Some attempt showed that the programs exist.
+    is_refuted: bool,
+    /// Hashes of the tasks that exited as if a program were missing.
+    tasks: BTreeSet<u64>,
+    /// How many processes in a row have exited before reading their task.
+    unread: usize,
+    fault: Option<Fault>,
+}
+
+impl MissingProgram {
+    /// Returns whether the attempt may have failed because a program is missing.
+    pub fn on_outcome(&mut self, task: &Task, outcome: &Outcome, blames_task: bool) -> bool {
+        self.unread = 0;
+        match outcome.status {
+            ExitStatus::Exit(126 | 127) if !blames_task => {}
+            ExitStatus::Exit(126 | 127) | ExitStatus::NotStarted(_) | ExitStatus::Impossible(_) => {
+                return false;
+            }
+            _ => self.is_refuted = true,
+        }
+        if self.is_refuted {
+            return false;
+        }
+        let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
+        if is_new && self.tasks.len() == THRESHOLD {
+            let text = format!(
+                "a program that COMMAND runs is missing on this host: the first {THRESHOLD} tasks \
+                 all failed with {} and are requeued: {}",
+                outcome.status.describe(),
+                escape(&error_line(&outcome.stderr).unwrap_or_default())
+            );
+            self.fault = Some(Fault::new(Kind::Config, text));
+        }
+        // A task that arrives a second time has had its chance on other workers.
+        is_new
+    }
+
+    /// Records a persistent command that has exited before reading a task.
+    pub fn on_unread(&mut self, outcome: &Outcome) {
+        self.unread += 1;
+        if self.unread >= THRESHOLD && outcome.unread_for >= Outcome::STARTUP_GRACE {
+            let text = format!(
+                "COMMAND has exited {} times in a row before reading a task, for at least {}s, and the \
+                 tasks are requeued; last error: {}",
+                self.unread,
+                Outcome::STARTUP_GRACE.as_secs(),
+                outcome.summary()
+            );
+            self.fault = Some(Fault::new(Kind::Config, text));
+        }
+    }
+
+    /// The error with which the worker must stop, once.
+    pub fn take_fault(&mut self) -> Option<Fault> {
+        self.fault.take()
+    }
+}

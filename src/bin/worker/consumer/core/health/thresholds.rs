@@ -1,0 +1,128 @@
+//! The breaker's thresholds: counts failures in a row, and judges whether bad tasks explain them.
+
+use crate::consumer::core::exit_status::Outcome;
+use crate::consumer::core::messages;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use work_queue::task::{Task, headers};
+
+/// This many failed first attempts in a row are suspicious, if tasks normally succeed.
+pub const FIRST_ATTEMPTS_TO_TRIP: usize = 5;
+
+/// The threshold for different tasks when retries are included. It is higher because the retries
+/// of bad tasks gather at the end of a job.
+const TASKS_TO_TRIP: usize = 20;
+
+/// Both thresholds rise by this many times the usual number of failures between two successes.
+/// Whatever share of the tasks is bad, chance then reaches them less than once in 100,000 streaks.
+const ALLOWANCE_FACTOR: usize = 12;
+
+const MAX_ALLOWANCE: usize = 1000;
+
+/// The span of the moving average of streak lengths.
+const AVERAGE_SPAN: usize = 16;
+
+/// The fixed-point scale of that average.
+const AVERAGE_SCALE: usize = 1000;
+
+/// The failures since the last success.
+#[derive(Debug, Default)]
+pub(super) struct Streak {
+    first_attempts: usize,
+    /// Hashes of the different tasks, up to the threshold.
+    tasks: BTreeSet<u64>,
+    last_error: String,
+    longest_failure: Duration,
+    /// The average length of earlier streaks, times [`AVERAGE_SCALE`].
+    usual_length: usize,
+}
+
+impl Streak {
+    /// The number of different tasks that have failed.
+    pub fn len(&self) -> usize {
+        self.tasks.len().max(self.first_attempts)
+    }
+
+    /// The exit status and last line of stderr of the latest failure, escaped.
+    pub fn last_error(&self) -> &str {
+        &self.last_error
+    }
+
+    pub fn longest_failure(&self) -> Duration {
+        self.longest_failure
+    }
+
+    pub fn record_success(&mut self) {
+        // The cap keeps one outage from looking like a high share of bad tasks.
+        let length = self.len().min(FIRST_ATTEMPTS_TO_TRIP + self.allowance());
+        self.usual_length =
+            (self.usual_length * (AVERAGE_SPAN - 1) + length * AVERAGE_SCALE) / AVERAGE_SPAN;
+        self.first_attempts = 0;
+        self.tasks.clear();
+        self.longest_failure = Duration::ZERO;
+    }
+
+    pub fn record_failure(&mut self, task: &Task, outcome: &Outcome, elapsed: Duration) {
+        self.longest_failure = self.longest_failure.max(elapsed);
+        if headers::attempt(task) == 1 {
+            self.first_attempts += 1;
+        }
+        if self.tasks.len() < TASKS_TO_TRIP + self.allowance() {
+            self.tasks.insert(messages::hash((task.id(), &task.body)));
+        }
+        self.last_error = outcome.summary();
+    }
+
+    /// Whether the host or a service may be at fault. Tasks that are `still_running` raise the
+    /// threshold: failures are often fast, so with many slots bad tasks finish before any good one.
+    pub fn is_suspicious(&self, still_running: usize) -> bool {
+        self.first_attempts >= FIRST_ATTEMPTS_TO_TRIP + self.allowance() + still_running
+            || self.tasks.len() >= TASKS_TO_TRIP + self.allowance()
+    }
+
+    /// Whether the streak is suspicious even without counting retries.
+    pub fn suggests_outage(&self) -> bool {
+        self.first_attempts >= FIRST_ATTEMPTS_TO_TRIP + self.allowance()
+    }
+
+    /// Whether the streak is long enough to deserve a hint.
+    pub fn is_long(&self) -> bool {
+        self.first_attempts >= TASKS_TO_TRIP + self.allowance()
+    }
+
+    fn allowance(&self) -> usize {
+        MAX_ALLOWANCE.min(ALLOWANCE_FACTOR * self.usual_length / AVERAGE_SCALE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::consumer::core::ExitStatus;
+    use crate::consumer::core::testing::task;
+
+    #[test]
+    fn bad_tasks_at_random_rarely_look_like_a_broken_host() {
+        for percent_bad in [10, 50, 90] {
+            let mut streak = Streak::default();
+            let mut false_alarms = 0;
+            for number in 0..10_000 {
+                if messages::hash(number) % 100 < percent_bad {
+                    streak.record_failure(
+                        &task("bad"),
+                        &ExitStatus::Exit(1).into(),
+                        Duration::ZERO,
+                    );
+                } else {
+                    false_alarms += u32::from(streak.is_suspicious(0));
+                    streak.record_success();
+                }
+            }
+            assert!(false_alarms <= 5, "{false_alarms} at {percent_bad} %");
+            for _ in 0..100 {
+                streak.record_success();
+            }
+            assert_eq!(streak.allowance(), 0);
+        }
+    }
+}

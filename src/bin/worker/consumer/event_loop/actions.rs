@@ -1,0 +1,199 @@
+//! Executes the core's actions.
+//!
+//! Output is flushed before anything that others can observe: starting a command, publishing and
+//! acknowledging. A task whose outcome could not be written therefore stays in the queue.
+
+use super::EventLoop;
+use crate::consumer::connection::Subscription;
+use crate::consumer::core::{
+    Ack, Action, CannotRun, ConsumeOn, Exit, ExitStatus, Input, Job, Outgoing, PublishOutcome,
+};
+use std::time::Duration;
+use work_queue::amqp::AckToken;
+use work_queue::base::Fault;
+use work_queue::queues::Destination;
+
+/// Ctrl+C also terminates the reader of stdout, and may reach the worker this much later.
+const SIGNAL_DELAY: Duration = Duration::from_millis(100);
+
+/// An action that an enclosing loop must execute.
+pub(super) enum Transition {
+    Connect,
+    Consume(ConsumeOn),
+    Exit(Exit),
+}
+
+impl EventLoop<'_> {
+    /// Executes actions until none is left or one is a [`Transition`]. Fails only if the
+    /// subscription's connection does.
+    pub(super) fn execute_actions(
+        &mut self,
+        mut subscription: Option<&mut Subscription>,
+    ) -> Result<Option<Transition>, Fault> {
+        loop {
+            self.obey_ledger();
+            if let Some(subscription) = subscription.as_deref_mut() {
+                self.acknowledge_recorded(subscription)?;
+            }
+            let action = self.core.poll();
+            // Consecutive messages go to the publisher as one batch.
+            if !matches!(action, Some(Action::Publish(_))) {
+                self.publishing.flush();
+            }
+            if let Some(action) = action {
+                if let Some(transition) = self.execute(action, subscription.as_deref_mut())? {
+                    return Ok(Some(transition));
+                }
+            } else if let Some(slot) = self.executor.take_simulated() {
+                self.reporter.clear_slot(slot);
+                self.input(Input::Finished(slot, ExitStatus::Exit(0).into()));
+            } else if !self.flush_and_detect_loss() {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Executes actions while there is no consumer, skipping those that need one.
+    pub(super) fn execute_without_consumer(&mut self) -> Option<Transition> {
+        self.execute_actions(None).unwrap_or(None)
+    }
+
+    fn execute(
+        &mut self,
+        action: Action,
+        subscription: Option<&mut Subscription>,
+    ) -> Result<Option<Transition>, Fault> {
+        match (action, subscription) {
+            (Action::Connect, _) => return Ok(Some(Transition::Connect)),
+            (Action::Consume(on), _) => return Ok(Some(Transition::Consume(on))),
+            (Action::Exit(exit), subscription) => {
+                if let Some(subscription) = subscription {
+                    self.acknowledge_last(subscription);
+                }
+                return Ok(Some(Transition::Exit(exit)));
+            }
+            (Action::Report(event), _) => self.report(event),
+            (Action::Prepare(slot), _) => self.executor.prepare(slot),
+            (Action::Start(slot, job), _) => self.start(slot, job),
+            (Action::TerminateTask(slot, task), _) => self.executor.terminate_task(slot, task),
+            (Action::Signal(signal), _) => self.executor.signal(signal),
+            (Action::Publish(outgoing), _) => self.publish(*outgoing),
+            (Action::Withdraw(number), _) => self.publishing.withdraw(number),
+            (Action::CheckPeers, _) => self.peers.check(),
+            (Action::Watch(occupation), _) => {
+                self.watcher
+                    .watch(self.config, self.core.watcher_id(), occupation);
+            }
+            (Action::StopWatching, _) => self.watcher.stop(),
+            (Action::RequestPermit, _) => {
+                if let Some(limiter) = &self.rate_limiter {
+                    limiter.request();
+                }
+            }
+            (Action::Acknowledge(tokens), Some(subscription)) => {
+                self.acknowledge(tokens, subscription)?;
+            }
+            (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
+            (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
+            (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
+            // A resumed run skips what it has recorded.
+            (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
+            (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
+            (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
+        }
+        Ok(None)
+    }
+
+    fn start(&mut self, slot: usize, job: Job) {
+        // Simulated work has no effects, so its lines can wait for the next flush.
+        if !self.config.core.is_simulated {
+            self.flush_and_detect_loss();
+            if let Some(fault) = self.reporter.write_error() {
+                self.reporter.clear_slot(slot);
+                self.input(Input::NotStarted(slot, CannotRun::Ever(fault)));
+                return;
+            }
+        }
+        self.executor.start(slot, job);
+    }
+
+    fn publish(&mut self, outgoing: Outgoing) {
+        self.flush_and_detect_loss();
+        // After Ctrl+C has closed stdout, a finished task stays finished. A failed one is not
+        // retried or dead-lettered, since the closed pipe may be why it failed.
+        let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
+        // With `--ack auto` the message is the only copy of a task that has not run.
+        let is_only_copy = self.config.core.ack == Ack::Auto;
+        let number = outgoing.number;
+        let published = match self.reporter.write_error() {
+            Some(fault) if !(is_only_copy || (is_result && self.core.was_signalled())) => {
+                Err(fault)
+            }
+            _ => self.publishing.publish(outgoing, self.queue_type),
+        };
+        if let Err(fault) = published {
+            self.input(Input::PublishOutcome(
+                number,
+                PublishOutcome::Undecided(fault),
+            ));
+        }
+    }
+
+    fn acknowledge(
+        &mut self,
+        tokens: Vec<AckToken>,
+        subscription: &mut Subscription,
+    ) -> Result<(), Fault> {
+        let has_lost_output = self.flush_and_detect_loss();
+        // `worker run` promises a JSON event for every task, so a resumed job must run these again.
+        let must_repeat = self.config.is_embedded && self.reporter.write_error().is_some();
+        if must_repeat || (has_lost_output && !self.core.was_signalled()) {
+            self.input(Input::NotAcknowledged(tokens.len()));
+            return Ok(());
+        }
+        if let Some(outcomes) = &mut self.outcomes {
+            outcomes.hold(tokens);
+            return Ok(());
+        }
+        let sent = subscription.acknowledge(&tokens);
+        if sent.is_err() {
+            self.input(Input::NotAcknowledged(tokens.len()));
+        }
+        sent
+    }
+
+    fn cancel_consumer(&mut self, subscription: &mut Subscription) -> Result<(), Fault> {
+        // Monitoring must see a shutdown even if the broker is slow to reply.
+        self.refresh();
+        for delivery in subscription.cancel()? {
+            self.on_delivery(delivery);
+        }
+        self.input(Input::ConsumerStopped);
+        Ok(())
+    }
+
+    fn count(
+        &mut self,
+        delay_queues: &[String],
+        subscription: &mut Subscription,
+    ) -> Result<(), Fault> {
+        let counts = subscription.count(delay_queues)?;
+        // The core must see the deliveries that the counts no longer include.
+        self.receive_deliveries(subscription, usize::MAX)?;
+        self.input(counts.map_or(Input::CountsUnknown, Input::Counts));
+        Ok(())
+    }
+
+    /// Flushes stdout. The first time that fails, informs the core and returns `true`.
+    fn flush_and_detect_loss(&mut self) -> bool {
+        self.reporter.flush();
+        match self.reporter.write_error() {
+            Some(fault) if !self.core.has_lost_output() => {
+                self.wait_until(SIGNAL_DELAY, |this| this.core.was_signalled());
+                self.input(Input::OutputLost(fault));
+                true
+            }
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! The nested loops: over connections, over the channels of a connection, over the consumers of a
+//! channel, and over the events of a consumer.
+
+use super::EventLoop;
+use super::actions::Transition;
+use crate::consumer::connection::{QueueConnection, Subscription};
+use crate::consumer::core::{Ack, ConsumeOn, Exit, Input, Job, StopReason};
+use crate::consumer::fleet::core::Notice;
+use crate::consumer::inbox::Incoming;
+use crate::consumer::outcomes::Outcomes;
+use crate::observe::hold_time;
+use crossbeam_channel::{after, never, select};
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::time::Duration;
+use work_queue::amqp::connector::Connecting;
+use work_queue::amqp::{Channel, Connection, ConsumerEvent, Delivery};
+use work_queue::base::{Backoff, Fault, concurrently};
+use work_queue::control::Distance;
+use work_queue::queues::Index;
+
+/// How many deliveries are handled before the loop attends to anything else.
+const MAX_DELIVERY_BATCH: usize = 1000;
+
+impl EventLoop<'_> {
+    /// Consumes tasks until the worker exits, reconnecting after each lost connection.
+    pub(super) fn run_connections(&mut self) -> Exit {
+        loop {
+            let mut connection = match self.connect() {
+                Continue(connection) => connection,
+                Break(exit) => return exit,
+            };
+            match self.run_channels(&mut connection) {
+                Ok(exit) => {
+                    self.close(connection, exit.reason);
+                    return exit;
+                }
+                Err(fault) => {
+                    self.hold_lost_tasks();
+                    let fault = connection.diagnose(fault);
+                    self.reconnector.disconnected(fault.clone());
+                    self.statistics.forget_queue_length();
+                    self.input(Input::ConnectionLost(fault.clone()));
+                    self.steer(Notice::Disconnected);
+                    self.steer(Notice::Failed(fault));
+                }
+            }
+        }
+    }
+
+    /// Waits for a connection while running tasks continue.
+    fn connect(&mut self) -> ControlFlow<Exit, Connection> {
+        let mut attempt_timer = never();
+        let mut progress = never();
+        loop {
+            self.tick_fleet();
+            while let Some(transition) = self.execute_without_consumer() {
+                match transition {
+                    Transition::Connect => match self.reconnector.exhausted() {
+                        Some(fault) => self.input(Input::Failed(fault)),
+                        None => attempt_timer = after(Duration::ZERO),
+                    },
+                    Transition::Exit(exit) => return Break(exit),
+                    // This action was meant for the lost connection.
+                    Transition::Consume(_) => {}
+                }
+            }
+            self.refresh();
+            select! {
+                recv(attempt_timer) -> _ => match self.reconnector.start() {
+                    Ok(receiver) => progress = receiver,
+                    Err(fault) => {
+                        self.reporter.warn(&format!("{fault}; retrying"));
+                        attempt_timer = after(Backoff::MAX);
+                    }
+                },
+                recv(progress) -> step => match step {
+                    Ok(Connecting::Retrying(fault)) => {
+                        self.reporter.warn(&self.reconnector.retry_warning(&fault));
+                        if fault.is_outage() {
+                            self.input(Input::Unreachable);
+                        }
+                    }
+                    Ok(Connecting::Done(connection)) if !self.core.is_stopping() => {
+                        return Continue(connection);
+                    }
+                    // A stopping worker waits only for its running tasks.
+                    Ok(Connecting::Done(_)) | Err(_) => progress = never(),
+                    Ok(Connecting::Failed(fault)) => self.input(Input::Failed(fault)),
+                },
+                recv(self.inbox) -> incoming => if let Ok(incoming) = incoming {
+                    self.receive(incoming);
+                },
+                default(self.timeout()) => self.input(Input::Time),
+            }
+        }
+    }
+
+    /// Works over one connection until the worker exits or the connection fails.
+    fn run_channels(&mut self, connection: &mut Connection) -> Result<Exit, Fault> {
+        self.reconnector.connected(connection);
+        if !self.core.has_consumed() {
+            self.preflight(connection)?;
+        }
+        self.input(Input::HoldTime(hold_time(connection)));
+        self.input(Input::Connected);
+        if let Some(Transition::Exit(exit)) = self.execute_without_consumer() {
+            return Ok(exit);
+        }
+        let route = &self.config.connector.options.route;
+        self.input(Input::Distance(Distance {
+            round_trip: connection.round_trip(),
+            connect_time: route.connect_time(),
+        }));
+        if self.core.has_seen_outage() {
+            self.read_index(connection);
+        }
+        let mut connection = QueueConnection::new(connection, &self.config.queue, self.queue_type);
+        let mut channel = self.open_channel(&mut connection)?;
+        self.fleet_threads
+            .set_connection(connection.amqp(), self.queue_type);
+        self.steer(Notice::Connected);
+        self.look_for_takers();
+        loop {
+            match self.run_consumer(&mut connection, &channel)? {
+                Transition::Exit(exit) => {
+                    if exit.reason == StopReason::Done && route.is_slow() {
+                        channel.close_in_background();
+                    }
+                    return Ok(exit);
+                }
+                Transition::Consume(ConsumeOn::Same) => {}
+                Transition::Consume(ConsumeOn::New) | Transition::Connect => {
+                    connection.retire(channel);
+                    channel = self.open_channel(&mut connection)?;
+                }
+            }
+        }
+    }
+
+    /// Records which delay queues exist before this worker can create one. Those that are created
+    /// later hold nothing back from the outage. Without the index, `worker wait` only takes longer.
+    fn read_index(&mut self, connection: &mut Connection) {
+        if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
+            let delays = entries.iter().flatten().flat_map(|entry| entry.parse());
+            self.input(Input::Indexed(delays.collect()));
+        }
+    }
+
+    fn open_channel(&mut self, connection: &mut QueueConnection) -> Result<Channel, Fault> {
+        let (channel, known) = connection.open_channel()?;
+        self.queue_type = connection.queue_type();
+        if known.was_created && !self.config.core.is_simulated && !self.core.has_consumed() {
+            let queue = &self.config.queue.name;
+            self.reporter
+                .note(&format!("created queue `{queue}`, which did not exist"));
+        }
+        self.input(connection.opened(&known));
+        Ok(channel)
+    }
+
+    /// Starts a consumer if the core allows it, and works until the core wants another one or exits.
+    fn run_consumer(
+        &mut self,
+        connection: &mut QueueConnection,
+        channel: &Channel,
+    ) -> Result<Transition, Fault> {
+        let mut subscription = if self.core.may_consume() {
+            let started =
+                connection.subscribe(channel, self.core.prefetch(), self.config.core.ack)?;
+            let Some(subscription) = started else {
+                return Ok(Transition::Consume(ConsumeOn::New));
+            };
+            self.input(Input::Consuming);
+            subscription
+        } else {
+            self.input(Input::ConsumerWithheld);
+            connection.without_consumer(channel)
+        };
+        loop {
+            if let Some(transition) = self.execute_actions(Some(&mut subscription))? {
+                return Ok(transition);
+            }
+            // The core's events may have changed the listener's duties.
+            self.update_visibility();
+            self.execute_fleet_actions();
+            self.update_queue_length(&subscription)?;
+            self.refresh();
+            self.offer_ready_tasks();
+            let event = subscription.wait(self.inbox, self.timeout());
+            // This must come first: any other input may change which tasks are next.
+            self.collect_continued_tasks();
+            self.on_consumer_event(&mut subscription, event)?;
+            self.receive_deliveries(&mut subscription, MAX_DELIVERY_BATCH)?;
+            self.drain_inbox();
+            self.tick_fleet();
+        }
+    }
+
+    /// Lets slots start their next tasks by themselves, and sleeps briefly while they do.
+    fn offer_ready_tasks(&self) {
+        // The next task must wait for the verdict on the last one.
+        let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
+        if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
+            if slots.offer(self.core.next_tasks()) {
+                slots.wait_for_progress(self.timeout());
+            }
+        }
+    }
+
+    /// Withdraws the offered tasks, and informs the core of those that slots have started.
+    fn collect_continued_tasks(&mut self) {
+        let Some(slots) = self.executor.slots() else {
+            return;
+        };
+        for (slot, at, output) in slots.reclaim() {
+            let outcome = self.forward_output(slot, output);
+            self.core
+                .handle(at, Input::FinishedAndContinued(slot, outcome));
+        }
+        self.report_pending_events();
+        self.reporter.flush();
+        if let Some(slots) = self.executor.slots() {
+            slots.mark_announced();
+        }
+    }
+
+    /// Handles up to `limit` events of the consumer that have already arrived.
+    pub(super) fn receive_deliveries(
+        &mut self,
+        subscription: &mut Subscription,
+        limit: usize,
+    ) -> Result<(), Fault> {
+        for _ in 0..limit {
+            let Some(event) = subscription.try_receive() else {
+                break;
+            };
+            self.on_consumer_event(subscription, event)?;
+        }
+        Ok(())
+    }
+
+    fn on_consumer_event(
+        &mut self,
+        subscription: &mut Subscription,
+        event: ConsumerEvent<Incoming>,
+    ) -> Result<(), Fault> {
+        match event {
+            ConsumerEvent::Delivery(delivery) => self.on_delivery(delivery),
+            ConsumerEvent::Inbox(incoming) => self.receive(incoming),
+            ConsumerEvent::Timeout => self.input(Input::Time),
+            ConsumerEvent::Ended(fault) => return Err(fault),
+            ConsumerEvent::Cancelled => self.input(Input::ConsumerCancelled(
+                subscription.explain_cancellation()?,
+            )),
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_delivery(&mut self, delivery: Delivery) {
+        let Delivery {
+            token, redelivered, ..
+        } = delivery;
+        let job = Job::new(delivery.into(), redelivered);
+        self.count_delivery(&job);
+        self.input(Input::Delivery(job, token));
+    }
+
+    /// Closes the connection. The broker's reply proves that it has read all acknowledgements.
+    fn close(&mut self, mut connection: Connection, reason: StopReason) {
+        let closed = if reason == StopReason::Done {
+            // The watcher has made room for the history's connection.
+            concurrently(move || connection.close(), || self.close_history(reason)).0
+        } else {
+            connection.close()
+        };
+        let Err(fault) = closed else {
+            return;
+        };
+        let may_repeat = self.config.core.ack == Ack::After && !self.config.is_embedded;
+        if reason != StopReason::Interrupted && may_repeat {
+            self.reporter.warn(&format!(
+                "{fault}; the last acknowledgements may not have arrived, so those tasks may run again"
+            ));
+        }
+    }
+}

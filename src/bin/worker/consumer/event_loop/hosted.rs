@@ -1,0 +1,140 @@
+//! What a worker of `-S` does while its commands are suspended.
+
+use super::EventLoop;
+use crate::consumer::config::Config;
+use crate::consumer::core::{Ack, PeerSurvey};
+use crate::consumer::executor::Executor;
+use crate::consumer::fleet::core::Notice;
+use crate::consumer::slots::{Slots, Suspension};
+use rustix::process::{Signal, getpid, kill_process};
+use signal_hook::consts::SIGURG;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use std::{process, thread};
+use work_queue::base::{Fault, Kind, spawn};
+use work_queue::control::{Request, WorkerState, WorkerStatus};
+use work_queue::output::marked::Tag;
+
+/// How often a dismissed worker checks whether its commands are suspended.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns a check for each notice that bypasses the event loop, which may be writing to a dead session.
+///
+/// The agent of a dismissed worker either terminates the commands in order, or suspends them when its
+/// lease ends. Only in the second case must the worker give up its tasks by itself.
+pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
+    let (host, alias) = (
+        config.core.host.clone(),
+        config.alias().unwrap_or_default().to_owned(),
+    );
+    let suspension = suspension(config, executor);
+    move |notice| {
+        let Notice::Request {
+            request: Request::Dismiss { target },
+            ..
+        } = notice
+        else {
+            return;
+        };
+        let is_addressed = target.matches(&host, &alias, process::id());
+        if let Some(suspension) = suspension.clone().filter(|_| is_addressed) {
+            let _ = spawn("dismissal", move || {
+                while !suspension.is_active() {
+                    thread::sleep(POLL_INTERVAL);
+                }
+                kill_worker();
+            });
+        }
+    }
+}
+
+/// A flag that the agent sets with URG while its session stalls. A message in the inbox could come too late,
+/// after the reply that the event loop has been waiting for.
+pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
+    let flag = Arc::default();
+    if config.hosted.is_some() {
+        // Only an invalid signal fails.
+        let _ = signal_hook::flag::register(SIGURG, Arc::clone(&flag));
+    }
+    flag
+}
+
+fn suspension(config: &Config, executor: &Executor) -> Option<Arc<Suspension>> {
+    config
+        .hosted
+        .as_ref()
+        .and(executor.slots())
+        .map(Slots::suspension)
+}
+
+/// Leaves the commands to the watchdog, which kills them without continuing them.
+fn kill_worker() {
+    let _ = kill_process(getpid(), Signal::KILL);
+}
+
+impl EventLoop<'_> {
+    /// A worker that cannot start tasks must not look free to take over another's.
+    pub(super) fn show_suspension(&self, status: &mut WorkerStatus) {
+        if self.suspension().is_some_and(|it| it.is_active()) {
+            status.state = WorkerState::HostBusy;
+            "suspended, as it hears nothing from `worker -S`".clone_into(&mut status.reason);
+        }
+    }
+
+    pub(super) fn warn_of_silent_consumer(&self, text: &str) {
+        match self.config.hosted {
+            Some(_) => self.reporter.tell_launcher(Tag::SilentConsumer, text),
+            None => self.reporter.warn(text),
+        }
+    }
+
+    /// The broker requeues the tasks of a lost connection, so suspended commands must not simply continue.
+    pub(super) fn hold_lost_tasks(&self) {
+        let has_lost_tasks = self.core.running() > 0 && self.config.core.ack != Ack::Auto;
+        if let Some(suspension) = self.suspension().filter(|_| has_lost_tasks) {
+            suspension.hold();
+        }
+    }
+
+    /// Gives up held commands if other hosts get their tasks, or if this worker will not connect again.
+    pub(super) fn check_lost_tasks(&self) {
+        let has_peers = self.config.hosted.as_ref().is_some_and(|it| it.has_peers);
+        if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
+            self.give_up();
+        }
+    }
+
+    /// The only host gets its tasks back, unless the queue has workers that `-S` has not started.
+    pub(super) fn look_for_takers(&self) {
+        if self.held_suspension().is_some() {
+            self.peers.check();
+        }
+    }
+
+    pub(super) fn on_peers(&self, survey: &PeerSurvey) {
+        match self.held_suspension() {
+            Some(_) if !survey.peers.is_empty() => self.give_up(),
+            Some(suspension) if self.core.is_connected() => suspension.release(),
+            _ => {}
+        }
+    }
+
+    fn suspension(&self) -> Option<Arc<Suspension>> {
+        suspension(self.config, &self.executor)
+    }
+
+    fn held_suspension(&self) -> Option<Arc<Suspension>> {
+        self.suspension().filter(|it| it.is_held())
+    }
+
+    fn give_up(&self) {
+        let reason = "it lost the broker while its tasks were suspended";
+        self.reporter.tell_launcher(Tag::Error, reason);
+        // The launcher restarts a worker that is killed, but not one that exits.
+        if self.core.is_stopping() {
+            process::exit(Fault::new(Kind::Lost, reason).exit_code().0.into());
+        }
+        kill_worker();
+    }
+}

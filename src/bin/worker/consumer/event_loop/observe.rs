@@ -1,0 +1,262 @@
+//! Counts the core's events and passes them to the reporter, monitoring, the history and `worker status`.
+
+use super::EventLoop;
+use crate::consumer::connection::Subscription;
+use crate::consumer::core::{Event, ExitStatus, Job, Outcome, TaskEvent};
+use crate::consumer::counters::{Counters, Throughput};
+use crate::consumer::fleet::core::Notice;
+use crate::consumer::monitoring::Snapshot;
+use crate::consumer::reporter::Progress;
+use crate::consumer::run_output::RunOutput;
+use std::collections::{BTreeSet, HashMap};
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, milliseconds};
+use work_queue::control::{FailedAttempt, WorkerStatus};
+use work_queue::history::{LatestFailures, body_start, now_ms};
+use work_queue::output::progress::TICK;
+use work_queue::task::headers;
+use work_queue::task::stderr::describe_failure;
+
+/// How often the queue length on the terminal is updated. One request costs the broker about 0.1 ms.
+const QUEUE_LENGTH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Facts about the worker that are only displayed. No task depends on them.
+pub(super) struct Statistics {
+    started_at: Instant,
+    counters: Counters,
+    throughput: Throughput,
+    /// The delays for which this worker has put tasks in delay queues.
+    used_delays: BTreeSet<Duration>,
+    queue_length: Option<QueueLength>,
+    /// The stderr of each slot's latest failed command, for the event that follows.
+    stderr: HashMap<usize, Vec<u8>>,
+    failures: LatestFailures,
+}
+
+#[derive(Clone, Copy)]
+struct QueueLength {
+    /// `None` if the broker does not know.
+    tasks: Option<u32>,
+    counted_at: Instant,
+}
+
+impl Statistics {
+    pub fn new() -> Self {
+        Self {
+            started_at: Instant::now(),
+            counters: Counters::default(),
+            throughput: Throughput::default(),
+            used_delays: BTreeSet::new(),
+            queue_length: None,
+            stderr: HashMap::new(),
+            failures: LatestFailures::default(),
+        }
+    }
+
+    pub fn counters(&self) -> &Counters {
+        &self.counters
+    }
+
+    pub fn forget_queue_length(&mut self) {
+        self.queue_length = None;
+    }
+
+    fn record(&mut self, job: &Job, event: &TaskEvent, host: &str) {
+        self.counters.record(event);
+        match event {
+            TaskEvent::Received => self.throughput.sample(self.counters.done, Instant::now()),
+            TaskEvent::Failed {
+                disposition,
+                status,
+                ..
+            } => {
+                self.used_delays.extend(disposition.delay());
+                let stderr = job.slot.and_then(|slot| self.stderr.remove(&slot));
+                let failure = FailedAttempt {
+                    id: job.task.id().to_owned(),
+                    body: body_start(&job.task.body).into_owned(),
+                    attempt: headers::attempt(&job.task),
+                    age_ms: 0,
+                    host: host.to_owned(),
+                    error: describe_failure(&status.describe(), &stderr.unwrap_or_default()),
+                };
+                self.failures.add(failure, now_ms());
+            }
+            _ => {}
+        }
+    }
+}
+
+impl EventLoop<'_> {
+    pub(super) fn report(&mut self, event: Event) {
+        match &event {
+            Event::Task(job, event) => {
+                self.statistics.record(job, event, &self.config.core.host);
+                self.monitoring.record(&job.task, event);
+            }
+            Event::Consuming { is_first } => {
+                // The count from before the consumer started includes the tasks that it now takes.
+                self.statistics.forget_queue_length();
+                let outage = self.reconnector.consuming();
+                self.statistics.counters.reconnects += u64::from(outage.is_some());
+                let broker = self.reconnector.address().unwrap_or_default();
+                if *is_first {
+                    self.reporter.waiting(broker);
+                } else {
+                    self.reporter.reconnected(broker, outage);
+                }
+            }
+            Event::Resumed | Event::CircuitClosed { .. } => self.statistics.throughput.reset(),
+            _ => {}
+        }
+        if let Some(recorder) = &mut self.recorder {
+            recorder.event(&event);
+        }
+        if let Some(notice) = Notice::of(&event) {
+            self.fleet.handle(Instant::now(), notice);
+        }
+        if let Event::Task(job, event) = &event {
+            self.reporter.task(job, event);
+            return self.record_outcome(job, event);
+        }
+        self.reporter.event(event);
+    }
+
+    pub(super) fn report_pending_events(&mut self) {
+        for event in self.core.take_events() {
+            self.report(event);
+        }
+    }
+
+    /// Prints a command's output, after the events that preceded its exit.
+    pub(super) fn forward_output(&mut self, slot: usize, mut output: RunOutput) -> Outcome {
+        self.report_pending_events();
+        if let Some(recorder) = &mut self.recorder {
+            recorder.command_ended(slot, &output.outcome);
+        }
+        if output.outcome.status != ExitStatus::Exit(0) {
+            self.statistics
+                .stderr
+                .insert(slot, output.outcome.stderr.clone());
+        }
+        if let Some(outcomes) = &mut self.outcomes {
+            let has_stdout = self.reporter.prints_only_output();
+            let stdout = has_stdout.then(|| output.output.take_stdout());
+            outcomes.on_exit(slot, stdout, &output);
+        }
+        self.reporter.command_output(slot, output)
+    }
+
+    pub(super) fn count_delivery(&mut self, job: &Job) {
+        // A quorum queue also flags deliberate requeues, but does not count them.
+        let is_redelivery = if self.is_quorum() {
+            headers::count(&job.task, headers::DELIVERY_COUNT) > 0
+        } else {
+            job.redelivered
+        };
+        self.statistics.counters.deliveries += 1;
+        self.statistics.counters.redeliveries += u64::from(is_redelivery);
+    }
+
+    /// Shows the current state on the terminal and to monitoring.
+    pub(super) fn refresh(&mut self) {
+        let snapshot = Snapshot {
+            state: self.core.state(),
+            reason: self.core.state_reason().to_owned(),
+            connected: self.core.is_connected(),
+            slots: self.core.slots(),
+            running: self.core.running(),
+            prefetched: self.core.prefetched(),
+            counters: self.statistics.counters,
+        };
+        self.reporter.draw(&Progress {
+            state: snapshot.state,
+            done: snapshot.counters.done,
+            failed: snapshot.counters.failed,
+            running: snapshot.running,
+            prefetched: snapshot.prefetched,
+            queue_length: self.statistics.queue_length.and_then(|length| length.tasks),
+            disconnected_for: self
+                .disconnected_since()
+                .map(|at| at.elapsed())
+                .unwrap_or_default(),
+        });
+        if let Err(error) = self.monitoring.update(snapshot) {
+            self.reporter.warn(&format!(
+                "cannot notify the service manager (NOTIFY_SOCKET): {error}"
+            ));
+        }
+    }
+
+    /// When to redraw the progress. While the broker is unreachable, it may have to appear.
+    pub(super) fn next_redraw(&self) -> Option<Instant> {
+        let is_needed = self.reporter.shows_progress() || self.disconnected_since().is_some();
+        is_needed.then(|| Instant::now() + TICK)
+    }
+
+    fn disconnected_since(&self) -> Option<Instant> {
+        if self.core.has_consumed() {
+            self.reconnector
+                .lost_at()
+                .filter(|_| !self.core.is_stopping())
+        } else {
+            Some(self.statistics.started_at)
+        }
+    }
+
+    /// Counts the queue for the terminal. A stopping worker does not: after the second signal, any
+    /// request would close the connection.
+    pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
+        let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
+        let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
+        if is_shown && self.statistics.queue_length.is_none_or(is_stale) {
+            self.statistics.queue_length = Some(QueueLength {
+                tasks: subscription.count(&[])?.map(|counts| counts.ready),
+                counted_at: Instant::now(),
+            });
+        }
+        Ok(())
+    }
+
+    /// The reply to a status request.
+    pub(super) fn status(&mut self) -> WorkerStatus {
+        // The counters must include every task that has left the core's table.
+        self.report_pending_events();
+        let now = Instant::now();
+        let statistics = &self.statistics;
+        let counters = &statistics.counters;
+        let recent = statistics.throughput.recent(counters.done, now);
+        let mut delays = statistics.used_delays.clone();
+        delays.extend(self.config.core.policy.retry_delays());
+        let mut status = self.core.status(now);
+        self.show_suspension(&mut status);
+        for task in &mut status.tasks {
+            task.log = self
+                .executor
+                .slots()
+                .and_then(|slots| slots.log_file(task.slot));
+        }
+        WorkerStatus {
+            alias: self.config.alias().unwrap_or_default().to_owned(),
+            pid: std::process::id(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            uptime_ms: milliseconds(statistics.started_at.elapsed()),
+            consumers: self.core.own_consumers(self.is_quorum()) as u64,
+            deliveries: counters.deliveries,
+            dead: counters.dead_lettered,
+            recent_done: recent.done,
+            recent_ms: milliseconds(recent.period),
+            delays_ms: delays.into_iter().map(milliseconds).collect(),
+            dead_letter_queue: self.config.core.dead_letters.as_str().to_owned(),
+            history_records: self.recorder.as_ref().map(|it| it.writer().count()),
+            failures: statistics.failures.list(now_ms()),
+            rate_outage: self
+                .rate_limiter
+                .as_ref()
+                .and_then(|limiter| limiter.outage.as_ref())
+                .map(Fault::to_string)
+                .unwrap_or_default(),
+            ..status
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! The steps after the last task: closing persistent commands, the summary and the exit code.
+
+use super::EventLoop;
+use crate::consumer::core::{Exit, Input, StopReason, StopSignal};
+use crate::consumer::counters::Counters;
+use crate::consumer::inbox::Incoming;
+use crossbeam_channel::{after, select};
+use std::time::{Duration, Instant};
+use work_queue::base::{ExitCode, Fault, Kind, counted};
+
+/// How long a slot may take to report that its command was killed.
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A longer wait for the end of the rate interval is explained to the user.
+const NOTICEABLE_WAIT: Duration = Duration::from_secs(1);
+
+/// How long the exit waits for the last records of the history, and how long after a forced stop.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(5);
+const HURRIED_HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl EventLoop<'_> {
+    pub(super) fn shut_down(mut self, exit: Exit) -> Result<ExitCode, Fault> {
+        self.refresh();
+        self.reporter.hide_progress();
+        self.close_history(exit.reason);
+        let mut fault = exit.fault;
+        let mut has_doubtful_results = false;
+        for problem in self.close_persistent_commands() {
+            match problem.kind {
+                Kind::Other => self.reporter.warn(&problem.to_string()),
+                Kind::NotAccepted => {
+                    self.reporter.warn_always(&problem.to_string());
+                    has_doubtful_results = true;
+                }
+                _ => fault = fault.or(Some(problem)),
+            }
+        }
+        if matches!(
+            exit.reason,
+            StopReason::MaxTasks | StopReason::Empty | StopReason::Done | StopReason::Idle
+        ) && !self.core.was_signalled()
+        {
+            self.wait_for_rate_interval();
+        }
+        if self.core.was_signalled()
+            && self.reporter.write_error().is_some()
+            && !self.config.is_embedded
+        {
+            self.reporter
+                .warn("stdout was no longer writable; finished tasks still count as done");
+        }
+        let counters = self.statistics.counters();
+        self.reporter.stopped(exit.reason, counters);
+        if self.core.has_consumed() {
+            self.reporter.summary(counters, exit.requeued_done);
+        }
+
+        if self.config.is_embedded {
+            // The run's ledger judges the tasks. Only the doubt about a persistent command is not in it.
+            return fault.map_or(
+                Ok(match exit.reason {
+                    StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
+                    StopReason::Done => ExitCode::DONE,
+                    _ => ExitCode::NOT_ACCEPTED,
+                }),
+                Err,
+            );
+        }
+        if self.config.core.exit.until_done.is_some() && fault.is_none() {
+            fault = self.judge_job(exit.reason);
+        }
+        if fault.is_none() && exit.reason == StopReason::Interrupted {
+            return Ok(ExitCode::INTERRUPTED);
+        }
+        if let Some(fault) = fault.or(self.reporter.write_error()) {
+            return Err(fault);
+        }
+        // With `--until-done` only the dead letters that are left count: a replay may have fixed ours.
+        let own = match exit.reason {
+            StopReason::Done => Counters {
+                dead_lettered: 0,
+                ..*counters
+            },
+            _ => *counters,
+        };
+        if self.config.fail && own.has_given_up(self.config.core.ack) {
+            self.reporter.explain_failure(counters);
+            return Ok(ExitCode::FAILURE);
+        }
+        if self.config.fail && has_doubtful_results {
+            return Ok(ExitCode::FAILURE);
+        }
+        Ok(ExitCode::DONE)
+    }
+
+    /// Why `--until-done` must not exit with 0.
+    fn judge_job(&self, reason: StopReason) -> Option<Fault> {
+        let queue = &self.config.queue.name;
+        if reason != StopReason::Done {
+            let text =
+                format!("stopped before queue `{queue}` was known to be finished (--until-done)");
+            return Some(Fault::new(Kind::NotAccepted, text));
+        }
+        let letters = match self.core.dead_letters_at_end() {
+            _ if !self.config.fail => return None,
+            Some(0) => return None,
+            Some(count) => format!("with {}", counted(count, "dead letter")),
+            None => "but its dead letters cannot be counted".to_owned(),
+        };
+        let hint = queue.dead_letter_hint(&self.config.core.dead_letters, "dead");
+        let text = format!("queue `{queue}` is finished, {letters} (--fail); see `{hint}`");
+        Some(Fault::new(Kind::Other, text))
+    }
+
+    pub(super) fn close_history(&mut self, reason: StopReason) {
+        let timeout = match reason {
+            StopReason::Interrupted => HURRIED_HISTORY_TIMEOUT,
+            _ => HISTORY_TIMEOUT,
+        };
+        if let Some(Err(fault)) = self.recorder.take().map(|recorder| recorder.close(timeout)) {
+            self.reporter.warn(&fault.to_string());
+        }
+    }
+
+    /// Waits for persistent commands to exit, and returns their problems.
+    fn close_persistent_commands(&mut self) -> Vec<Fault> {
+        let mut remaining = self.executor.close_persistent();
+        let kill_after = self.config.core.exit.kill_after.unwrap_or_default();
+        let deadline = Instant::now() + kill_after + KILL_TIMEOUT;
+        let mut problems = Vec::new();
+        while remaining > 0 {
+            match self.inbox.recv_deadline(deadline) {
+                Ok(Incoming::CommandClosed(result)) => {
+                    remaining -= 1;
+                    problems.extend(result.err());
+                }
+                Ok(Incoming::Input(Input::Signal)) => self.executor.signal(StopSignal::Term),
+                Ok(Incoming::Warning(text)) => self.reporter.warn(&text),
+                Ok(Incoming::UrgentWarning(text)) => self.reporter.warn_always(&text),
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+        problems
+    }
+
+    /// Keeps the turn under `--rate` until the interval after the last start is over. Otherwise a
+    /// series of short-lived workers would exceed the rate.
+    fn wait_for_rate_interval(&mut self) {
+        let Some(limiter) = self.rate_limiter.take() else {
+            return;
+        };
+        let timeout = after(limiter.max_time_to_close());
+        let closed = limiter.close();
+        let noticeable = after(NOTICEABLE_WAIT);
+        loop {
+            select! {
+                recv(closed) -> _ => return,
+                recv(timeout) -> _ => return,
+                recv(noticeable) -> _ => {
+                    self.reporter.note("waiting for the end of the --rate interval before exiting");
+                }
+                recv(self.inbox) -> incoming => {
+                    if matches!(incoming, Ok(Incoming::Input(Input::Signal)) | Err(_)) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Drives the fleet's core: control requests, cancellations and pauses.
+
+use super::EventLoop;
+use crate::consumer::fleet::core::{Action, Notice};
+use crate::consumer::inbox::Incoming;
+use std::time::Instant;
+
+impl EventLoop<'_> {
+    /// Passes a notice to the fleet, and executes the resulting actions.
+    pub(super) fn steer(&mut self, notice: Notice) {
+        self.fleet.handle(Instant::now(), notice);
+        self.execute_fleet_actions();
+    }
+
+    pub(super) fn execute_fleet_actions(&mut self) {
+        while let Some(action) = self.fleet.poll() {
+            match action {
+                Action::Input(input) => self.receive(Incoming::Input(input)),
+                Action::Warn(text) => self.reporter.warn(&text),
+                Action::QueryStatus(pending) => {
+                    let notice = Notice::Status(pending, Box::new(self.status()));
+                    self.fleet.handle(Instant::now(), notice);
+                }
+                Action::Command(command) => {
+                    if let Some(notice) = self.fleet_threads.execute(command) {
+                        self.fleet.handle(Instant::now(), notice);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Informs the fleet when the broker stops or resumes counting a worker that holds tasks.
+    pub(super) fn update_visibility(&mut self) {
+        let is_uncounted = self.core.is_uncounted(self.is_quorum());
+        if is_uncounted != self.fleet.is_uncounted() {
+            self.fleet
+                .handle(Instant::now(), Notice::Uncounted(is_uncounted));
+        }
+    }
+
+    /// Fires the fleet's timers. Usually it has none, and the clock is not read.
+    pub(super) fn tick_fleet(&mut self) {
+        if self.fleet.wakes_at().is_some() {
+            self.steer(Notice::Time);
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Carries out control requests and replies to them.
+
+use super::interface::Outcome;
+use super::stream_state::StreamState;
+use super::{Action, Fleet, Outbound, PendingReply, ReplyAddress, Settings};
+use crate::completion::core::SMALL_FLEET;
+use crate::consumer::core::{HoldCause, Input};
+use work_queue::base::Limit;
+use work_queue::control::{Reply, Request, Target, WorkerStatus};
+
+impl Fleet {
+    pub(super) fn on_request(&mut self, request: Request, reply_to: Option<ReplyAddress>) {
+        let outcome = match request {
+            Request::Status => Outcome::Applied,
+            Request::Refresh { record } => return self.refresh(record, reply_to),
+            Request::Watch {
+                watcher,
+                workers,
+                marker,
+                ..
+            } => {
+                // The job ends with a survey of all workers.
+                if (1..=SMALL_FLEET).contains(&workers)
+                    && !self.scarcity.contains(Limit::Connections)
+                {
+                    self.send(Outbound::Connect);
+                }
+                self.input(Input::Watched {
+                    by: watcher,
+                    workers,
+                    marker,
+                });
+                Outcome::IfBusy
+            }
+            Request::Finished { watcher, dead } => {
+                return self.input(Input::JobFinished { watcher, dead });
+            }
+            Request::Recovered => {
+                self.recovered_at = Some(self.now);
+                return self.input(Input::PeerRecovered);
+            }
+            Request::FreeResources { resource } => {
+                self.free(resource);
+                return;
+            }
+            Request::Concurrency { slots, targets } if self.is_among(&targets) => {
+                self.input(Input::Concurrency(slots));
+                Outcome::Applied
+            }
+            Request::Stop { targets } if self.is_among(&targets) => {
+                self.input(match reply_to {
+                    Some(_) => Input::Hold(HoldCause::Stopping, "stopping".to_owned()),
+                    None => Input::Drain,
+                });
+                Outcome::Stopping
+            }
+            Request::Dismiss { target } if self.is_among(std::slice::from_ref(&target)) => {
+                return self.input(Input::Drain);
+            }
+            Request::Concurrency { .. } | Request::Stop { .. } | Request::Dismiss { .. } => {
+                Outcome::Ignored
+            }
+        };
+        if let Some(to) = reply_to {
+            self.queue_reply(to, outcome);
+        }
+    }
+
+    fn is_among(&self, targets: &[Target]) -> bool {
+        let Settings {
+            host, alias, pid, ..
+        } = &self.settings;
+        targets.is_empty()
+            || targets
+                .iter()
+                .any(|target| target.matches(host, alias, *pid))
+    }
+
+    fn refresh(&mut self, record: String, reply_to: Option<ReplyAddress>) {
+        if let Some(to) = reply_to {
+            self.receipts.add_waiting(record, to);
+        }
+        // A first failure gets no reply, because the replicas of a new stream take a moment to start.
+        self.stream.is_last_attempt = self.stream.error.is_some();
+        match self.stream.state {
+            StreamState::UpToDate if !self.stream.is_mid_read => self.answer_refreshes(),
+            // The follower's backoff may outlast the sender's wait.
+            state @ StreamState::Reading { .. } if self.stream.is_last_attempt => {
+                self.restart_stream(state);
+            }
+            StreamState::UpToDate | StreamState::Reading { .. } => {}
+            _ => self.restart_stream(StreamState::reading(self.now)),
+        }
+    }
+
+    /// Replies to the refresh requests whose records have been read.
+    pub(super) fn answer_refreshes(&mut self) {
+        while let Some((to, outcome)) = self.receipts.pop_satisfied() {
+            self.queue_reply(to, outcome);
+        }
+    }
+
+    /// Replies to all refresh requests that their records cannot be read.
+    pub(super) fn refuse_refreshes(&mut self) {
+        while let Some(to) = self.receipts.pop_waiting() {
+            self.queue_reply(to, Outcome::Ignored);
+        }
+    }
+
+    /// The status is queried by an action, so that it includes the effects of the earlier ones.
+    fn queue_reply(&mut self, to: ReplyAddress, outcome: Outcome) {
+        self.actions
+            .push_back(Action::QueryStatus(PendingReply { to, outcome }));
+    }
+
+    pub(super) fn reply(&mut self, pending: PendingReply, mut status: WorkerStatus) {
+        let PendingReply { to, outcome } = pending;
+        if outcome == Outcome::IfBusy && !status.holds_tasks() {
+            return;
+        }
+        status.stream_error = self.stream.error.clone().unwrap_or_default();
+        let terminated = match outcome {
+            Outcome::Read { at } => self.receipts.terminated_at(at),
+            _ => Vec::new(),
+        };
+        let reply = Box::new(Reply {
+            status,
+            applied: outcome != Outcome::Ignored,
+            terminated,
+        });
+        self.send(Outbound::Reply { to, reply });
+        if self.scarcity.contains(Limit::Connections) {
+            self.send(Outbound::Disconnect);
+        }
+        if outcome == Outcome::Stopping {
+            self.send(Outbound::AcknowledgeStop);
+        }
+    }
+}

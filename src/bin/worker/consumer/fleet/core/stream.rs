@@ -1,0 +1,197 @@
+//! Applies the stream's cancellations and pauses, and holds the worker while they are unknown.
+
+use super::interface::Outcome;
+use super::stream_state::StreamState;
+use super::{Access, Command, Fleet, StreamEvent};
+use crate::consumer::core::{HoldCause, Input};
+use work_queue::base::{Fault, Kind, Limit, escape};
+use work_queue::control::stream::{Change, Pause, Record};
+use work_queue::queues::Cancellation;
+
+const UNREADABLE: &str = "cannot read which tasks are cancelled or whether the queue is paused";
+
+/// The progress in reading the stream.
+#[derive(Default)]
+pub(super) struct Stream {
+    pub state: StreamState,
+    pub has_follower: bool,
+    /// Increases whenever the follower is stopped, which makes earlier stream events stale.
+    pub generation: u64,
+    /// Records have arrived since the last [`StreamEvent::UpToDate`], so a pause may not be applied yet.
+    pub is_mid_read: bool,
+    is_paused: bool,
+    /// The current failure to read the stream has been reported.
+    has_warned: bool,
+    /// Why the stream cannot be read, unless it was deleted and so has nothing to obey.
+    pub error: Option<String>,
+    /// A refresh request arrived during a failure, and is refused if the next attempt fails too.
+    pub is_last_attempt: bool,
+}
+
+/// Whether retrying soon is pointless: the stream was deleted, or the user may not read it.
+pub fn is_permanent(fault: &Fault) -> bool {
+    is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::Config)
+}
+
+/// A stream that is still recovering also causes a 404, but a transient one.
+fn is_deleted(fault: &Fault) -> bool {
+    !fault.is_transient() && fault.reply().is_some_and(|reply| reply.code == 404)
+}
+
+impl Fleet {
+    pub(super) fn probe_stream(&mut self) {
+        self.restart_stream(StreamState::probing(self.now));
+    }
+
+    /// Stops reading, and ends the hold. What has been read stays in force.
+    pub(super) fn leave_stream(&mut self) {
+        self.stop_follower();
+        self.stream.error = None;
+        self.set_stream(StreamState::Absent);
+        self.assign_duties();
+    }
+
+    /// Ends the hold if it has lasted too long.
+    pub(super) fn expire_stream(&mut self) {
+        if let Some(state) = self.stream.state.expired(self.now) {
+            let cause = match &self.stream.error {
+                Some(error) => format!(": {error}"),
+                None => " in time".to_owned(),
+            };
+            self.warn(format!(
+                "{UNREADABLE}{cause}; continuing, so cancelled tasks may run, even during a pause"
+            ));
+            if state == StreamState::Unavailable {
+                let late = || "the broker did not deliver the stream in time".to_owned();
+                self.stream.error.get_or_insert_with(late);
+            }
+            self.set_stream(state);
+        }
+    }
+
+    pub(super) fn on_stream(&mut self, event: StreamEvent) {
+        let reading = StreamState::reading(self.now);
+        match event {
+            StreamEvent::Absent => {
+                self.stream.error = None;
+                self.set_pause(None);
+                self.set_stream(StreamState::Absent);
+            }
+            StreamEvent::Exists | StreamEvent::Unknown if self.stream.state.is_known_to_exist() => {
+            }
+            StreamEvent::Unknown => self.set_stream(StreamState::Absent),
+            StreamEvent::Exists if self.stream.has_follower => self.set_stream(reading),
+            StreamEvent::Exists => self.restart_stream(reading),
+            StreamEvent::Record(record) => self.on_record(record),
+            StreamEvent::UpToDate(pause) => {
+                self.stream.has_warned = false;
+                self.stream.error = None;
+                self.stream.is_last_attempt = false;
+                self.stream.is_mid_read = false;
+                // The pause comes first, so that the worker is held without a gap.
+                self.set_pause(pause);
+                self.set_stream(StreamState::UpToDate);
+                self.answer_refreshes();
+            }
+            StreamEvent::Unreadable(fault) => self.on_unreadable(&fault),
+        }
+    }
+
+    /// Applies a cancellation. A pause waits until the stream has been read, since a resume may follow.
+    fn on_record(&mut self, Record { id, at, change }: Record) {
+        let outcome = match change {
+            Change::Cancel(_) if !self.settings.obeys_cancellations => Outcome::Ignored,
+            Change::Cancel(tasks) => {
+                self.input(Input::Cancelled(Cancellation { at, tasks }));
+                Outcome::Read { at }
+            }
+            Change::Pause { .. } | Change::Resume => Outcome::Applied,
+        };
+        self.stream.is_mid_read = true;
+        self.receipts.add_record(id, outcome);
+    }
+
+    fn on_unreadable(&mut self, fault: &Fault) {
+        if is_deleted(fault) {
+            self.set_pause(None);
+        }
+        let lacks_channel = fault.is_limit() && self.scarcity.contains(Limit::Channels);
+        if is_permanent(fault) {
+            self.set_stream(StreamState::Unavailable);
+        } else if lacks_channel && self.stream.state == StreamState::UpToDate {
+            // The work needs the last channel, so holding tasks would not free it.
+            self.set_stream(StreamState::Unavailable);
+        } else {
+            self.set_stream(self.stream.state.after_failure(self.now));
+        }
+        self.warn_unreadable(fault);
+        if std::mem::take(&mut self.stream.is_last_attempt) || is_permanent(fault) {
+            self.refuse_refreshes();
+        }
+        self.check_limit(fault);
+    }
+
+    pub(super) fn warn_unreadable(&mut self, fault: &Fault) {
+        self.stream.error = (!is_deleted(fault)).then(|| fault.to_string());
+        let consequence = match self.stream.state.deadline() {
+            Some(_) => "holding tasks for up to a minute",
+            None => "cancelled tasks may run",
+        };
+        if !std::mem::replace(&mut self.stream.has_warned, true) {
+            self.warn(format!("{UNREADABLE}: {fault}; {consequence}"));
+        }
+    }
+
+    /// Discards the current follower or probe, and starts the one that `state` calls for.
+    pub(super) fn restart_stream(&mut self, state: StreamState) {
+        if !self.is_connected {
+            return;
+        }
+        self.stop_follower();
+        self.set_stream(state);
+        let access = if self.scarcity.contains(Limit::Channels) {
+            Access::Polling
+        } else if self.scarcity.contains(Limit::Connections) {
+            Access::Shared
+        } else {
+            Access::Dedicated
+        };
+        if state.is_known_to_exist() || access == Access::Polling {
+            self.stream.has_follower = true;
+            let generation = self.stream.generation;
+            self.command(Command::Follow { access, generation });
+        }
+        self.assign_duties();
+    }
+
+    fn stop_follower(&mut self) {
+        self.stream.generation += 1;
+        if std::mem::take(&mut self.stream.has_follower) {
+            self.command(Command::StopFollowing);
+        }
+    }
+
+    fn set_stream(&mut self, state: StreamState) {
+        let before = std::mem::replace(&mut self.stream.state, state);
+        match (before.deadline(), state.deadline()) {
+            (None, Some(_)) => {
+                let reason = "reading cancellations and pauses".to_owned();
+                self.input(Input::Hold(HoldCause::Stream, reason));
+            }
+            (Some(_), None) => self.input(Input::EndHold(HoldCause::Stream)),
+            _ => {}
+        }
+    }
+
+    fn set_pause(&mut self, pause: Option<Pause>) {
+        let was_paused = std::mem::replace(&mut self.stream.is_paused, pause.is_some());
+        match pause {
+            Some(Pause { host, .. }) if !was_paused => {
+                let reason = format!("queue paused from {}", escape(host.as_bytes()));
+                self.input(Input::Hold(HoldCause::Paused, reason));
+            }
+            None if was_paused => self.input(Input::EndHold(HoldCause::Paused)),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The worker, which consumes tasks and runs them.
+//!
+//! `args` declares the options, and hands `-S` to [`crate::ssh`]. For a worker on this machine,
+//! `startup` builds the `config` and the `event_loop`, which owns these components:
+//!
+//! - [`core`] makes all decisions about tasks, without I/O.
+//! - `connection` consumes and acknowledges; `reconnect` reopens the connection.
+//! - `executor` does the tasks, in `slots` or in the `simulator`. Each run ends in a `run_output`.
+//! - `publishing` sends retries, dead letters and results.
+//! - `outcomes` hands the result of each task to `worker run`, if that has started the worker.
+//! - [`fleet`] answers control requests, and reads cancellations and pauses.
+//! - `host`, `peers` and `rate_limit` help decide whether a task may start.
+//! - `watcher` finds out when the whole job is finished.
+//! - `reporter` and `monitoring` render events and `counters`; `recorder` writes the history.
+//!
+//! Components reach the event loop through its `inbox`. The one exception is the ready queue of the
+//! `slots`, from which the loop collects the tasks that slots have finished and started by themselves.
+
+mod args;
+mod config;
+mod connection;
+pub mod core;
+mod counters;
+mod event_loop;
+mod executor;
+pub mod fleet;
+mod host;
+mod inbox;
+mod monitoring;
+mod outcomes;
+mod peers;
+mod publishing;
+mod rate_limit;
+mod reconnect;
+mod recorder;
+mod reporter;
+mod run_output;
+mod simulator;
+mod slots;
+mod startup;
+mod watcher;
+
+use crate::ssh;
+use crate::ssh::Uplink;
+use crate::template::Input;
+pub use args::{CommandArgs, WorkerArgs};
+pub use host::concurrency;
+use slots::{CommandConfig, TaskCommand};
+pub use slots::{exported_function, find_program, run_if_watchdog};
+use std::env;
+use std::io::{self, Write as _};
+use work_queue::base::{ExitCode, Fault, Kind, quoted};
+use work_queue::output::marked::Tag;
+use work_queue::output::sink::OutcomeSink;
+use work_queue::output::{Report, stdout_fault};
+
+/// Why the workers of a `worker run` have exited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JobEnd {
+    Finished,
+    /// The job is finished, but a persistent command may have given wrong replies.
+    Doubtful,
+    /// The workers were interrupted, halted or had reached a limit.
+    Stopped,
+}
+
+/// Runs the worker here or on hosts, or makes a dry run.
+pub fn run(args: &WorkerArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let uplink = args.hosted.as_ref().map(|it| Uplink::open(it, report));
+    let uplink = uplink.transpose()?.flatten();
+    run_with(args, uplink.as_ref().map(|it| it as _), report)
+}
+
+/// Works on the job of a `worker run`, whose `sink` gets the outcomes.
+pub fn run_job(
+    args: &WorkerArgs,
+    sink: &dyn OutcomeSink,
+    report: &mut Report,
+) -> anyhow::Result<JobEnd> {
+    // The workers of `-S` can say this only by their exit code.
+    Ok(match run_with(args, Some(sink), report)? {
+        ExitCode::DONE => JobEnd::Finished,
+        ExitCode::FAILURE => JobEnd::Doubtful,
+        _ => JobEnd::Stopped,
+    })
+}
+
+fn run_with(
+    args: &WorkerArgs,
+    sink: Option<&dyn OutcomeSink>,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    let ends_with_dashes = env::args_os().last().is_some_and(|word| word == "--");
+    if ends_with_dashes && !args.command.is_given() && args.hosted.is_none() {
+        report.warn_always(
+            "no COMMAND follows `--`, so work is only simulated: tasks are removed without being run",
+        );
+    }
+    // The command may exist only on the hosts.
+    if let Some(config) = args.remote_config() {
+        return ssh::run(&config, sink, report);
+    }
+    // A sender may mean its tasks as options. The inputs of `worker run` are mostly file names.
+    let config = args
+        .command
+        .config(&args.common)?
+        .map(|config| CommandConfig {
+            warns_about_dashes: sink.is_some(),
+            ..config
+        });
+    let command = config.map(TaskCommand::new).transpose();
+    let command = command.inspect_err(|_| report.tell_launcher(Tag::NoProgram, ""))?;
+    for hint in args.command.hints() {
+        report.warn(&hint);
+    }
+    if let (Some(command), Some(body)) = (&command, &args.command.dry_run) {
+        return dry_run(command, body.as_encoded_bytes(), report);
+    }
+    startup::run(args, command, sink, report)
+}
+
+/// Prints the command for a task with this body and position 1, quoted for a shell.
+fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Result<ExitCode> {
+    let words = command.words(Input {
+        body,
+        number: Some(1),
+        slot: 0,
+    });
+    let words = words.map_err(|why| Fault::new(Kind::Other, why))?;
+    let words: Vec<String> = words.iter().map(|word| quoted(word.to_bytes())).collect();
+    if command.reads_body() {
+        report.note("the command gets the task's body on stdin");
+    }
+    writeln!(io::stdout(), "{}", words.join(" ")).map_err(|error| stdout_fault(&error))?;
+    Ok(ExitCode::DONE)
+}

@@ -1,0 +1,71 @@
+//! Describes the end of an attempt in the terms of a sink.
+
+use crate::consumer::core::{Disposition, ExitStatus, Job, TaskEvent};
+use std::time::{Duration, UNIX_EPOCH};
+use work_queue::output::sink::{Attempt, Ending, Failure};
+use work_queue::task::stderr::describe_failure;
+use work_queue::task::{TaskBody, headers, line};
+
+/// How the task has ended, unless another attempt follows `event`.
+pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
+    match event {
+        TaskEvent::Done { .. } if headers::attempt(&job.task) > 1 => Some(Ending::Retried),
+        TaskEvent::Done { .. } => Some(Ending::Done),
+        TaskEvent::Cancelled => Some(Ending::Discarded),
+        TaskEvent::Failed { disposition, .. } => match disposition {
+            Disposition::DeadLetter => Some(Ending::Dead),
+            Disposition::Drop => Some(Ending::Discarded),
+            _ => None,
+        },
+        // A task that has run here got its ending with the failure.
+        TaskEvent::DeadLettered { .. } if job.slot.is_none() => Some(Ending::Dead),
+        _ => None,
+    }
+}
+
+/// A task that has failed without an exit code or a signal gets the code 1.
+pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
+    let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
+    let (elapsed, (exit_code, signal)) = match event {
+        TaskEvent::Done { elapsed } => (*elapsed, (0, 0)),
+        TaskEvent::Failed {
+            elapsed, status, ..
+        } => match status {
+            ExitStatus::Exit(code) => (*elapsed, (byte(code), 0)),
+            ExitStatus::Signal(signal) => (*elapsed, (0, byte(signal))),
+            _ => (*elapsed, (1, 0)),
+        },
+        _ => (Duration::ZERO, (1, 0)),
+    };
+    let body = TaskBody::repeated(&job.task.body);
+    Attempt {
+        host: host.to_owned(),
+        slot: job.slot.unwrap_or(0),
+        started: UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .saturating_sub(elapsed),
+        elapsed,
+        exit_code,
+        signal,
+        body: body.bytes,
+        body_size: body.size,
+    }
+}
+
+/// Why the attempt has failed, if it has. `stderr` is the end of its command's.
+pub(super) fn failure(job: &Job, event: &TaskEvent, stderr: &[u8]) -> Option<Failure> {
+    let (error, is_exit_1) = match event {
+        TaskEvent::Failed { status, .. } => (
+            describe_failure(&status.describe(), stderr),
+            *status == ExitStatus::Exit(1),
+        ),
+        TaskEvent::DeadLettered { reason } if job.slot.is_none() => (reason.clone(), false),
+        _ => return None,
+    };
+    Some(Failure {
+        input: job.task.line(),
+        error: line(error.as_bytes()),
+        is_silent_exit_1: is_exit_1 && stderr.trim_ascii().is_empty(),
+    })
+}

@@ -1,0 +1,70 @@
+//! Formats the worker's counters.
+
+use super::{Progress, Settings};
+use crate::consumer::core::StopReason;
+use crate::consumer::counters::Counters;
+use serde_json::json;
+use work_queue::base::rounded;
+use work_queue::control::WorkerState;
+use work_queue::output::{Fields, Totals};
+
+/// The line below the progress bars.
+pub fn status_line(progress: &Progress) -> String {
+    let Progress {
+        done,
+        failed,
+        running,
+        prefetched,
+        disconnected_for,
+        ..
+    } = *progress;
+    let mut parts = vec![format!("done {done} · failed {failed} · running {running}")];
+    if prefetched > 0 {
+        parts.push(format!("prefetched {prefetched}"));
+    }
+    if disconnected_for.as_secs() > 0 {
+        parts.push(format!(
+            "trying to reach the broker for {}",
+            rounded(disconnected_for)
+        ));
+    } else if let Some(length) = progress.queue_length {
+        parts.push(format!("in queue {length}"));
+    }
+    match progress.state {
+        WorkerState::Paused => parts.push("paused".to_owned()),
+        WorkerState::BackingOff => parts.push("backing off".to_owned()),
+        _ => {}
+    }
+    parts.join(" · ")
+}
+
+pub fn totals(counters: &Counters, settings: &Settings) -> Totals {
+    Totals {
+        done: counters.done,
+        failed: counters.failed,
+        dead_lettered: counters.dead_lettered,
+        dropped: counters.dropped,
+        cancelled: counters.cancelled,
+        returned: counters.returned,
+        skipped: counters.skipped,
+        hint: settings
+            .queue
+            .dead_letter_hint(&settings.dead_letters, "dead"),
+    }
+}
+
+/// The fields of the JSON event `stopped`.
+pub fn fields(reason: StopReason, counters: &Counters) -> Fields {
+    json!({
+        "reason": <&str>::from(reason),
+        "received": counters.received,
+        "done": counters.done,
+        "failed": counters.failed,
+        "retried": counters.retried,
+        "dead_lettered": counters.dead_lettered,
+        "dropped": counters.dropped,
+        "cancelled": counters.cancelled,
+        "returned": counters.returned,
+        "skipped": counters.skipped,
+    })
+}

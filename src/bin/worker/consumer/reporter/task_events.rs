@@ -1,0 +1,115 @@
+//! Formats the events of a task as text and as JSON.
+
+use super::Settings;
+use crate::consumer::core::{Ack, Disposition, ExitStatus, Job, TaskEvent};
+use anstyle::Style;
+use humantime::format_duration;
+use serde_json::json;
+use work_queue::base::{escape, milliseconds};
+use work_queue::output::{Fields, insert_body};
+use work_queue::task::headers;
+
+/// The user of `worker run` need not know what a dead letter is.
+const GIVING_UP: &str = "giving up";
+
+/// The event's line on stdout, if it has one.
+pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
+    let host = || {
+        settings
+            .host
+            .as_ref()
+            .map(|name| format!("; on {}", escape(name.as_bytes())))
+            .unwrap_or_default()
+    };
+    let prefix = match event {
+        TaskEvent::Received => " [x] Received",
+        // With one slot it is clear which task is meant.
+        TaskEvent::Done { .. } if settings.slots == 1 => return Some(" [x] Done".to_owned()),
+        TaskEvent::Done { .. } => " [x] Done",
+        TaskEvent::Cancelled => " [x] Cancelled",
+        TaskEvent::Failed {
+            status,
+            disposition,
+            ..
+        } => &format!(
+            "{highlight} [!] Failed{highlight:#} (attempt {}: {}; {}{})",
+            headers::attempt(&job.task),
+            escape(status.describe().as_bytes()),
+            consequence(settings.ack, *disposition),
+            host()
+        ),
+        // For a task that ran here, the line about its failure says this already.
+        TaskEvent::DeadLettered { reason } if job.slot.is_none() => &format!(
+            "{highlight} [!] Dead letter{highlight:#} ({}{})",
+            escape(reason.as_bytes()),
+            host()
+        ),
+        _ => return None,
+    };
+    Some(format!("{prefix} {}", job.task.line()))
+}
+
+/// The warning that replaces the line about a failure, where stdout has only the output of commands.
+pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<String> {
+    let reason = match event {
+        TaskEvent::Failed {
+            status,
+            disposition,
+            ..
+        } => format!(
+            "attempt {}: {}; {}",
+            headers::attempt(&job.task),
+            status.describe(),
+            match disposition {
+                Disposition::DeadLetter => GIVING_UP.to_owned(),
+                other => consequence(settings.ack, *other),
+            }
+        ),
+        TaskEvent::DeadLettered { reason } if job.slot.is_none() => {
+            format!("{reason}; {GIVING_UP}")
+        }
+        _ => return None,
+    };
+    Some(format!("input `{}` failed ({reason})", job.task.line()))
+}
+
+/// Describes what happens to a failed task.
+fn consequence(ack: Ack, disposition: Disposition) -> String {
+    let text = match (ack, disposition) {
+        (Ack::Auto, _) => "lost, by --ack auto",
+        (Ack::Never, _) => "returns when this worker ends",
+        (_, Disposition::Retry(delay)) => return format!("retry in {}", format_duration(delay)),
+        (_, Disposition::Requeue | Disposition::FreeRetry) => "back to the queue",
+        (_, Disposition::DeadLetter) => "dead letter",
+        _ => "dropped",
+    };
+    text.to_owned()
+}
+
+/// The fields of the JSON event.
+pub fn fields(job: &Job, event: &TaskEvent) -> Fields {
+    let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
+    let mut fields = slot.unwrap_or_default();
+    fields["id"] = json!(job.task.id());
+    fields["attempt"] = json!(headers::attempt(&job.task));
+    fields["redelivered"] = json!(job.redelivered);
+    insert_body(&mut fields, &job.task.body);
+    match event {
+        TaskEvent::Done { elapsed } => fields["duration_ms"] = json!(milliseconds(*elapsed)),
+        TaskEvent::Failed {
+            elapsed, status, ..
+        } => {
+            fields["duration_ms"] = json!(milliseconds(*elapsed));
+            match status {
+                ExitStatus::Exit(code) => fields["exit_code"] = json!(code),
+                ExitStatus::Signal(signal) => fields["signal"] = json!(signal),
+                _ => {}
+            }
+            fields["error"] = json!(status.describe());
+        }
+        TaskEvent::Retried { delay } => fields["delay_ms"] = json!(milliseconds(*delay)),
+        TaskEvent::DeadLettered { reason } => fields["error"] = json!(reason),
+        _ => {}
+    }
+    fields
+}

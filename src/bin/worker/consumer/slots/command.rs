@@ -1,0 +1,214 @@
+//! The user's command, resolved once and instantiated for each task.
+
+use super::config::{CommandConfig, Mode, Protocol, TimeLimits};
+use super::environment::Environment;
+use super::lookup::find_program;
+use super::process::spawn::{Stdio, spawn};
+use super::shell::Shell;
+use crate::consumer::core::{CannotRun, ExitStatus, Job};
+use crate::template::{Arguments, Input, Suspects, TagTemplate, Unfilled, log_dir_hint};
+use rustix::io::Errno;
+use rustix::process::Pid;
+use std::ffi::{CStr, CString, OsStr};
+use std::fs::File;
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::time::Duration;
+use std::{env, io};
+use work_queue::base::{Fault, Kind, escape};
+use work_queue::output::sink::Tag;
+
+/// A command whose program exists and is executable.
+pub struct TaskCommand {
+    path: CString,
+    /// The program's name as the user wrote it, or the shell's name and options.
+    prefix: Vec<CString>,
+    arguments: Arguments,
+    warns_about_dashes: bool,
+    suspects: Suspects,
+    mode: Mode,
+    limits: TimeLimits,
+    ok_exit: Vec<u8>,
+    environment: Environment,
+    dev_null: File,
+}
+
+impl TaskCommand {
+    /// Resolves the command. Fails with [`Kind::Config`] if its program is missing or not executable.
+    pub fn new(config: CommandConfig) -> Result<Self, Fault> {
+        // Command-line arguments cannot contain NUL.
+        let c_string = |word: &OsStr| CString::new(word.as_bytes()).unwrap_or_default();
+        let dev_null = File::open("/dev/null")
+            .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
+        let syntax = config.mode.syntax();
+        let suspects = Suspects::find(&crate::template::Invocation {
+            program: &config.program,
+            arguments: &config.arguments,
+            syntax,
+            allows_body_as_code: config.allows_body_as_code,
+        });
+        let (path, prefix, arguments) = if let Some(line) = config.line {
+            let shell = Shell::for_line(&line)?;
+            let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
+            (
+                shell.path,
+                prefix.collect(),
+                Arguments::of_line(line, syntax),
+            )
+        } else {
+            let arguments = Arguments::parse(&config.arguments, syntax);
+            (
+                find_program(&config.program)?,
+                vec![c_string(&config.program)],
+                arguments,
+            )
+        };
+        Ok(Self {
+            path: c_string(path.as_os_str()),
+            prefix,
+            arguments,
+            warns_about_dashes: config.warns_about_dashes,
+            suspects,
+            mode: config.mode,
+            limits: config.limits,
+            ok_exit: config.ok_exit,
+            environment: Environment::new(env::vars_os(), config.environment),
+            dev_null,
+        })
+    }
+
+    /// Whether one process handles many tasks.
+    pub fn is_persistent(&self) -> bool {
+        self.protocol().is_some()
+    }
+
+    /// The time between TERM and KILL.
+    pub fn kill_after(&self) -> Duration {
+        self.limits.kill_after
+    }
+
+    /// Whether the command receives the body on stdin.
+    pub fn reads_body(&self) -> bool {
+        matches!(
+            self.mode,
+            Mode::OneShot {
+                force_stdin: true,
+                ..
+            }
+        ) || !self.has_body_in_arguments()
+    }
+
+    /// The program's name and arguments for a task, or the reason why a placeholder cannot be filled.
+    pub fn words(&self, input: Input<'_>) -> Result<Vec<CString>, String> {
+        let mut words = self.prefix.clone();
+        words.extend(self.arguments.expand(input)?);
+        Ok(words)
+    }
+
+    /// The warning for a `--log-dir` that seems to contain a placeholder.
+    pub fn log_dir_hint(&self, directory: &Path) -> Option<&'static str> {
+        log_dir_hint(directory, self.mode.syntax())
+    }
+
+    pub(super) fn tag_template(&self, tag: &Tag) -> TagTemplate {
+        TagTemplate::new(tag, self.mode.syntax())
+    }
+
+    pub fn protocol(&self) -> Option<Protocol> {
+        match self.mode {
+            Mode::OneShot { .. } => None,
+            Mode::Persistent(protocol) => Some(protocol),
+        }
+    }
+
+    pub(super) fn limits(&self) -> TimeLimits {
+        self.limits
+    }
+
+    /// Whether `--ok-exit` names this status.
+    pub(super) fn accepts(&self, status: &ExitStatus) -> bool {
+        let mut codes = self.ok_exit.iter();
+        codes.any(|code| *status == ExitStatus::Exit((*code).into()))
+    }
+
+    pub(super) fn dev_null(&self) -> BorrowedFd<'_> {
+        self.dev_null.as_fd()
+    }
+
+    pub(super) fn has_body_in_arguments(&self) -> bool {
+        self.arguments.contain_body()
+    }
+
+    pub(super) fn splits_quoted_csv(&self, body: &[u8]) -> bool {
+        self.arguments.split_quoted_csv(body)
+    }
+
+    pub(super) fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
+        self.arguments.terminator_warning(body)
+    }
+
+    /// Whether the user should hear that the job's input becomes an option.
+    pub(super) fn takes_input_as_option(&self, job: &Job) -> bool {
+        self.warns_about_dashes && self.arguments.have_value_as_option(input(0, Some(job)))
+    }
+
+    /// An argument that would have received a part of `body`, had the user given another option.
+    pub(super) fn unfilled_placeholder(&self, body: &[u8]) -> Option<Unfilled> {
+        self.suspects.unfilled(body)
+    }
+
+    /// Starts the command in a slot. An error without an OS code means that the task cannot fill a placeholder.
+    pub(super) fn spawn(
+        &self,
+        slot: usize,
+        job: Option<&Job>,
+        stdio: Stdio<'_>,
+    ) -> io::Result<Pid> {
+        let words = self.words(input(slot, job)).map_err(io::Error::other)?;
+        let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
+        let specific = self.environment.specific(slot, job);
+        let variables = self.environment.common().iter().chain(&specific);
+        let variables: Vec<&CStr> = variables.map(AsRef::as_ref).collect();
+        spawn(&self.path, &words, &variables, stdio)
+    }
+
+    /// Classifies an error of [`Self::spawn`] as the task's failure or as a problem for all tasks.
+    pub(super) fn spawn_failure(
+        &self,
+        job: &Job,
+        error: &io::Error,
+    ) -> Result<ExitStatus, CannotRun> {
+        let exists = Path::new(OsStr::from_bytes(self.path.to_bytes())).exists();
+        let hint = match Errno::from_io_error(error) {
+            None => return Ok(ExitStatus::Impossible(error.to_string())),
+            Some(Errno::TOOBIG) if !self.is_persistent() => {
+                let hint = "the argument list is too long for the system: the body has";
+                let size = job.task.body.len();
+                let text = format!("{hint} {size} bytes; read it from stdin instead of {{}}");
+                return Ok(ExitStatus::Impossible(text));
+            }
+            // A shortage of descriptors, processes or memory is temporary and not the task's fault.
+            Some(Errno::MFILE | Errno::NFILE | Errno::AGAIN | Errno::NOMEM) => {
+                return Err(CannotRun::ForNow(error.to_string()));
+            }
+            Some(Errno::NOEXEC) => "; a script needs a first line such as #!/bin/sh",
+            Some(Errno::NOENT) if exists => "; the interpreter in its first line is missing",
+            Some(Errno::TXTBSY) => "",
+            Some(Errno::NOENT | Errno::ACCESS) => "; it was there when the worker started",
+            Some(_) => return Ok(ExitStatus::NotStarted(error.to_string())),
+        };
+        let name = escape(self.prefix.first().map_or(&[], |name| name.to_bytes()));
+        let text = format!("cannot run `{name}`: {error}{hint}");
+        Err(CannotRun::Missing(Fault::new(Kind::Config, text)))
+    }
+}
+
+/// What fills the placeholders. A persistent command has no job.
+pub(super) fn input(slot: usize, job: Option<&Job>) -> Input<'_> {
+    Input {
+        body: job.map_or(&[], |job| job.task.item()),
+        number: job.and_then(|job| job.task.number()),
+        slot,
+    }
+}

@@ -1,0 +1,227 @@
+//! Slots: one thread each, which runs the command for one task at a time.
+//!
+//! - `config`, `command`, `lookup`, `shell` and `environment` determine what is started;
+//! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
+//! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
+//! - `process` spawns, signals and reaps processes, and `output` forwards what they write.
+
+mod command;
+mod config;
+mod environment;
+mod lookup;
+mod one_shot;
+mod open_files;
+mod output;
+mod persistent;
+mod process;
+mod ready;
+mod shell;
+mod slot;
+
+pub use command::TaskCommand;
+pub use config::{CommandConfig, EnvironmentConfig, Mode, Protocol, TimeLimits};
+pub use environment::is_task_variable;
+pub use lookup::{exported_function, find_program};
+pub use output::{LogDir, OutputPlan};
+pub use process::suspension::Suspension;
+pub use process::watchdog::run_if_watchdog;
+pub use shell::Shell;
+
+use super::core::{Job, Moment, StopSignal};
+use super::inbox::Outbox;
+use super::run_output::RunOutput;
+use crossbeam_channel::{Sender, unbounded};
+use process::control::{Control, Controls};
+use process::watchdog::Watchdog;
+use rustix::process::Signal;
+use slot::{Request, Shared, Slot};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+use work_queue::base::{Fault, Kind, spawn};
+use work_queue::output::Report;
+use work_queue::task::Task;
+
+/// The event loop's handle to all slots. Dropping it terminates any command that still runs.
+pub struct Slots {
+    requests: Vec<Sender<Request>>,
+    controls: Vec<Arc<Control>>,
+    shared: Arc<Shared>,
+    watchdog: Option<Watchdog>,
+    /// The slots' controls again, for the thread that suspends.
+    suspendable: Arc<Controls>,
+    suspension: Arc<Suspension>,
+    /// File descriptors reserved for other components.
+    other_files: u64,
+}
+
+impl Slots {
+    /// Starts `count` slots, leaving room for `other_files` more open files.
+    pub fn open(
+        count: usize,
+        command: TaskCommand,
+        output: OutputPlan,
+        other_files: u64,
+        report: &Report,
+        outbox: Outbox,
+    ) -> Result<Self, Fault> {
+        let watchdog = Watchdog::start().inspect_err(|error| {
+            report.warn(&format!(
+                "cannot start the watchdog: {error}; commands will keep running if this worker is killed"
+            ));
+        });
+        let controls = Arc::<Controls>::default();
+        let mut slots = Self {
+            requests: Vec::new(),
+            controls: Vec::new(),
+            shared: Arc::new(Shared::new(command, output, outbox)),
+            watchdog: watchdog.ok(),
+            suspendable: Arc::clone(&controls),
+            suspension: Arc::new(Suspension::new(move |signal| controls.signal(signal))),
+            other_files,
+        };
+        slots.grow(count)?;
+        Ok(slots)
+    }
+
+    /// Prepares for running `count` tasks at once. Surplus slots keep only their thread.
+    pub fn resize(&mut self, count: usize) -> Result<(), Fault> {
+        self.grow(count)?;
+        self.retire_from(count);
+        Ok(())
+    }
+
+    /// Whether lines are printed while their task runs.
+    pub fn has_live_output(&self) -> bool {
+        self.shared.output.is_live()
+    }
+
+    pub fn suspension(&self) -> Arc<Suspension> {
+        Arc::clone(&self.suspension)
+    }
+
+    /// Adds slots until there are at least `count`. Fails if the system allows too few files or threads.
+    fn grow(&mut self, count: usize) -> Result<(), Fault> {
+        open_files::raise_limit(count, self.other_files)?;
+        if count > 1 {
+            self.shared.output.set_concurrent();
+        }
+        (self.controls.len()..count).try_for_each(|index| self.add_slot(index))
+    }
+
+    fn add_slot(&mut self, index: usize) -> Result<(), Fault> {
+        let (sender, requests) = unbounded();
+        let registration = self
+            .watchdog
+            .as_ref()
+            .and_then(|watchdog| watchdog.register(index));
+        let control = Arc::new(Control::new(registration, self.suspension()));
+        self.suspendable.add(&control);
+        let slot = Slot::new(index, Arc::clone(&control), Arc::clone(&self.shared));
+        let serve = move || match slot.command().protocol() {
+            Some(protocol) => persistent::serve(&slot, &requests, protocol),
+            None => one_shot::serve(&slot, &requests),
+        };
+        let name = format!("slot {}", index + 1);
+        if let Err(error) = thread::Builder::new().name(name.clone()).spawn(serve) {
+            let text = format!(
+                "cannot start a thread for {name}: {error}; use a smaller --concurrency, or \
+                 raise the limit (`ulimit -u`, or TasksMax= of a systemd unit)"
+            );
+            return Err(Fault::new(Kind::Config, text));
+        }
+        self.requests.push(sender);
+        self.controls.push(control);
+        Ok(())
+    }
+
+    /// Closes the persistent commands of slot `first` and all later ones, each after its current task.
+    /// A later task starts a new one.
+    pub fn retire_from(&self, first: usize) {
+        (first..self.controls.len()).for_each(|slot| self.send(slot, Request::Retire));
+    }
+
+    /// Gets the persistent command of an idle slot ready for a task. The slot reports when it is.
+    pub fn prepare(&self, slot: usize) {
+        // A signal for the slot's last task must not reach a new process.
+        self.controls[slot].unassign();
+        self.send(slot, Request::Prepare);
+    }
+
+    /// Starts a task in an idle slot. The line that announces the task must have been printed.
+    pub fn start(&self, slot: usize, job: Job) {
+        // The task may be cancelled before the slot's thread receives it.
+        self.controls[slot].assign(&job.task);
+        self.send(slot, Request::Run(job));
+    }
+
+    fn send(&self, slot: usize, request: Request) {
+        if let Some(sender) = self.requests.get(slot) {
+            // The receiving thread lives as long as its sender.
+            let _ = sender.send(request);
+        }
+    }
+
+    /// The file under `--log-dir` of the attempt that runs in `slot`.
+    pub fn log_file(&self, slot: usize) -> Option<String> {
+        self.shared.output.logs()?.file_in(slot)
+    }
+
+    /// Puts tasks in the ready queue. Returns whether the queue holds any.
+    pub fn offer<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> bool {
+        !self.shared.output.needs_announcement_first() && self.shared.ready.offer(jobs)
+    }
+
+    /// Sleeps for at most `limit` while slots work through the ready queue.
+    pub fn wait_for_progress(&self, limit: Duration) {
+        self.shared.ready.wait(limit);
+    }
+
+    /// Empties the ready queue. Returns, in order, the runs after which a slot took a task from it.
+    pub fn reclaim(&self) -> Vec<(usize, Moment, RunOutput)> {
+        self.shared.ready.reclaim()
+    }
+
+    /// Records that the tasks taken from the ready queue were announced, so their output may follow.
+    pub fn mark_announced(&self) {
+        self.shared.ready.mark_announced();
+    }
+
+    /// Terminates a slot's command, provided that it still works on `task`.
+    pub fn terminate_task(&self, slot: usize, task: Arc<Task>) {
+        let control = Arc::clone(&self.controls[slot]);
+        let kill_after = self.shared.command.kill_after();
+        control.signal_task(&task, Signal::TERM);
+        // If no thread can be started, the command only gets TERM.
+        let _ = spawn("kill", move || {
+            thread::sleep(kill_after);
+            control.signal_task(&task, Signal::KILL);
+        });
+    }
+
+    /// Signals all commands because the worker is stopping.
+    pub fn signal(&self, signal: StopSignal) {
+        let signal = match signal {
+            StopSignal::Term => Signal::TERM,
+            StopSignal::Kill => Signal::KILL,
+        };
+        Control::stop_all(&self.controls, signal);
+    }
+
+    /// Ends the supply of tasks. Returns how many slots will report that their persistent command is closed.
+    pub fn close(&mut self) -> usize {
+        self.requests.clear();
+        if self.shared.command.is_persistent() {
+            self.controls.len()
+        } else {
+            0
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,185 @@
+//! Runs one process per task.
+
+use super::output::Capture;
+use super::process::child::{Child, PIPE_CAPACITY, Stdin};
+use super::process::deadline::Deadline;
+use super::slot::{Request, Slot};
+use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
+use crate::consumer::run_output::RunOutput;
+use crate::template::Unfilled;
+use crossbeam_channel::Receiver;
+use memchr::memmem;
+use rustix::event::PollFlags;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind};
+
+/// How long output may stay in the pipe before the first read. A read takes the CPU from the command,
+/// about 40 µs of the 1 ms that `cat` needs, and a timer that expires soon costs another 20 µs.
+const READ_DELAY: Duration = Duration::from_millis(10);
+
+/// The read delay after a command with [`LARGE_OUTPUT`], because a command blocks on a full pipe.
+const SHORT_READ_DELAY: Duration = Duration::from_millis(2);
+
+/// The output size, in bytes, that suggests the next command could fill its pipe.
+const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
+
+/// The interval between attempts to buffer output while the disk is full.
+const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
+    file with `new_task --csv FILE` and name its columns with `worker --fields`";
+
+const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
+    if it is a file name, write `-- {}` or `./{}`";
+
+const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces are passed as they \
+    are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
+    they are meant literally, `-I {}` silences this";
+
+/// Runs every job that the slot receives or takes from the ready queue.
+pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
+    let mut buffer = vec![0; PIPE_CAPACITY];
+    let mut read_delay = READ_DELAY;
+    for request in requests {
+        let Request::Run(job) = request else { continue };
+        let mut next = Some(job);
+        while let Some(job) = next {
+            if slot.command().splits_quoted_csv(job.task.item()) {
+                slot.warn_once(QUOTED_CSV);
+            }
+            if let Some(warning) = slot.command().terminator_warning(job.task.item()) {
+                slot.warn_always_once(warning);
+            }
+            if slot.command().takes_input_as_option(&job) {
+                slot.warn_once(INPUT_AS_OPTION);
+            }
+            let run = run(slot, &job, &mut buffer, read_delay);
+            let is_large = run
+                .as_ref()
+                .is_ok_and(|run| run.output.size() >= LARGE_OUTPUT);
+            read_delay = if is_large {
+                SHORT_READ_DELAY
+            } else {
+                READ_DELAY
+            };
+            next = slot.complete(run);
+        }
+    }
+}
+
+/// Starts the command for a job, feeds it, collects its output and reaps it.
+fn run(
+    slot: &Slot,
+    job: &Job,
+    buffer: &mut [u8],
+    read_delay: Duration,
+) -> Result<RunOutput, CannotRun> {
+    let command = slot.command();
+    let body = &job.task.body[..];
+    let mut capture = slot.capture(job);
+    let stdin = if command.reads_body() && !body.is_empty() {
+        Stdin::RetainedPipe
+    } else {
+        Stdin::File(command.dev_null())
+    };
+    let mut child = match slot.spawn(job, stdin, capture.inherited_stdout()) {
+        Ok(child) => child,
+        Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
+    };
+    let mut deadline = Deadline::for_task(command.limits(), slot.control());
+    // Two pipes show the order of their lines only to a reader that is never late.
+    let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
+    let mut unwritten = body;
+    let mut has_warned = false;
+    while !child.has_exited() {
+        unwritten = child.write(unwritten);
+        if unwritten.is_empty() {
+            child.close_stdin();
+        }
+        let now = Instant::now();
+        if read_at.is_none_or(|at| at <= now) {
+            read_at = if slot.awaits_announcement() {
+                Some(now + SHORT_READ_DELAY)
+            } else if let Err(reason) = capture.make_room() {
+                if !has_warned {
+                    slot.outbox()
+                        .warn(reason + "; the command is blocked until there is room");
+                }
+                has_warned = true;
+                Some(now + DISK_RETRY_INTERVAL)
+            } else {
+                read_output(&mut child, buffer, &mut capture);
+                None
+            };
+        }
+        deadline.enforce(slot.control());
+        let mut interest = PollFlags::OUT;
+        interest.set(PollFlags::IN, read_at.is_none());
+        child.poll(interest, deadline.due().into_iter().chain(read_at).min());
+    }
+    if slot.awaits_announcement() {
+        capture.buffer_all();
+    }
+    capture.end_live_output();
+    // The command's own output is in the pipes now. Its children may keep them open for long.
+    read_output(&mut child, buffer, &mut capture);
+    let written = (body.len() - unwritten.len()) as u64;
+    let unread = child.unread_input();
+    let status = child.reap(slot.control());
+    let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
+    // A command that has lost its terminal may have failed to write, whatever its code usually means.
+    if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
+        run.outcome.status = ExitStatus::Exit(0);
+    }
+    if unread < written {
+        slot.record_stdin_read();
+    } else if written > 0 && !command.has_body_in_arguments() {
+        check_command_line(slot, job.task.item(), &run.outcome)?;
+        run.has_ignored_task = run.outcome.status == ExitStatus::Exit(0);
+    }
+    Ok(run)
+}
+
+/// Fails if a command did not get its task because the user forgot `--fields` or `--colsep`. Every
+/// other task would be consumed in the same way.
+fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(), CannotRun> {
+    if slot.command_has_read_stdin() || slot.control().is_interrupted() {
+        return Ok(());
+    }
+    let Some(Unfilled {
+        placeholder,
+        option,
+    }) = slot.command().unfilled_placeholder(body)
+    else {
+        return Ok(());
+    };
+    // A correct command may fail before it reads stdin, as `ssh HOST jq '{name}'` does in an outage.
+    let is_mistake = match outcome.status {
+        ExitStatus::Exit(0) => true,
+        ExitStatus::Exit(_) => memmem::find(&outcome.stderr, placeholder.as_bytes()).is_some(),
+        _ => false,
+    };
+    if !is_mistake {
+        return Ok(());
+    }
+    let Some(option) = option else {
+        // A correct script may have skipped its work, as `test -e out || jq '{name}'` does.
+        slot.warn_always_once(BRACES_IN_SCRIPT);
+        return Ok(());
+    };
+    let text = format!(
+        "the command did not get its task: it did not read stdin, and `{placeholder}` is a \
+         placeholder only with {option}; add that option, or `-I {{}}` if the braces are meant \
+         literally"
+    );
+    Err(CannotRun::Ever(Fault::new(Kind::Config, text)))
+}
+
+fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    child.read_stdout(buffer, |bytes| capture.stdout(bytes));
+    if capture.has_lost_reader() {
+        // The command gets SIGPIPE, as if it had written to the worker's stdout itself.
+        child.close_stdout();
+    }
+    child.read_stderr(buffer, |bytes| capture.stderr(bytes));
+}

@@ -1,0 +1,45 @@
+//! Hands the whole lines of a running task to the event loop, for `worker run --line-buffer`.
+
+use crate::consumer::core::Job;
+use crate::consumer::inbox::{Incoming, Outbox};
+use crate::consumer::run_output::{Lines, OutputStream};
+use crate::consumer::slots::lock;
+use crate::consumer::slots::process::control::Control;
+use crossbeam_channel::bounded;
+use std::time::{Duration, Instant};
+use work_queue::output::SpillBuffer;
+
+/// A shorter wait is the usual cost of printing. It counts toward `--timeout`, which must end a command that
+/// prints forever.
+const USUAL_WAIT: Duration = Duration::from_millis(20);
+
+pub(super) struct LiveOutput<'a> {
+    pub control: &'a Control,
+    pub job: Job,
+    pub outbox: Outbox,
+}
+
+impl LiveOutput<'_> {
+    /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`.
+    ///
+    /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
+    /// and no line arrives after the end of its task.
+    pub fn push(&self, stream: OutputStream, buffer: &mut SpillBuffer, bytes: &[u8]) {
+        let end = memchr::memrchr(b'\n', bytes).map_or(0, |newline| newline + 1);
+        let (lines, rest) = bytes.split_at(end);
+        if !lines.is_empty() {
+            buffer.push(lines);
+            let sent = Instant::now();
+            let (pending, handled) = bounded(0);
+            self.outbox.send(Incoming::Lines(Box::new(Lines {
+                job: self.job.clone(),
+                stream,
+                text: std::mem::take(buffer),
+                _pending: pending,
+            })));
+            let _ = handled.recv();
+            *lock(&self.control.blocked) += sent.elapsed().saturating_sub(USUAL_WAIT);
+        }
+        buffer.push(rest);
+    }
+}

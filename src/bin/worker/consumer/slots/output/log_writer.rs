@@ -1,0 +1,229 @@
+//! Creates, writes and closes the log files of one slot, on a thread of its own. Any of these calls
+//! can block for as long as a network disk is down.
+
+use crate::consumer::inbox::Outbox;
+use crate::consumer::slots::lock;
+use crossbeam_channel::{Sender, unbounded};
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+use uuid::Uuid;
+use work_queue::base::{Fault, spawn};
+
+/// Nobody waits for a disk on which one call has taken this long, until that call returns.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How often a waiting slot checks whether it must give up.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// About the memory that an operation takes besides its output.
+const OPERATION_BYTES: usize = 128;
+
+/// The directory, which the writers of all slots share.
+pub(super) struct Directory {
+    path: PathBuf,
+    outbox: Outbox,
+    /// A warning was printed, and no file has been written in full since.
+    is_failing: AtomicBool,
+}
+
+impl Directory {
+    pub fn new(path: PathBuf, outbox: Outbox) -> Self {
+        Self {
+            path,
+            outbox,
+            is_failing: AtomicBool::new(false),
+        }
+    }
+
+    pub fn warn(&self, reason: impl Display) {
+        if !self.is_failing.swap(true, Ordering::Relaxed) {
+            self.outbox.warn_always(format!(
+                "cannot write a log in {}: {reason}; tasks still run, with incomplete logs",
+                self.path.display()
+            ));
+        }
+    }
+
+    fn create(&self, stem: &str) -> io::Result<OpenLog> {
+        self.create_new(stem).or_else(|error| match error.kind() {
+            // A redelivery, a replay or another task with this ID has had the name.
+            io::ErrorKind::AlreadyExists => self.create_new(&format!("{stem}.{}", random_suffix())),
+            // The user has cleaned up.
+            io::ErrorKind::NotFound => {
+                fs::create_dir_all(&self.path).and_then(|()| self.create_new(stem))
+            }
+            _ => Err(error),
+        })
+    }
+
+    /// Never opens an existing file or follows a link, so workers can share the directory.
+    fn create_new(&self, stem: &str) -> io::Result<OpenLog> {
+        let path = self.path.join(format!("{stem}.log"));
+        Ok(OpenLog {
+            file: File::create_new(&path)?,
+            path,
+            is_empty: true,
+        })
+    }
+
+    /// Carries out `operation` on the `open` file, and returns the file if it stays open. After an
+    /// error it does not: a file with a hole in the middle would mislead.
+    fn apply(&self, operation: Operation, open: Option<OpenLog>) -> io::Result<Option<OpenLog>> {
+        match (operation, open) {
+            (Operation::Create { stem, path }, _) => {
+                let log = self.create(&stem)?;
+                let _ = path.set(log.path.to_string_lossy().into_owned());
+                return Ok(Some(log));
+            }
+            (Operation::Write(bytes), Some(mut log)) => {
+                log.file.write_all(&bytes)?;
+                log.is_empty = false;
+                return Ok(Some(log));
+            }
+            (Operation::Close, Some(log)) => {
+                // NFS reports a full disk only here, and dropping the file would ignore that.
+                nix::unistd::close(log.file)?;
+                self.is_failing.fetch_and(log.is_empty, Ordering::Relaxed);
+            }
+            (Operation::Remove, Some(log)) => {
+                drop(log.file);
+                let _ = fs::remove_file(log.path);
+            }
+            (_, None) => {}
+        }
+        Ok(None)
+    }
+}
+
+struct OpenLog {
+    file: File,
+    path: PathBuf,
+    is_empty: bool,
+}
+
+/// The path of a log file, once the file exists.
+pub(super) type LogPath = Arc<OnceLock<String>>;
+
+pub(super) enum Operation {
+    /// Starts a file, to which the following operations apply.
+    Create {
+        stem: String,
+        path: LogPath,
+    },
+    Write(Vec<u8>),
+    Close,
+    Remove,
+}
+
+impl Operation {
+    fn size(&self) -> usize {
+        match self {
+            Self::Write(bytes) => OPERATION_BYTES + bytes.len(),
+            _ => OPERATION_BYTES,
+        }
+    }
+}
+
+/// The operations that are not finished.
+struct Backlog {
+    bytes: usize,
+    /// When the oldest of them could begin.
+    since: Instant,
+}
+
+/// The handle to a writer's thread, which ends after the last handle is dropped.
+#[derive(Clone)]
+pub(super) struct LogWriter {
+    operations: Sender<Operation>,
+    backlog: Arc<(Mutex<Backlog>, Condvar)>,
+}
+
+impl LogWriter {
+    pub fn start(directory: Arc<Directory>) -> Result<Self, Fault> {
+        let (operations, receiver) = unbounded::<Operation>();
+        let empty = Backlog {
+            bytes: 0,
+            since: Instant::now(),
+        };
+        let backlog = Arc::new((Mutex::new(empty), Condvar::new()));
+        let shared = Arc::clone(&backlog);
+        spawn("log", move || {
+            let (backlog, has_shrunk) = &*shared;
+            let mut open = None;
+            for operation in receiver {
+                let size = operation.size();
+                open = directory.apply(operation, open).unwrap_or_else(|error| {
+                    directory.warn(error);
+                    None
+                });
+                let mut backlog = lock(backlog);
+                backlog.bytes -= size;
+                backlog.since = Instant::now();
+                drop(backlog);
+                has_shrunk.notify_one();
+            }
+        })?;
+        Ok(Self {
+            operations,
+            backlog,
+        })
+    }
+
+    /// Queues `operation` without waiting.
+    pub fn send(&self, operation: Operation) {
+        let mut backlog = lock(&self.backlog.0);
+        if backlog.bytes == 0 {
+            backlog.since = Instant::now();
+        }
+        backlog.bytes += operation.size();
+        drop(backlog);
+        let _ = self.operations.send(operation);
+    }
+
+    /// Waits until at most `bytes` are unwritten, the disk has stalled, or `gives_up` says so.
+    /// Returns how many bytes are unwritten.
+    pub fn wait(&self, bytes: usize, gives_up: impl Fn() -> bool) -> usize {
+        let (backlog, has_shrunk) = &*self.backlog;
+        let mut backlog = lock(backlog);
+        while backlog.bytes > bytes && backlog.since.elapsed() < STALL_TIMEOUT && !gives_up() {
+            let woken = has_shrunk.wait_timeout(backlog, POLL_INTERVAL);
+            backlog = woken.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        backlog.bytes
+    }
+}
+
+/// The last 48 bits of a UUID v7, in which two calls differ.
+fn random_suffix() -> String {
+    format!("{:012x}", Uuid::now_v7().as_u128() % (1 << 48))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use crate::consumer::inbox::Incoming;
+
+    #[test]
+    fn a_full_disk_costs_one_warning() {
+        let (outbox, inbox) = Outbox::new();
+        let directory = Directory::new(PathBuf::new(), outbox);
+        for _ in 0..2 {
+            let full = OpenLog {
+                file: File::options().write(true).open("/dev/full").unwrap(),
+                path: PathBuf::new(),
+                is_empty: true,
+            };
+            let written = directory.apply(Operation::Write(b"output".to_vec()), Some(full));
+            directory.warn(written.err().unwrap());
+        }
+        let warnings: Vec<_> = inbox.try_iter().collect();
+        assert!(
+            matches!(&warnings[..], [Incoming::UrgentWarning(text)] if text.contains("No space"))
+        );
+    }
+}

@@ -1,0 +1,145 @@
+//! Decides whether output is inherited, relayed as it arrives, or buffered until its task ends.
+
+use super::log::LogDir;
+use crate::consumer::run_output::OutputStream;
+use crate::consumer::slots::command::TaskCommand;
+use crate::consumer::slots::config::Protocol;
+use crate::template::TagTemplate;
+use std::sync::atomic::{AtomicBool, Ordering};
+use work_queue::output::Report;
+use work_queue::output::sink::{JobSettings, Live};
+use work_queue::queues::ReplyPolicy;
+use work_queue::task::Task;
+
+/// How the output of all commands is handled.
+#[allow(clippy::struct_excessive_bools, reason = "the facts are independent")]
+pub struct OutputPlan {
+    destination: OutputStream,
+    replies: ReplyPolicy,
+    is_persistent: bool,
+    is_terminal: bool,
+    /// The destination was a terminal when the worker started.
+    had_terminal: bool,
+    /// The worker prints lines of its own between the output of tasks.
+    prints_lines: bool,
+    /// The worker has, or has had, more than one slot.
+    is_concurrent: AtomicBool,
+    logs: Option<LogDir>,
+    /// Whole lines go to the event loop as they come. Only `worker run` asks for that, or for a tag.
+    is_live: bool,
+    tag: Option<TagTemplate>,
+}
+
+impl OutputPlan {
+    /// The plan for a single slot.
+    pub fn new(protocol: Option<Protocol>, replies: ReplyPolicy, report: &Report) -> Self {
+        Self {
+            destination: OutputStream::of(report),
+            replies,
+            is_persistent: protocol.is_some(),
+            is_terminal: report.is_terminal(),
+            had_terminal: OutputStream::of(report).is_terminal(),
+            prints_lines: !report.is_quiet() && !report.is_json(),
+            is_concurrent: AtomicBool::new(false),
+            logs: None,
+            is_live: false,
+            tag: None,
+        }
+    }
+
+    pub fn with_logs(self, logs: Option<LogDir>) -> Self {
+        Self { logs, ..self }
+    }
+
+    /// Keeps all output from the worker's streams, because `worker run` prints it.
+    pub fn for_run(self, settings: &JobSettings, slots: usize, command: &TaskCommand) -> Self {
+        self.set_concurrent();
+        let is_live =
+            settings.live == Live::Always || (settings.live == Live::WithOneSlot && slots == 1);
+        let tag = settings.tag.as_ref().map(|tag| command.tag_template(tag));
+        Self {
+            is_live,
+            tag,
+            ..self
+        }
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.is_live
+    }
+
+    /// A persistent command's stdout is its reply, which ends the task.
+    pub(super) fn has_live_stdout(&self) -> bool {
+        self.is_live && !self.is_persistent
+    }
+
+    pub(super) fn tag(&self) -> Option<&TagTemplate> {
+        self.tag.as_ref()
+    }
+
+    pub fn logs(&self) -> Option<&LogDir> {
+        self.logs.as_ref()
+    }
+
+    #[cfg(test)]
+    pub fn without_terminal(self) -> Self {
+        Self {
+            is_terminal: false,
+            ..self
+        }
+    }
+
+    /// Buffers all output from now on, so that tasks in different slots do not interleave.
+    pub fn set_concurrent(&self) {
+        self.is_concurrent.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_concurrent(&self) -> bool {
+        self.is_concurrent.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn destination(&self) -> OutputStream {
+        self.destination
+    }
+
+    /// Whether the destination is a terminal that has been closed, so that all writes fail.
+    pub(super) fn has_lost_terminal(&self) -> bool {
+        self.had_terminal && !self.destination.is_terminal()
+    }
+
+    pub(super) fn wants_result(&self, task: &Task) -> bool {
+        let reply_to = task.properties.reply_to();
+        reply_to
+            .and_then(|name| self.replies.destination(name))
+            .is_some()
+    }
+
+    pub(super) fn buffers_stdout(&self) -> bool {
+        self.is_persistent || self.is_concurrent()
+    }
+
+    /// Whether a command may write to the destination directly. Outside a terminal, a worker that prints
+    /// lines must see whether the command's last line is complete.
+    pub(super) fn inherits_stdout(&self) -> bool {
+        !self.buffers_stdout()
+            && self.logs.is_none()
+            && (self.is_terminal || !self.prints_lines)
+            && !self.has_lost_terminal()
+    }
+
+    /// Whether stdout passes through the worker as it arrives.
+    pub fn relays_stdout(&self) -> bool {
+        !self.buffers_stdout() && !self.inherits_stdout()
+    }
+
+    /// Whether a task must be announced before it starts, because its output cannot wait for that: it
+    /// goes straight to the terminal, or to a log that would lose the order of stdout and stderr.
+    pub fn needs_announcement_first(&self) -> bool {
+        self.shares_terminal() || (self.logs.is_some() && self.relays_stdout())
+    }
+
+    /// Whether commands write directly to the terminal on which the worker prints its lines.
+    pub fn shares_terminal(&self) -> bool {
+        self.inherits_stdout() && self.prints_lines
+    }
+}

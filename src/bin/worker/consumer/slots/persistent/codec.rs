@@ -1,0 +1,157 @@
+//! Encodes one request, and finds its reply in the command's stdout.
+
+use super::{Reply, json};
+use crate::consumer::slots::config::Protocol;
+use memchr::memchr;
+use uuid::Uuid;
+use work_queue::task::Task;
+
+/// The first byte of a plain reply that fails its task: ASCII's "negative acknowledge".
+const NAK: u8 = 0x15;
+
+/// How much stdout a persistent command may write for one task, in MiB.
+pub(super) const MAX_STDOUT_MIB: usize = 64;
+
+/// How many bytes of rejected stdout are logged.
+const MAX_LOGGED: usize = 16 * 1024;
+
+const HAS_NEWLINE: &str =
+    "the body has several lines, and --lines gives COMMAND one for each task; add -0";
+const HAS_NUL: &str = "the body contains a NUL byte, which ends a task with -0";
+
+/// Returns the request for a task and the decoder of its reply, or the reason why it cannot be sent.
+pub(super) fn encode(protocol: Protocol, task: &Task) -> Result<(Vec<u8>, Decoder), String> {
+    let mut decoder = Decoder::new(protocol);
+    let request = match protocol {
+        Protocol::Lines { terminator } if memchr(terminator, task.item()).is_some() => {
+            let reason = if terminator == b'\n' {
+                HAS_NEWLINE
+            } else {
+                HAS_NUL
+            };
+            return Err(reason.to_owned());
+        }
+        Protocol::Lines { terminator } => [task.item(), &[terminator]].concat(),
+        Protocol::JsonLines => {
+            decoder.id = Uuid::now_v7().to_string();
+            json::request(&decoder.id, task).map_err(|error| error.to_string())?
+        }
+    };
+    Ok((request, decoder))
+}
+
+/// Consumes the stdout that a command writes during one task.
+pub(super) struct Decoder {
+    protocol: Protocol,
+    /// The ID that a JSON reply must carry.
+    id: String,
+    /// With plain lines, all stdout so far. With JSON, the incomplete last line.
+    pending: Vec<u8>,
+    /// The length of the first plain line, with its terminator.
+    line_length: Option<usize>,
+    json_reply: Option<Reply>,
+    received: usize,
+}
+
+impl Decoder {
+    fn new(protocol: Protocol) -> Self {
+        Self {
+            protocol,
+            id: String::new(),
+            pending: Vec::new(),
+            line_length: None,
+            json_reply: None,
+            received: 0,
+        }
+    }
+
+    /// Consumes a chunk of stdout, and passes any log lines in it to `log`.
+    pub fn push(&mut self, bytes: &[u8], log: impl FnMut(&[u8])) {
+        self.received = self.received.saturating_add(bytes.len());
+        if self.has_overflowed() {
+            return;
+        }
+        match self.protocol {
+            Protocol::Lines { terminator } => {
+                let length = || memchr(terminator, bytes).map(|at| self.pending.len() + at + 1);
+                self.line_length = self.line_length.or_else(length);
+                self.pending.extend_from_slice(bytes);
+            }
+            Protocol::JsonLines => self.push_json(bytes, log),
+        }
+    }
+
+    fn push_json(&mut self, mut bytes: &[u8], mut log: impl FnMut(&[u8])) {
+        let mut log_lines = Vec::new();
+        while let Some(at) = memchr(b'\n', bytes) {
+            self.pending.extend_from_slice(&bytes[..=at]);
+            bytes = &bytes[at + 1..];
+            match json::reply(&self.id, &self.pending) {
+                Some(reply) if self.json_reply.is_none() => self.json_reply = Some(reply),
+                _ => log_lines.extend_from_slice(&self.pending),
+            }
+            self.pending.clear();
+        }
+        self.pending.extend_from_slice(bytes);
+        if !log_lines.is_empty() {
+            log(&log_lines);
+        }
+    }
+
+    /// Whether replies are matched by position, so that any stdout could be mistaken for one.
+    pub fn is_positional(&self) -> bool {
+        self.protocol != Protocol::JsonLines
+    }
+
+    /// The ID that the reply must carry, unless it is matched by position.
+    pub fn request_id(&self) -> Option<&str> {
+        (!self.is_positional()).then_some(&self.id)
+    }
+
+    pub fn has_reply(&self) -> bool {
+        self.line_length.is_some() || self.json_reply.is_some()
+    }
+
+    /// Whether more output follows a plain reply.
+    pub fn has_surplus(&self) -> bool {
+        self.line_length
+            .is_some_and(|length| length < self.received)
+    }
+
+    pub fn has_overflowed(&self) -> bool {
+        self.received > MAX_STDOUT_MIB * 1024 * 1024
+    }
+
+    /// Whether a plain reply reports a failure.
+    pub fn is_refusal(&self) -> bool {
+        self.pending.first() == Some(&NAK)
+    }
+
+    /// Removes the reply, if it is complete and unambiguous.
+    pub fn take_reply(&mut self) -> Option<Reply> {
+        if self.line_length != Some(self.received) {
+            return self.json_reply.take();
+        }
+        let mut line = std::mem::take(&mut self.pending);
+        // A newline is part of the output, but the terminator of `-0` is not.
+        if line.ends_with(b"\0") {
+            line.pop();
+        }
+        Some(match &line[..] {
+            [NAK, reason @ ..] => Reply::refusal(reason),
+            _ => Reply::Output(line),
+        })
+    }
+
+    /// Passes the start of any stdout that was not a reply, such as a crash message, to `log`.
+    pub fn log_rest(mut self, log: impl FnOnce(&[u8])) {
+        if self.pending.is_empty() {
+            return;
+        }
+        self.pending.truncate(MAX_LOGGED);
+        if !self.pending.ends_with(b"\n") {
+            self.pending.push(b'\n');
+        }
+        log(&self.pending);
+    }
+}

@@ -1,0 +1,309 @@
+//! Sends one request to a persistent command and decides whether its output is a reply.
+
+use super::Reply;
+use super::codec::{Decoder, MAX_STDOUT_MIB};
+use super::program::{Program, Sink};
+use super::second_reply::SecondReplyDetector;
+use super::stall::StallDetector;
+use crate::consumer::core::ExitStatus;
+use crate::consumer::slots::output::Capture;
+use crate::consumer::slots::process::deadline::Deadline;
+use crate::consumer::slots::slot::Slot;
+use rustix::event::PollFlags;
+use rustix::process::Signal;
+use std::time::{Duration, Instant};
+
+/// How often a process is checked for having read its task, which starts `--timeout`.
+const READ_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How long surplus output is awaited after the first reply of a process.
+const FIRST_REPLY_DELAY: Duration = Duration::from_millis(5);
+
+/// How long an exit is awaited after stray output, to distinguish a crash from a protocol violation.
+const CRASH_DELAY: Duration = Duration::from_millis(50);
+
+/// The crash delay before the first reply of a process, where a violation can stop the worker.
+const FIRST_CRASH_DELAY: Duration = Duration::from_millis(500);
+
+const SKIPPED_REPLY: &str = "COMMAND waits for more input without having replied; it must reply to every \
+    task, and programs that it runs must not read its stdin";
+pub(super) const STOPPED_READING: &str = "COMMAND has not read its next task within --timeout plus --kill-after, and is \
+    restarted; raise --kill-after if it needs longer between tasks";
+const NO_REPLY: &str = "COMMAND ended before it had answered";
+const CLOSED_PIPE: &str =
+    "COMMAND closed its stdin or stdout without replying, and was killed (--kill-after)";
+
+/// The result of an exchange.
+pub(super) enum Conclusion {
+    Replied(Reply),
+    Failed(ExitStatus),
+    /// The process exited without having read the request, which therefore goes to a new one.
+    Resend(ExitStatus),
+    /// The process was terminated because it did not read the request, which goes to a new one.
+    Restarted,
+    Stray(Stray),
+}
+
+/// Plain output that cannot be the reply to the request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stray {
+    /// The command wrote a line before it had read the request.
+    Early,
+    /// The command wrote more than one line.
+    Surplus,
+}
+
+/// The reason why a process cannot take another task.
+enum Problem {
+    /// The process has exited or closed a pipe.
+    Disconnected,
+    /// The process has replied before, but does not read this request.
+    StoppedReading,
+    Interrupted,
+    Stray(Stray),
+    Failed(ExitStatus),
+}
+
+pub(super) struct Exchange<'a, 'plan> {
+    slot: &'a Slot,
+    request_size: usize,
+    unwritten: &'a [u8],
+    decoder: Decoder,
+    capture: &'a mut Capture<'plan>,
+    second_replies: &'a SecondReplyDetector,
+}
+
+impl Sink for Exchange<'_, '_> {
+    fn stdout(&mut self, bytes: &[u8]) {
+        self.decoder.push(bytes, |log| {
+            self.second_replies.scan(log);
+            self.capture.stderr(log);
+        });
+    }
+
+    fn stderr(&mut self, bytes: &[u8]) {
+        self.capture.stderr(bytes);
+    }
+}
+
+impl<'a, 'plan> Exchange<'a, 'plan> {
+    pub fn new(
+        slot: &'a Slot,
+        request: &'a [u8],
+        decoder: Decoder,
+        capture: &'a mut Capture<'plan>,
+        second_replies: &'a SecondReplyDetector,
+    ) -> Self {
+        if let Some(id) = decoder.request_id() {
+            second_replies.record_request(id);
+        }
+        Self {
+            slot,
+            request_size: request.len(),
+            unwritten: request,
+            decoder,
+            capture,
+            second_replies,
+        }
+    }
+
+    /// Performs the exchange. Also returns the program if it can take another task.
+    pub fn run(
+        mut self,
+        mut program: Program,
+        stall: StallDetector,
+    ) -> (Conclusion, Option<Program>) {
+        let result = match self.request(&mut program, stall) {
+            Ok(reply) => (Conclusion::Replied(reply), Some(program)),
+            Err(problem) => (self.shut_down(program, problem), None),
+        };
+        self.decoder.log_rest(|rest| {
+            if matches!(result.0, Conclusion::Replied(_)) {
+                self.second_replies.scan(rest);
+            }
+            self.capture.stderr(rest);
+        });
+        result
+    }
+
+    fn request(&mut self, program: &mut Program, stall: StallDetector) -> Result<Reply, Problem> {
+        if self.decoder.is_positional() && program.replies() == 0 {
+            // A banner is only certain to be recognised before the request is written.
+            program.wait_until_loaded(self);
+            program.read_for(Duration::ZERO, self);
+            if self.decoder.has_reply() {
+                return Err(Problem::Stray(Stray::Early));
+            }
+        }
+        self.await_reply(program, stall)?;
+        if self.decoder.is_positional() {
+            self.verify_plain_reply(program)?;
+        } else {
+            // Stderr written just before the reply belongs to this task.
+            program.read_for(Duration::ZERO, self);
+        }
+        if !program.child().is_connected() || !self.unwritten.is_empty() {
+            return Err(Problem::Disconnected);
+        }
+        if !self.slot.control().try_release() {
+            return Err(Problem::Interrupted);
+        }
+        program.count_reply();
+        self.decoder.take_reply().ok_or(Problem::Disconnected)
+    }
+
+    fn await_reply(
+        &mut self,
+        program: &mut Program,
+        mut stall: StallDetector,
+    ) -> Result<(), Problem> {
+        let limits = self.slot.command().limits();
+        let mut deadline = Deadline::for_task(limits, self.slot.control());
+        let mut is_unread = limits.timeout.is_some();
+        // Loading may take any time, but a pause between two tasks is limited.
+        let read_by = deadline.due().filter(|_| program.replies() > 0);
+        let mut read_by = read_by.and_then(|due| due.checked_add(limits.kill_after));
+        loop {
+            self.unwritten = program.child().write(self.unwritten);
+            if !program.child().is_connected() {
+                return Err(Problem::Disconnected);
+            }
+            let due = if is_unread {
+                Some(Instant::now() + READ_POLL_INTERVAL)
+            } else {
+                deadline.due()
+            };
+            let until = due.into_iter().chain([stall.next_check()]).min();
+            let mut interest = PollFlags::IN;
+            interest.set(PollFlags::OUT, !self.unwritten.is_empty());
+            program.poll(interest, until, self);
+            if self.decoder.has_reply() {
+                return Ok(());
+            }
+            if let Err(reason) = self.check_output_size() {
+                self.slot.control().signal(Signal::KILL);
+                return Err(Problem::Failed(ExitStatus::Refused(reason)));
+            }
+            let pause = deadline.skip_suspension(self.slot.control());
+            read_by = read_by.map(|at| at + pause);
+            stall.postpone(pause);
+            if is_unread {
+                deadline = Deadline::for_task(limits, self.slot.control());
+                is_unread = !self.was_read(program);
+            }
+            if !is_unread {
+                deadline.enforce(self.slot.control());
+            } else if read_by.is_some_and(|at| at <= Instant::now()) {
+                self.slot.outbox().warn_always(STOPPED_READING.to_owned());
+                self.slot.control().signal(Signal::TERM);
+                return Err(Problem::StoppedReading);
+            }
+            if let Some(status) = deadline.timed_out() {
+                return Err(Problem::Failed(status));
+            }
+            if self.slot.control().is_interrupted() {
+                return Err(Problem::Interrupted);
+            }
+            if stall.is_overdue() {
+                // With several slots, the error that explains the stall would stay in the buffer.
+                self.capture.flush_stderr();
+            }
+            if stall.check(self.slot, program.child()) {
+                return Err(Problem::Failed(ExitStatus::Refused(
+                    SKIPPED_REPLY.to_owned(),
+                )));
+            }
+        }
+    }
+
+    fn check_output_size(&mut self) -> Result<(), String> {
+        if self.decoder.has_overflowed() {
+            return Err(format!(
+                "COMMAND wrote more than {MAX_STDOUT_MIB} MiB to stdout for one task; write large output to a file"
+            ));
+        }
+        self.capture.make_room()
+    }
+
+    fn verify_plain_reply(&mut self, program: &mut Program) -> Result<(), Problem> {
+        if !self.was_read(program) {
+            return Err(Problem::Stray(Stray::Early));
+        }
+        if program.replies() == 0 {
+            program.read_for(FIRST_REPLY_DELAY, self);
+        }
+        program.settle(self);
+        if self.decoder.has_surplus() {
+            return Err(Problem::Stray(Stray::Surplus));
+        }
+        Ok(())
+    }
+
+    /// Whether the program has read the whole request.
+    fn was_read(&self, program: &mut Program) -> bool {
+        self.unwritten.is_empty() && program.child().unread_input() == 0
+    }
+
+    /// Ends a program that cannot continue, and decides what that means for the task.
+    fn shut_down(&mut self, mut program: Program, problem: Problem) -> Conclusion {
+        let is_first_task = program.replies() == 0;
+        if matches!(problem, Problem::Stray(_)) {
+            // Stdin stays open for now, because a healthy program may fail at the end of its input.
+            program.wait_until_idle(self);
+            program.read_for(
+                if is_first_task {
+                    FIRST_CRASH_DELAY
+                } else {
+                    CRASH_DELAY
+                },
+                self,
+            );
+        }
+        let may_resend = matches!(problem, Problem::Disconnected | Problem::StoppedReading);
+        if may_resend && !is_first_task && !self.was_read(&mut program) {
+            // The program could still read the request, and only an open pipe would show that.
+            program.await_exit(self.slot, self);
+        }
+        let exited_by_itself = program.child().has_exited();
+        let was_read = self.was_read(&mut program);
+        let unread = self.unwritten.len() as u64 + program.child().unread_input();
+        let exit = program.close(self.slot, self);
+        let succeeded = exit.status == ExitStatus::Exit(0);
+        let refused = |reason: &str| Conclusion::Failed(ExitStatus::Refused(reason.to_owned()));
+        match problem {
+            Problem::Failed(status) => return Conclusion::Failed(status),
+            _ if self.slot.control().is_interrupted() => {
+                return Conclusion::Failed(super::interrupted());
+            }
+            Problem::StoppedReading if !was_read => return Conclusion::Restarted,
+            Problem::StoppedReading => return refused(NO_REPLY),
+            Problem::Stray(stray) if succeeded || !exited_by_itself => {
+                return Conclusion::Stray(stray);
+            }
+            Problem::Stray(_) | Problem::Disconnected | Problem::Interrupted => {}
+        }
+        // A plain line before a failing exit is a crash message, unless it reports the failure itself.
+        let is_credible = was_read && (succeeded || self.decoder.is_refusal());
+        if is_credible || !self.decoder.is_positional() {
+            if let Some(reply) = self.decoder.take_reply() {
+                return Conclusion::Replied(reply);
+            }
+        }
+        if unread == self.request_size as u64
+            && !exit.was_killed
+            && !self.slot.command_has_replied()
+        {
+            self.capture.mark_unread();
+        }
+        // A task that was read may have had effects, even if the program then exited with status 0.
+        if !is_first_task && !was_read {
+            Conclusion::Resend(exit.status)
+        } else if exit.was_killed {
+            refused(CLOSED_PIPE)
+        } else if succeeded {
+            refused(NO_REPLY)
+        } else {
+            Conclusion::Failed(exit.status)
+        }
+    }
+}

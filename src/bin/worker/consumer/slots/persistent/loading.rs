@@ -1,0 +1,71 @@
+//! Waits until a persistent command can take a task, so that it uses its turn under `--rate` at once.
+
+use super::idle_output::IdleOutput;
+use super::program::Program;
+use crate::consumer::slots::process::readiness::awaits_input;
+use crate::consumer::slots::slot::{Request, Slot};
+use crossbeam_channel::{Receiver, Select};
+use std::time::{Duration, Instant};
+
+/// The range of intervals between two observations. The interval grows with the wait.
+const MIN_INTERVAL: Duration = Duration::from_micros(50);
+const MAX_INTERVAL: Duration = Duration::from_millis(50);
+
+const WARN_AFTER: Duration = Duration::from_secs(8);
+
+/// A program that polls its stdin without blocking is never seen to wait.
+const TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+const NOT_WAITING: &str = "COMMAND does not wait for a task after 8s. Unless it is still loading, check that \
+    it reads tasks from stdin; with --rate it gets one only once it does, or after 5m";
+
+/// How a wait for a program ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wait {
+    Ready,
+    /// The program has exited, closed a pipe or written a stray line.
+    Unusable,
+    /// The slot has another request, or the worker is exiting.
+    Interrupted,
+    TimedOut,
+}
+
+pub(super) fn wait_until_ready(
+    program: &mut Program,
+    slot: &Slot,
+    requests: &Receiver<Request>,
+    output: &mut IdleOutput,
+) -> Wait {
+    let started = Instant::now();
+    loop {
+        let child = program.child();
+        let is_ready = child
+            .stdin_inode()
+            .is_some_and(|inode| awaits_input(child.pid(), inode));
+        let waited = started.elapsed();
+        let interval = if is_ready {
+            Duration::ZERO
+        } else {
+            (waited / 8).clamp(MIN_INTERVAL, MAX_INTERVAL)
+        };
+        program.read_for(interval, output);
+        if output.has_stray_line || !program.child().is_connected() {
+            return Wait::Unusable;
+        } else if is_ready {
+            return Wait::Ready;
+        } else if has_request(requests) {
+            return Wait::Interrupted;
+        } else if waited >= TIMEOUT {
+            return Wait::TimedOut;
+        } else if waited >= WARN_AFTER && !slot.command_has_replied() {
+            slot.warn_once(NOT_WAITING);
+        }
+    }
+}
+
+/// Whether a request is waiting or the channel is closed.
+pub(super) fn has_request(requests: &Receiver<Request>) -> bool {
+    let mut select = Select::new();
+    select.recv(requests);
+    select.try_ready().is_ok()
+}

@@ -1,0 +1,195 @@
+//! One process of a persistent command, from its start to its exit.
+
+use crate::consumer::core::ExitStatus;
+use crate::consumer::slots::process::activity::{Activity, IdleCalls, State};
+use crate::consumer::slots::process::child::{Child, PIPE_CAPACITY};
+use crate::consumer::slots::process::readiness::awaits_input;
+use crate::consumer::slots::slot::Slot;
+use rustix::event::PollFlags;
+use rustix::process::Signal;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// How long a program may keep running after a reply before the reply is accepted anyway.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a program may block in an unfamiliar system call before that counts as waiting for input.
+const BLOCKED_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// After this many timeouts in a row, a program is assumed to poll for input and is no longer observed.
+const MAX_SETTLE_TIMEOUTS: u8 = 3;
+
+/// How often the CPU is yielded before sleeping. A reply often wakes the slot on the program's own CPU,
+/// microseconds before the program would block.
+const YIELDS: usize = 3;
+
+/// The shortest sleep between two samples of a running program.
+const MIN_SAMPLE_INTERVAL: Duration = Duration::from_micros(50);
+
+/// A receiver of a program's output.
+pub(super) trait Sink {
+    fn stdout(&mut self, bytes: &[u8]);
+    fn stderr(&mut self, bytes: &[u8]);
+}
+
+/// How a program ended after its stdin was closed.
+pub(super) struct Exit {
+    pub status: ExitStatus,
+    /// The program was still running after `--kill-after`.
+    pub was_killed: bool,
+}
+
+pub(super) struct Program {
+    child: Child,
+    activity: Activity,
+    settle_timeouts: u8,
+    /// The program is known to have finished loading.
+    pub is_loaded: bool,
+    replies: u64,
+    buffer: Vec<u8>,
+}
+
+impl Program {
+    pub fn new(child: Child, idle_calls: IdleCalls) -> Self {
+        Self {
+            child,
+            activity: Activity::new(idle_calls),
+            settle_timeouts: 0,
+            is_loaded: false,
+            replies: 0,
+            buffer: vec![0; PIPE_CAPACITY],
+        }
+    }
+
+    pub fn child(&mut self) -> &mut Child {
+        &mut self.child
+    }
+
+    /// How many replies of this process were accepted.
+    pub fn replies(&self) -> u64 {
+        self.replies
+    }
+
+    pub fn count_reply(&mut self) {
+        self.replies += 1;
+    }
+
+    pub fn has_threads(&self) -> bool {
+        self.activity.has_threads()
+    }
+
+    /// Waits for an event of `interest` or until `until`, and passes any output to `sink`.
+    pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>, sink: &mut impl Sink) {
+        let readable = self.child.poll(interest, until);
+        if readable.stdout {
+            self.child
+                .read_stdout(&mut self.buffer, |bytes| sink.stdout(bytes));
+        }
+        if readable.stderr {
+            self.child
+                .read_stderr(&mut self.buffer, |bytes| sink.stderr(bytes));
+        }
+    }
+
+    /// Collects output for `duration` or until the program exits. Reads at least once.
+    pub fn read_for(&mut self, duration: Duration, sink: &mut impl Sink) {
+        let until = Instant::now() + duration;
+        loop {
+            self.poll(PollFlags::IN, Some(until), sink);
+            if self.child.has_exited() || Instant::now() >= until {
+                return;
+            }
+        }
+    }
+
+    /// Collects output until the program waits for its next task or exits.
+    ///
+    /// A program that has printed a crash message or a stray line exits or prints more before that.
+    pub fn settle(&mut self, sink: &mut impl Sink) {
+        if self.settle_timeouts < MAX_SETTLE_TIMEOUTS {
+            match self.wait_until_idle(sink) {
+                State::Idle => self.settle_timeouts = 0,
+                State::Running => self.settle_timeouts += 1,
+                State::Blocked(call) => self.activity.learn_idle_call(call),
+            }
+        }
+        self.read_for(Duration::ZERO, sink);
+    }
+
+    /// Collects output while the program is busy. Returns its state if a timeout expires first.
+    pub fn wait_until_idle(&mut self, sink: &mut impl Sink) -> State {
+        self.wait_until(|state| state == State::Idle, sink)
+    }
+
+    /// Collects output while the program starts. Any read ends the wait, or a program that reopens
+    /// stdin would be delayed at every start.
+    pub fn wait_until_loaded(&mut self, sink: &mut impl Sink) {
+        if !self.is_loaded {
+            let (pid, stdin) = (self.child.pid(), self.child.stdin_inode());
+            // A wrapper such as `timeout` only waits for the process that reads.
+            let is_wrapped = |state| {
+                state != State::Running && stdin.is_some_and(|inode| awaits_input(pid, inode))
+            };
+            self.wait_until(
+                |state| state == State::Idle || state.is_reading() || is_wrapped(state),
+                sink,
+            );
+        }
+    }
+
+    fn wait_until(&mut self, is_ready: impl Fn(State) -> bool, sink: &mut impl Sink) -> State {
+        for _ in 0..YIELDS {
+            if is_ready(self.sample()) {
+                return State::Idle;
+            }
+            thread::yield_now();
+        }
+        let started = Instant::now();
+        let mut previous = State::Running;
+        let mut changed_at = started;
+        while started.elapsed() < SETTLE_TIMEOUT {
+            let state = self.sample();
+            if is_ready(state) || self.child.has_exited() {
+                return State::Idle;
+            }
+            if state != previous {
+                previous = state;
+                changed_at = Instant::now();
+            } else if state != State::Running && changed_at.elapsed() >= BLOCKED_TIMEOUT {
+                return state;
+            }
+            self.read_for(MIN_SAMPLE_INTERVAL.max(started.elapsed() / 8), sink);
+        }
+        State::Running
+    }
+
+    fn sample(&mut self) -> State {
+        if self.replies == 0 {
+            // Wrappers start and replace processes until the first reply.
+            self.activity.attach(self.child.pid());
+        }
+        self.activity.sample()
+    }
+
+    /// Closes stdin, collects output until the program exits or `--kill-after` expires, and reaps it.
+    pub fn close(mut self, slot: &Slot, sink: &mut impl Sink) -> Exit {
+        self.child.close_stdin();
+        let was_killed = self.await_exit(slot, sink);
+        let status = self.child.reap(slot.control());
+        Exit { status, was_killed }
+    }
+
+    /// Collects output until the program exits. Returns whether it was killed after `--kill-after`.
+    pub fn await_exit(&mut self, slot: &Slot, sink: &mut impl Sink) -> bool {
+        let kill_after = slot.command().kill_after();
+        self.read_for(kill_after, sink);
+        let was_killed = !self.child.has_exited();
+        if was_killed {
+            slot.control().signal(Signal::KILL);
+        }
+        while !self.child.has_exited() {
+            self.poll(PollFlags::IN, None, sink);
+        }
+        was_killed
+    }
+}

@@ -1,0 +1,377 @@
+//! Starts, restarts and closes the persistent command of one slot.
+
+use super::exchange::{Conclusion, Exchange, STOPPED_READING, Stray};
+use super::idle_output::IdleOutput;
+use super::loading::{self, Wait};
+use super::program::Program;
+use super::second_reply::SecondReplyDetector;
+use super::stall::StallDetector;
+use super::{Reply, codec, interrupted};
+use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
+use crate::consumer::inbox::Incoming;
+use crate::consumer::slots::config::Protocol;
+use crate::consumer::slots::output::Capture;
+use crate::consumer::slots::process::activity::IdleCalls;
+use crate::consumer::slots::process::child::PIPE_CAPACITY;
+use crate::consumer::slots::process::watchdog::Entry;
+use crate::consumer::slots::slot::{Request, Slot};
+use crossbeam_channel::Receiver;
+use rustix::process::{Pid, Signal};
+use std::io;
+use std::rc::Rc;
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::base::{Backoff, Fault, Kind};
+
+/// The range of delays before restarting a command that has never replied.
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+
+/// The worker stops if this many processes in a row write stray output after their first reply.
+const MAX_EARLY_SHIFTS: u8 = 3;
+
+const BROKEN_PROTOCOL: &str = "COMMAND writes more than one line for a task, or one before it has read any; \
+    with --lines its stdout must hold one reply per task and nothing else (with -0, replies end with NUL); \
+    log to stderr, or use --json-lines";
+
+const HAS_THREADS: &str = "COMMAND has threads, so --lines cannot notice a stray line on its stdout, which \
+    would give later results to the wrong tasks; use --json-lines";
+
+const SECOND_REPLY: &str = "COMMAND replied twice to one request, so the result of that task is suspect; \
+    log to stderr, since a line on stdout with the request's `id` and `output` or `error` is a reply";
+
+/// Runs every job that the slot receives or takes from the ready queue, and then closes the command.
+pub(in crate::consumer::slots) fn serve(
+    slot: &Slot,
+    requests: &Receiver<Request>,
+    protocol: Protocol,
+) {
+    let mut runner = Runner {
+        slot,
+        protocol,
+        program: None,
+        idle_calls: IdleCalls::default(),
+        backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+        restart_at: Instant::now(),
+        unread_since: None,
+        slowest_reply: Duration::ZERO,
+        early_shifts: 0,
+        hides_readiness: false,
+        second_replies: Rc::default(),
+        deferred_fault: None,
+    };
+    for request in requests {
+        match request {
+            Request::Run(job) => runner.run_until_idle(job),
+            Request::Prepare => {
+                runner.prepare(requests);
+                runner.register(Entry::Idle);
+                slot.report_prepared();
+            }
+            Request::Retire => runner.retire(runner.idle_output()),
+        }
+    }
+    let closed = runner.close(runner.idle_output());
+    let has_replied_twice = runner.second_replies.has_found();
+    let second_reply = has_replied_twice.then(|| Fault::new(Kind::NotAccepted, SECOND_REPLY));
+    let faults = [closed.err(), runner.deferred_fault, second_reply]
+        .into_iter()
+        .flatten();
+    // A fault that affects the exit code takes precedence over a mere warning.
+    let fault = faults.min_by_key(|fault| fault.kind == Kind::Other);
+    slot.outbox()
+        .send(Incoming::CommandClosed(fault.map_or(Ok(()), Err)));
+}
+
+struct Runner<'a> {
+    slot: &'a Slot,
+    protocol: Protocol,
+    program: Option<Program>,
+    idle_calls: IdleCalls,
+    backoff: Backoff,
+    restart_at: Instant,
+    /// When the first of the processes in a row exited without reading its task.
+    unread_since: Option<Instant>,
+    /// The longest task so far, not counting those that included loading.
+    slowest_reply: Duration,
+    /// How many processes in a row wrote stray output after exactly one reply.
+    early_shifts: u8,
+    /// A new process was never seen to wait for a task, so later ones are not observed.
+    hides_readiness: bool,
+    second_replies: Rc<SecondReplyDetector>,
+    /// A fault that `--fail` must report when the worker exits.
+    deferred_fault: Option<Fault>,
+}
+
+impl Runner<'_> {
+    /// Gets a process ready for the next task. If a new one fails, that task starts another, which
+    /// reports the problem.
+    fn prepare(&mut self, requests: &Receiver<Request>) {
+        self.wait_for_restart(|| loading::has_request(requests));
+        while !self.hides_readiness && !loading::has_request(requests) {
+            let Ok(mut program) = self.take_or_start() else {
+                return;
+            };
+            let is_new = program.replies() == 0;
+            let mut output = self.idle_output();
+            let wait = loading::wait_until_ready(&mut program, self.slot, requests, &mut output);
+            program.is_loaded = wait == Wait::Ready;
+            self.program = Some(program);
+            self.hides_readiness = is_new && wait == Wait::TimedOut;
+            if wait == Wait::Unusable {
+                self.retire(output);
+            }
+            if wait != Wait::Unusable || is_new {
+                return;
+            }
+        }
+    }
+
+    fn run_until_idle(&mut self, job: Job) {
+        self.check_idle_program();
+        self.register(Entry::Running);
+        let mut next = Some(job);
+        while let Some(job) = next {
+            let mut capture = self.slot.capture(&job);
+            let status = self.run(&job, &mut capture);
+            let mut run = status.map(|status| capture.finish(status));
+            if let Ok(run) = &mut run {
+                self.time_unread_exits(&mut run.outcome);
+            }
+            if self.second_replies.has_found() {
+                self.slot.warn_always_once(SECOND_REPLY);
+            }
+            next = self.slot.complete(run);
+        }
+        self.register(Entry::Idle);
+    }
+
+    /// Sets [`Outcome::unread_for`], and keeps the backoff from delaying a start beyond the grace period.
+    fn time_unread_exits(&mut self, outcome: &mut Outcome) {
+        if !outcome.is_unread {
+            self.unread_since = None;
+            return;
+        }
+        let since = *self.unread_since.get_or_insert_with(Instant::now);
+        outcome.unread_for = since.elapsed();
+        if outcome.unread_for < Outcome::STARTUP_GRACE {
+            self.restart_at = self.restart_at.min(since + Outcome::STARTUP_GRACE);
+        }
+    }
+
+    fn register(&mut self, entry: fn(Pid) -> Entry) {
+        if let Some(program) = &mut self.program {
+            self.slot.control().register(entry(program.child().pid()));
+        }
+    }
+
+    /// Keeps what happened while the slot was idle from being attributed to the next task.
+    fn check_idle_program(&mut self) {
+        let mut output = self.idle_output();
+        let Some(program) = &mut self.program else {
+            return;
+        };
+        program.read_for(Duration::ZERO, &mut output);
+        if output.has_stray_line || !program.child().is_connected() {
+            self.retire(output);
+        }
+    }
+
+    fn run(&mut self, job: &Job, capture: &mut Capture<'_>) -> Result<ExitStatus, CannotRun> {
+        loop {
+            if self.early_shifts >= MAX_EARLY_SHIFTS {
+                return Err(broken_protocol());
+            }
+            self.wait_for_restart(|| self.slot.control().is_interrupted());
+            let encoded = codec::encode(self.protocol, &job.task);
+            let is_interrupted = match encoded {
+                Ok(_) => self.slot.control().is_interrupted(),
+                Err(_) => !self.slot.control().try_release(),
+            };
+            if is_interrupted {
+                self.retire(self.idle_output());
+                return Ok(interrupted());
+            }
+            let (request, decoder) = match encoded {
+                Ok(encoded) => encoded,
+                Err(reason) => return Ok(ExitStatus::Impossible(reason)),
+            };
+            let program = match self.take_or_start() {
+                Ok(program) => program,
+                Err(error) => return self.slot.command().spawn_failure(job, &error),
+            };
+            let earlier_replies = program.replies();
+            let started = Instant::now();
+            let exchange =
+                Exchange::new(self.slot, &request, decoder, capture, &self.second_replies);
+            let (conclusion, program) =
+                exchange.run(program, StallDetector::new(self.slowest_reply));
+            self.program = program;
+            match conclusion {
+                Conclusion::Replied(reply) => {
+                    self.record_reply(earlier_replies, started.elapsed());
+                    return Ok(deliver(reply, capture));
+                }
+                Conclusion::Failed(status) => {
+                    self.restart_at = Instant::now() + self.backoff.step();
+                    return Ok(status);
+                }
+                Conclusion::Stray(stray) => return self.handle_stray(stray, earlier_replies),
+                // The process may have been saving the work of its last reply.
+                Conclusion::Restarted => {
+                    self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
+                }
+                Conclusion::Resend(ExitStatus::Exit(0)) => {}
+                Conclusion::Resend(status) => self.warn(&self.late_failure(&status)),
+            }
+        }
+    }
+
+    /// Applies the restart backoff, which is only for a command that has never replied.
+    fn wait_for_restart(&self, is_interrupted: impl Fn() -> bool) {
+        while !self.slot.command_has_replied()
+            && !is_interrupted()
+            && Instant::now() < self.restart_at
+        {
+            thread::sleep(MIN_BACKOFF / 4);
+        }
+    }
+
+    fn take_or_start(&mut self) -> io::Result<Program> {
+        match self.program.take() {
+            Some(program) => Ok(program),
+            None => self
+                .slot
+                .spawn_persistent()
+                .map(|child| Program::new(child, self.idle_calls.clone())),
+        }
+    }
+
+    fn record_reply(&mut self, earlier_replies: u64, elapsed: Duration) {
+        if earlier_replies == 0 {
+            self.slot.record_reply();
+        } else {
+            self.slowest_reply = self.slowest_reply.max(elapsed);
+            self.early_shifts = 0;
+        }
+        // Threads may start at any time, but looking for them costs more than a short task.
+        let is_due =
+            self.protocol != Protocol::JsonLines && (earlier_replies + 1).is_power_of_two();
+        if is_due && self.program.as_ref().is_some_and(Program::has_threads) {
+            self.slot.warn_always_once(HAS_THREADS);
+        }
+    }
+
+    /// Fails the task, or stops the worker if the command would fail every task in this way.
+    fn handle_stray(
+        &mut self,
+        stray: Stray,
+        earlier_replies: u64,
+    ) -> Result<ExitStatus, CannotRun> {
+        if earlier_replies > 0 {
+            let fault = self.record_shift(earlier_replies);
+            self.warn(&fault);
+        } else if stray == Stray::Early || !self.slot.command_has_replied() {
+            return Err(broken_protocol());
+        }
+        let reason = match stray {
+            Stray::Early => "COMMAND wrote a line before it had read the task",
+            Stray::Surplus => "COMMAND wrote more than one line for the task",
+        };
+        Ok(ExitStatus::Refused(reason.to_owned()))
+    }
+
+    /// Records stray output after `replies` accepted replies, any of which may have been the stray line.
+    fn record_shift(&mut self, replies: u64) -> Fault {
+        if replies == 1 {
+            self.early_shifts += 1;
+        }
+        let text = format!(
+            "COMMAND writes more than one line for a task; earlier results of this process ({replies}) are \
+             suspect and may belong to other tasks; log to stderr, or use --json-lines"
+        );
+        Fault::new(Kind::Config, text)
+    }
+
+    /// Describes a failing exit that came after the last reply was accepted.
+    fn late_failure(&self, status: &ExitStatus) -> Fault {
+        let (kind, doubt) = match self.protocol {
+            Protocol::Lines { .. } => (
+                Kind::NotAccepted,
+                "; its last result is suspect if it prints errors to stdout",
+            ),
+            Protocol::JsonLines => (Kind::Other, ""),
+        };
+        let status = status.describe();
+        Fault::new(
+            kind,
+            format!("COMMAND failed after its last task: {status}{doubt}"),
+        )
+    }
+
+    /// Prints a fault that does not stop the worker, and keeps a serious one for `--fail`.
+    fn warn(&mut self, fault: &Fault) {
+        self.slot.outbox().warn_always(fault.to_string());
+        if fault.kind != Kind::Other {
+            self.deferred_fault = Some(Fault::new(Kind::NotAccepted, fault.to_string()));
+        }
+    }
+
+    fn idle_output(&self) -> IdleOutput {
+        IdleOutput::new(self.protocol, Rc::clone(&self.second_replies))
+    }
+
+    /// Closes the program while the worker carries on.
+    fn retire(&mut self, output: IdleOutput) {
+        if let Err(fault) = self.close(output) {
+            self.warn(&fault);
+        }
+    }
+
+    /// Closes the idle program, which may save its state. Fails unless it exits cleanly.
+    fn close(&mut self, mut output: IdleOutput) -> Result<(), Fault> {
+        let Some(program) = self.program.take() else {
+            return Ok(());
+        };
+        let replies = program.replies();
+        if replies == 0 && !program.is_loaded {
+            // The process has had no task, and would notice the end of its input only after loading.
+            self.slot.control().signal(Signal::TERM);
+        }
+        let exit = program.close(self.slot, &mut output);
+        if replies == 0 || self.slot.control().is_stopping() || exit.status.is_stop() {
+            Ok(())
+        } else if output.has_stray_line {
+            Err(self.record_shift(replies))
+        } else if exit.was_killed {
+            let limit = humantime::format_duration(self.slot.command().kill_after());
+            let text = format!(
+                "COMMAND was killed because it still ran {limit} after the end of its input; raise \
+                 --kill-after if it needs longer to save its work"
+            );
+            Err(Fault::new(Kind::NotAccepted, text))
+        } else if exit.status == ExitStatus::Exit(0) {
+            Ok(())
+        } else {
+            Err(self.late_failure(&exit.status))
+        }
+    }
+}
+
+fn broken_protocol() -> CannotRun {
+    CannotRun::Ever(Fault::new(Kind::Config, BROKEN_PROTOCOL))
+}
+
+/// Turns a reply into the task's output and status.
+fn deliver(reply: Reply, capture: &mut Capture<'_>) -> ExitStatus {
+    match reply {
+        Reply::Output(output) => {
+            // In chunks, a large reply reaches its temporary file without a second copy in memory.
+            for chunk in output.chunks(PIPE_CAPACITY) {
+                capture.stdout(chunk);
+            }
+            ExitStatus::Exit(0)
+        }
+        Reply::Error(reason) => ExitStatus::Refused(reason),
+    }
+}

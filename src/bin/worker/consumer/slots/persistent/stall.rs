@@ -1,0 +1,101 @@
+//! Notices a persistent command that does not read its task or does not reply.
+
+use crate::consumer::slots::process::child::Child;
+use crate::consumer::slots::process::input_wait::InputWait;
+use crate::consumer::slots::slot::Slot;
+use std::time::{Duration, Instant};
+
+/// The shortest interval between checks. The interval grows with the age of the task.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a command that has never replied may take to read a task, or to reply, without a warning.
+const WARN_AFTER: Duration = Duration::from_secs(8);
+
+/// A later task causes a warning if it also takes this many times as long as the slowest one before it.
+const SLOWNESS_FACTOR: u32 = 100;
+
+const NOT_READING: &str = "COMMAND has not read its first task after 8s. Unless it is still loading, check \
+    that it reads tasks from stdin; --timeout starts only once it does";
+
+const NOT_REPLYING: &str = "COMMAND has read its first task but has not replied. Unless it is still \
+    working, it has skipped the reply or buffers it. Flush each reply: print(…, flush=True) or python3 -u, \
+    fflush() in awk, jq -c --unbuffered, stdbuf -oL COMMAND; mawk, Debian's awk, also needs -W interactive. \
+    With --json-lines, a reply needs a line of its own, `id`, and `output` or `error`";
+
+const UNUSUALLY_SLOW: &str = "COMMAND takes far longer for a task than for any before it; if it has \
+    skipped the reply, only --timeout frees its slot";
+
+/// Watches one request until its reply.
+pub(super) struct StallDetector {
+    /// When the request was sent, or was last seen unread.
+    waiting_since: Instant,
+    sent_at: Instant,
+    next_check: Instant,
+    slowest_reply: Duration,
+    input_wait: Option<InputWait>,
+}
+
+impl StallDetector {
+    pub fn new(slowest_reply: Duration) -> Self {
+        let now = Instant::now();
+        Self {
+            waiting_since: now,
+            sent_at: now,
+            next_check: now + MIN_CHECK_INTERVAL,
+            slowest_reply,
+            input_wait: None,
+        }
+    }
+
+    /// Leaves out a time for which the command was suspended.
+    pub fn postpone(&mut self, pause: Duration) {
+        self.waiting_since += pause;
+        self.sent_at += pause;
+    }
+
+    pub fn next_check(&self) -> Instant {
+        self.next_check
+    }
+
+    /// Whether the reply is overdue, as far as earlier tasks show how long one takes.
+    pub fn is_overdue(&self) -> bool {
+        self.sent_at.elapsed() >= self.stall_timeout()
+    }
+
+    fn stall_timeout(&self) -> Duration {
+        WARN_AFTER.max(self.slowest_reply * SLOWNESS_FACTOR)
+    }
+
+    /// Prints any warning that is due. Returns true if the command waits for more input instead of replying.
+    pub fn check(&mut self, slot: &Slot, child: &Child) -> bool {
+        let now = Instant::now();
+        if now < self.next_check {
+            return false;
+        }
+        self.next_check = now + MIN_CHECK_INTERVAL.max((now - self.sent_at) / 16);
+        if child.unread_input() > 0 {
+            self.waiting_since = now;
+            if now - self.sent_at >= WARN_AFTER && !slot.command_has_replied() {
+                slot.warn_once(NOT_READING);
+            }
+            return false;
+        }
+        let waited = now - self.waiting_since;
+        if !slot.command_has_replied() {
+            // A command that buffers its output would fail every task in the queue, so it only gets a warning.
+            if waited >= WARN_AFTER {
+                slot.warn_once(NOT_REPLYING);
+            }
+            return false;
+        }
+        let is_slow = waited >= self.stall_timeout();
+        if is_slow && !self.slowest_reply.is_zero() && slot.command().limits().timeout.is_none() {
+            slot.warn_once(UNUSUALLY_SLOW);
+        }
+        let previous = self.input_wait.take();
+        self.input_wait = child
+            .stdin_inode()
+            .and_then(|inode| InputWait::observe(child.pid(), inode));
+        previous.is_some() && previous == self.input_wait
+    }
+}

@@ -1,0 +1,253 @@
+//! A running command and the worker's non-blocking ends of its pipes.
+
+use super::control::Control;
+use super::spawn::{Stdio, pipe, spawn, wait_for};
+use super::watchdog::Entry;
+use crate::consumer::core::ExitStatus;
+use crate::consumer::run_output::OutputStream;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::io::ioctl_fionread;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::MetadataExt as _;
+use std::time::{Duration, Instant};
+
+/// The capacity of a pipe on Linux in bytes, and so the size of a read buffer.
+pub const PIPE_CAPACITY: usize = 64 * 1024;
+
+/// The most reads in a row, so that endless output cannot delay a timeout.
+const MAX_READS: usize = 64;
+
+/// How often a system without process descriptors is polled for the command's exit.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long a command that another slot is spawning may hold a copy of this slot's pipes.
+const SPAWN_TIME: Timespec = Timespec {
+    tv_sec: 0,
+    tv_nsec: 20_000_000,
+};
+
+/// The source of a command's stdin.
+#[derive(Clone, Copy)]
+pub enum Stdin<'a> {
+    File(BorrowedFd<'a>),
+    /// A pipe on which a write fails once the command has closed it.
+    Pipe,
+    /// A pipe whose read end the worker keeps, to count unread bytes after closing the write end.
+    RetainedPipe,
+}
+
+/// The output pipes that have data or have reached their end.
+#[derive(Clone, Copy)]
+pub struct Readable {
+    pub stdout: bool,
+    pub stderr: bool,
+}
+
+/// A command's process. A stream is `None` if it is closed or is not a pipe.
+pub struct Child {
+    pid: Pid,
+    /// Becomes readable when the process exits. Only Linux has process descriptors.
+    pidfd: Option<OwnedFd>,
+    has_exited: bool,
+    stdin: Option<File>,
+    retained_stdin: Option<File>,
+    stdout: Option<File>,
+    stderr: Option<File>,
+}
+
+impl Child {
+    /// Creates the pipes, calls `spawn` with the command's ends, and attaches the process to `control`.
+    pub fn start(
+        control: &Control,
+        source: Stdin<'_>,
+        inherited: Option<OutputStream>,
+        spawn: impl FnOnce(Stdio<'_>) -> io::Result<Pid>,
+    ) -> io::Result<Self> {
+        let pipes_stdin = !matches!(source, Stdin::File(_));
+        let (child_stdin, stdin) = pipes_stdin.then(pipe).transpose()?.unzip();
+        let (stdout, child_stdout) = inherited.is_none().then(pipe).transpose()?.unzip();
+        let (stderr, child_stderr) = pipe()?;
+        for end in stdin.iter().chain(&stdout).chain([&stderr]) {
+            fcntl_setfl(end, OFlags::NONBLOCK)?;
+        }
+        let input = match source {
+            Stdin::File(file) => Some(file),
+            Stdin::Pipe | Stdin::RetainedPipe => child_stdin.as_ref().map(AsFd::as_fd),
+        };
+        let worker_stderr = io::stderr();
+        let output = match inherited {
+            Some(OutputStream::Stdout) => None,
+            Some(OutputStream::Stderr) => Some(worker_stderr.as_fd()),
+            None => child_stdout.as_ref().map(AsFd::as_fd),
+        };
+        let stderr = File::from(stderr);
+        let stderr_inode = stderr.metadata()?.ino();
+        control.register(Entry::Starting { stderr_inode });
+        let spawned = spawn([input, output, Some(child_stderr.as_fd())]);
+        let pid = spawned.inspect_err(|_| control.register(Entry::Empty))?;
+        control.attach(pid);
+        let retained = child_stdin.filter(|_| matches!(source, Stdin::RetainedPipe));
+        Ok(Self {
+            pid,
+            pidfd: pidfd(pid),
+            has_exited: false,
+            stdin: stdin.map(File::from),
+            retained_stdin: retained.map(File::from),
+            stdout: stdout.map(File::from),
+            stderr: Some(stderr),
+        })
+    }
+
+    pub fn pid(&self) -> Pid {
+        self.pid
+    }
+
+    /// Whether the last [`Self::poll`] found that the process has exited.
+    pub fn has_exited(&self) -> bool {
+        self.has_exited
+    }
+
+    /// Whether the process is alive with stdin and stdout open, as far as is known.
+    pub fn is_connected(&self) -> bool {
+        !self.has_exited && self.stdin.is_some() && self.stdout.is_some()
+    }
+
+    pub fn close_stdin(&mut self) {
+        self.stdin = None;
+    }
+
+    pub fn close_stdout(&mut self) {
+        self.stdout = None;
+    }
+
+    pub fn stdin_inode(&self) -> Option<u64> {
+        Some(self.stdin.as_ref()?.metadata().ok()?.ino())
+    }
+
+    /// How many bytes wait in the stdin pipe, or 0 if that is unknown.
+    pub fn unread_input(&self) -> u64 {
+        let pipe = self.retained_stdin.as_ref().or(self.stdin.as_ref());
+        pipe.and_then(|pipe| ioctl_fionread(pipe).ok()).unwrap_or(0)
+    }
+
+    /// Writes to stdin without blocking, and returns the rest. A command may ignore or close its stdin.
+    pub fn write<'b>(&mut self, mut bytes: &'b [u8]) -> &'b [u8] {
+        while let Some(stdin) = self.stdin.as_mut().filter(|_| !bytes.is_empty()) {
+            match stdin.write(bytes) {
+                Ok(count) => bytes = &bytes[count..],
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                Err(_) => self.close_stdin(),
+            }
+        }
+        bytes
+    }
+
+    /// Waits until the process exits, accepts input (`OUT`) or has output (`IN`), or until `until`.
+    pub fn poll(&mut self, interest: PollFlags, until: Option<Instant>) -> Readable {
+        let mut limit = until.map(|at| at.saturating_duration_since(Instant::now()));
+        if self.pidfd.is_none() {
+            self.has_exited = is_zombie(self.pid);
+            let interval = if self.has_exited {
+                Duration::ZERO
+            } else {
+                EXIT_POLL_INTERVAL
+            };
+            limit = Some(limit.map_or(interval, |limit| limit.min(interval)));
+        }
+        let mut fds = Vec::with_capacity(4);
+        // The exit is checked first, so that all output written before it is reported too.
+        let exit = watch(&mut fds, self.pidfd.as_ref(), PollFlags::IN);
+        watch(&mut fds, self.stdin.as_ref(), interest & PollFlags::OUT);
+        let stdout = watch(&mut fds, self.stdout.as_ref(), interest & PollFlags::IN);
+        let stderr = watch(&mut fds, self.stderr.as_ref(), interest & PollFlags::IN);
+        let timeout = limit.and_then(|limit| Timespec::try_from(limit).ok());
+        // An interrupted call reports nothing as ready.
+        let _ = poll(&mut fds, timeout.as_ref());
+        let is_ready = |index: Option<usize>| index.is_some_and(|at| !fds[at].revents().is_empty());
+        self.has_exited |= is_ready(exit);
+        Readable {
+            stdout: is_ready(stdout),
+            stderr: is_ready(stderr),
+        }
+    }
+
+    /// Passes the available stdout to `sink`, using `buffer` as scratch space.
+    pub fn read_stdout(&mut self, buffer: &mut [u8], sink: impl FnMut(&[u8])) {
+        read_available(&mut self.stdout, buffer, sink);
+    }
+
+    /// Passes the available stderr to `sink`, using `buffer` as scratch space.
+    pub fn read_stderr(&mut self, buffer: &mut [u8], sink: impl FnMut(&[u8])) {
+        read_available(&mut self.stderr, buffer, sink);
+    }
+
+    /// Reaps the exited process. Later output of its background processes is discarded.
+    pub fn reap(self, control: &Control) -> ExitStatus {
+        let status = control.reap(self.pid);
+        self.stdout
+            .iter()
+            .chain(&self.stderr)
+            .for_each(discard_in_background);
+        status
+    }
+}
+
+/// Adds an open descriptor with at least one event to `fds`, and returns its index.
+fn watch<'a>(
+    fds: &mut Vec<PollFd<'a>>,
+    fd: Option<&'a impl AsFd>,
+    events: PollFlags,
+) -> Option<usize> {
+    let fd = fd.filter(|_| !events.is_empty())?;
+    fds.push(PollFd::new(fd, events));
+    Some(fds.len() - 1)
+}
+
+#[cfg(target_os = "linux")]
+fn pidfd(pid: Pid) -> Option<OwnedFd> {
+    rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty()).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn pidfd(_: Pid) -> Option<OwnedFd> {
+    None
+}
+
+/// Whether a child has exited, without reaping it.
+fn is_zombie(pid: Pid) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    !matches!(waitid(WaitId::Pid(pid), options), Ok(None))
+}
+
+/// Reads without blocking. Closes `stream` at its end or after an error.
+fn read_available(stream: &mut Option<File>, buffer: &mut [u8], mut sink: impl FnMut(&[u8])) {
+    for _ in 0..MAX_READS {
+        let Some(file) = stream else { return };
+        match file.read(buffer) {
+            Ok(count @ 1..) if count < buffer.len() => return sink(&buffer[..count]),
+            Ok(1..) => sink(buffer),
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+            Ok(0) | Err(_) => *stream = None,
+        }
+    }
+}
+
+/// Keeps reading `pipe` if a background process still has it open, which would otherwise die of SIGPIPE.
+/// The reader is `cat`, because that process may outlive the worker.
+fn discard_in_background(pipe: &File) {
+    let mut fds = [PollFd::new(pipe, PollFlags::empty())];
+    let is_closed = poll(&mut fds, Some(&SPAWN_TIME)).is_ok_and(|count| count > 0);
+    if is_closed || fcntl_setfl(pipe, OFlags::empty()).is_err() {
+        return;
+    }
+    // The shell exits at once, which leaves it to init to reap `cat`.
+    let arguments = [c"sh", c"-c", c"cat <&1 >/dev/null 2>&1 &"];
+    let stdio = [None, Some(pipe.as_fd()), None];
+    let _ = spawn(c"/bin/sh", &arguments, &[], stdio).map(wait_for);
+}

@@ -1,0 +1,185 @@
+//! Lets any thread signal a slot's command without hitting another task or process.
+
+use super::session;
+use super::spawn::wait_for;
+use super::suspension::Suspension;
+use super::watchdog::{Entry, Registration};
+use crate::consumer::core::ExitStatus;
+use crate::consumer::slots::lock;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+use work_queue::task::Task;
+
+/// The current task and command of a slot.
+pub struct Control {
+    state: Mutex<State>,
+    registration: Option<Registration>,
+    pub suspension: Arc<Suspension>,
+    /// How long the slot's commands have waited for a slow reader of their output, in all.
+    pub blocked: Mutex<Duration>,
+}
+
+#[derive(Default)]
+struct State {
+    task: Weak<Task>,
+    /// The command's session leader. A process ID can be reused once it is reaped, so this field is
+    /// cleared under the lock that is held while reaping.
+    leader: Option<Pid>,
+    /// The last signal for the task. It may arrive before the command has started.
+    task_signal: Option<Signal>,
+    /// The last signal with which the worker stopped all commands.
+    stop_signal: Option<Signal>,
+    /// The leader was signalled, so the processes that outlive it are killed.
+    is_terminating: bool,
+}
+
+impl State {
+    fn signal(&mut self, signal: Signal) {
+        self.is_terminating = self.leader.is_some();
+        session::signal(&self.leader.into_iter().collect(), signal);
+    }
+
+    fn pending_signal(&self) -> Option<Signal> {
+        self.stop_signal.or(self.task_signal)
+    }
+}
+
+impl Control {
+    pub fn new(registration: Option<Registration>, suspension: Arc<Suspension>) -> Self {
+        Self {
+            state: Mutex::default(),
+            registration,
+            suspension,
+            blocked: Mutex::default(),
+        }
+    }
+
+    /// Makes `task` the slot's current task.
+    pub fn assign(&self, task: &Arc<Task>) {
+        let mut state = lock(&self.state);
+        state.task = Arc::downgrade(task);
+        state.task_signal = None;
+    }
+
+    /// Forgets the slot's last task, and any signal for it.
+    pub fn unassign(&self) {
+        let mut state = lock(&self.state);
+        state.task = Weak::new();
+        state.task_signal = None;
+    }
+
+    /// Ends the current task, so that a late cancellation spares the persistent command. Returns false,
+    /// and keeps the task, if it was already interrupted.
+    pub fn try_release(&self) -> bool {
+        let mut state = lock(&self.state);
+        if state.pending_signal().is_some() {
+            return false;
+        }
+        state.task = Weak::new();
+        true
+    }
+
+    /// Whether the current task was cancelled, or the worker has stopped all commands.
+    pub fn is_interrupted(&self) -> bool {
+        lock(&self.state).pending_signal().is_some()
+    }
+
+    /// Whether the worker has stopped all commands.
+    pub fn is_stopping(&self) -> bool {
+        lock(&self.state).stop_signal.is_some()
+    }
+
+    /// Signals the session of the running command.
+    pub fn signal(&self, signal: Signal) {
+        lock(&self.state).signal(signal);
+    }
+
+    /// Signals the command, now or when it starts, if `task` is still the current task.
+    pub fn signal_task(&self, task: &Arc<Task>, signal: Signal) {
+        let mut state = lock(&self.state);
+        if state.task.as_ptr() == Arc::as_ptr(task) {
+            state.task_signal = Some(signal);
+            state.signal(signal);
+        }
+    }
+
+    /// Signals the current and future commands of all slots, with one scan of the process list.
+    pub fn stop_all(controls: &[Arc<Self>], signal: Signal) {
+        let mut states: Vec<_> = controls
+            .iter()
+            .map(|control| lock(&control.state))
+            .collect();
+        for state in &mut states {
+            state.stop_signal = Some(signal);
+            state.is_terminating = state.leader.is_some();
+        }
+        let leaders = states.iter().filter_map(|state| state.leader).collect();
+        session::signal(&leaders, signal);
+    }
+
+    /// Updates the slot's entry in the watchdog's table.
+    pub fn register(&self, entry: Entry) {
+        if let Some(registration) = &self.registration {
+            registration.set(entry);
+        }
+    }
+
+    /// Records a new command, and delivers any signal that arrived while it was starting.
+    pub fn attach(&self, leader: Pid) {
+        self.register(Entry::Running(leader));
+        let mut state = lock(&self.state);
+        state.leader = Some(leader);
+        if self.suspension.is_active() {
+            session::signal(&[leader].into(), Signal::STOP);
+        }
+        if let Some(signal) = state.pending_signal() {
+            state.signal(signal);
+        }
+    }
+
+    /// Reaps a command that has exited. Its background processes survive unless it was signalled or has crashed.
+    pub fn reap(&self, leader: Pid) -> ExitStatus {
+        let mut state = lock(&self.state);
+        if state.is_terminating || has_crashed(leader) {
+            state.signal(Signal::KILL);
+        }
+        state.is_terminating = false;
+        state.leader = None;
+        self.register(Entry::Empty);
+        match wait_for(leader) {
+            Ok(status) => match status.exit_status() {
+                Some(code) => ExitStatus::Exit(code),
+                None => ExitStatus::Signal(status.terminating_signal().unwrap_or_default()),
+            },
+            Err(error) => ExitStatus::NotStarted(format!("it could not be waited for: {error}")),
+        }
+    }
+}
+
+/// Whether an unreaped command died of a signal such as KILL or SEGV, so that its children would run
+/// beside the next attempt. After a service manager's stop signal, they may be saving their work.
+fn has_crashed(leader: Pid) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+    let status = waitid(WaitId::Pid(leader), options).ok().flatten();
+    let signal = status.and_then(|status| status.terminating_signal());
+    signal.is_some_and(|signal| !ExitStatus::Signal(signal).is_stop())
+}
+
+/// The controls of all slots.
+#[derive(Default)]
+pub struct Controls(Mutex<Vec<Weak<Control>>>);
+
+impl Controls {
+    pub fn add(&self, control: &Arc<Control>) {
+        lock(&self.0).push(Arc::downgrade(control));
+    }
+
+    /// Sends a signal that terminates nothing to the commands of all slots.
+    pub fn signal(&self, signal: Signal) {
+        let controls: Vec<_> = lock(&self.0).iter().filter_map(Weak::upgrade).collect();
+        let states: Vec<_> = controls.iter().map(|it| lock(&it.state)).collect();
+        let leaders = states.iter().filter_map(|state| state.leader).collect();
+        session::signal(&leaders, signal);
+    }
+}

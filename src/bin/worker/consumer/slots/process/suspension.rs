@@ -1,0 +1,111 @@
+//! Suspends the commands of all slots, for a host of `-S` that has lost contact with its launcher.
+
+use crate::consumer::slots::lock;
+use rustix::process::Signal;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+pub struct Suspension {
+    /// Signals the commands of all slots.
+    signal: Box<dyn Fn(Signal) + Send + Sync>,
+    state: Mutex<State>,
+    resumed: Condvar,
+}
+
+#[derive(Default)]
+struct State {
+    since: Option<Instant>,
+    /// The length of the earlier suspensions.
+    total: Duration,
+    /// [`Suspension::resume`] has not been called yet.
+    is_requested: bool,
+    /// [`Suspension::release`] has not been called yet.
+    is_held: bool,
+}
+
+impl Suspension {
+    pub(in crate::consumer::slots) fn new(signal: impl Fn(Signal) + Send + Sync + 'static) -> Self {
+        Self {
+            signal: Box::new(signal),
+            state: Mutex::default(),
+            resumed: Condvar::new(),
+        }
+    }
+
+    /// Stops the running commands, and those that start until [`Self::resume`].
+    pub fn suspend(&self) {
+        let mut state = lock(&self.state);
+        state.since.get_or_insert_with(Instant::now);
+        state.is_requested = true;
+        drop(state);
+        (self.signal)(Signal::STOP);
+    }
+
+    pub fn resume(&self) {
+        let mut state = lock(&self.state);
+        state.is_requested = false;
+        self.end_if_due(state);
+    }
+
+    /// Makes a suspension that is active last until [`Self::release`] too.
+    pub fn hold(&self) {
+        let mut state = lock(&self.state);
+        state.is_held = state.since.is_some();
+    }
+
+    pub fn release(&self) {
+        let mut state = lock(&self.state);
+        state.is_held = false;
+        self.end_if_due(state);
+    }
+
+    pub fn is_held(&self) -> bool {
+        lock(&self.state).is_held
+    }
+
+    fn end_if_due(&self, mut state: MutexGuard<State>) {
+        let is_due = !state.is_requested && !state.is_held;
+        let Some(since) = state.since.take_if(|_| is_due) else {
+            return;
+        };
+        state.total += since.elapsed();
+        drop(state);
+        (self.signal)(Signal::CONT);
+        self.resumed.notify_all();
+    }
+
+    pub fn is_active(&self) -> bool {
+        lock(&self.state).since.is_some()
+    }
+
+    /// Waits until no suspension is active, and returns the length of all so far.
+    pub fn wait_out(&self) -> Duration {
+        let state = self
+            .resumed
+            .wait_while(lock(&self.state), |state| state.since.is_some());
+        state.unwrap_or_else(PoisonError::into_inner).total
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_suspension_ends_only_when_resumed_and_released() {
+        let suspension = Suspension::new(drop);
+        suspension.hold();
+        assert!(!suspension.is_held());
+        let mut steps = [Suspension::resume, Suspension::release];
+        for _ in 0..2 {
+            suspension.suspend();
+            suspension.hold();
+            for step in steps {
+                assert!(suspension.is_active());
+                step(&suspension);
+            }
+            assert!(!suspension.is_active());
+            steps.reverse();
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! The shell that runs a line of `worker run`.
+
+use super::lookup::find_program;
+use crate::template::Line;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+use work_queue::base::{Fault, Kind, escape};
+
+pub struct Shell {
+    pub(super) path: PathBuf,
+    is_bash: bool,
+}
+
+impl Shell {
+    /// Bash if this machine has it, and otherwise sh. Fails if `line` would fail for every input.
+    pub fn for_line(line: &Line) -> Result<Self, Fault> {
+        let bash = find_program("bash".as_ref());
+        let shell = Self {
+            is_bash: bash.is_ok(),
+            path: bash.or_else(|_| find_program("/bin/sh".as_ref()))?,
+        };
+        let script = line.skeleton();
+        shell.check_syntax(&script)?;
+        first_program(&script).map_or(Ok(()), |name| shell.check_program(name))?;
+        Ok(shell)
+    }
+
+    /// The shell's name, and its arguments before the script.
+    pub(super) fn words(&self) -> &'static [&'static str] {
+        if self.is_bash {
+            // Bash may read ~/.bashrc if it descends from sshd.
+            &["bash", "--norc", "-c", "--"]
+        } else {
+            &["sh", "-c", "--"]
+        }
+    }
+
+    fn check_syntax(&self, script: &[u8]) -> Result<(), Fault> {
+        // The line may turn on extended patterns before it uses them.
+        let options: &[_] = if self.is_bash {
+            &["-O", "extglob", "-n"]
+        } else {
+            &["-n"]
+        };
+        let Some(failure) = self.failure(options, &[OsStr::from_bytes(script)]) else {
+            return Ok(());
+        };
+        let reason = failure.stderr.split(|byte| *byte == b'\n').next();
+        let reason = escape(reason.unwrap_or_default());
+        let text = format!("the shell cannot read COMMAND: {reason}");
+        Err(Fault::new(Kind::Config, text))
+    }
+
+    /// Asks the shell, because only it knows its builtins and functions.
+    fn check_program(&self, name: &OsStr) -> Result<(), Fault> {
+        match self.failure(&[], &[r#"command -v -- "$0""#.as_ref(), name]) {
+            Some(_) => find_program(name).map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// The output of a script that has failed. A shell that cannot start is left for the tasks to report.
+    fn failure(&self, options: &[&str], arguments: &[&OsStr]) -> Option<Output> {
+        let mut command = Command::new(&self.path);
+        command.args(self.is_bash.then_some("--norc"));
+        command.args(options).args(["-c", "--"]).args(arguments);
+        let output = command.stdin(Stdio::null()).output().ok()?;
+        output.status.code().filter(|code| *code != 0)?;
+        Some(output)
+    }
+}
+
+/// The plain name with which a line begins, if the line cannot do without it.
+fn first_program(text: &[u8]) -> Option<&OsStr> {
+    let text = text.trim_ascii();
+    let name = text.split(u8::is_ascii_whitespace).next()?;
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-./_".contains(byte);
+    let continues = text.windows(2).any(|pair| pair == b"||" || pair == b"()")
+        || text.iter().any(|byte| b";\n".contains(byte));
+    (!name.is_empty() && name.iter().all(is_plain) && !continues).then(|| OsStr::from_bytes(name))
+}

@@ -1,0 +1,175 @@
+//! A slot as its own thread sees it.
+
+use super::command::TaskCommand;
+use super::output::{Capture, LogDir, OutputPlan};
+use super::process::child::{Child, Stdin};
+use super::process::control::Control;
+use super::ready::ReadyQueue;
+use crate::consumer::core::{CannotRun, Input, Job};
+use crate::consumer::inbox::Outbox;
+use crate::consumer::run_output::{OutputStream, RunOutput};
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{io, thread};
+
+/// How much later than its command the worker may receive a stop signal that was sent to both.
+const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
+
+/// A message to a slot's thread.
+pub(super) enum Request {
+    Run(Job),
+    /// Start the persistent command if necessary, and report when it waits for a task.
+    Prepare,
+    /// Close the persistent command, if there is one.
+    Retire,
+}
+
+/// The state that all slots share.
+pub(super) struct Shared {
+    pub command: TaskCommand,
+    pub output: OutputPlan,
+    pub ready: ReadyQueue,
+    outbox: Outbox,
+    has_replied: AtomicBool,
+    has_read_stdin: AtomicBool,
+    printed_warnings: Mutex<HashSet<&'static str>>,
+}
+
+impl Shared {
+    pub fn new(command: TaskCommand, output: OutputPlan, outbox: Outbox) -> Self {
+        Self {
+            command,
+            output,
+            ready: ReadyQueue::new(outbox.clone()),
+            outbox,
+            has_replied: AtomicBool::new(false),
+            has_read_stdin: AtomicBool::new(false),
+            printed_warnings: Mutex::default(),
+        }
+    }
+}
+
+pub(super) struct Slot {
+    index: usize,
+    control: Arc<Control>,
+    shared: Arc<Shared>,
+}
+
+impl Slot {
+    pub fn new(index: usize, control: Arc<Control>, shared: Arc<Shared>) -> Self {
+        Self {
+            index,
+            control,
+            shared,
+        }
+    }
+
+    pub fn command(&self) -> &TaskCommand {
+        &self.shared.command
+    }
+
+    pub fn control(&self) -> &Control {
+        &self.control
+    }
+
+    pub fn outbox(&self) -> &Outbox {
+        &self.shared.outbox
+    }
+
+    /// Prints a warning unless any slot has printed it before.
+    pub fn warn_once(&self, text: &'static str) {
+        if self.is_new_warning(text) {
+            self.outbox().warn(text.to_owned());
+        }
+    }
+
+    /// Like [`Self::warn_once`], but even with `--quiet`.
+    pub fn warn_always_once(&self, text: &'static str) {
+        if self.is_new_warning(text) {
+            self.outbox().warn_always(text.to_owned());
+        }
+    }
+
+    fn is_new_warning(&self, text: &'static str) -> bool {
+        super::lock(&self.shared.printed_warnings).insert(text)
+    }
+
+    /// Whether the persistent command has ever replied, in any slot of this worker.
+    pub fn command_has_replied(&self) -> bool {
+        self.shared.has_replied.load(Ordering::Relaxed)
+    }
+
+    pub fn record_reply(&self) {
+        self.shared.has_replied.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the command has ever read a task from its stdin, in any slot of this worker.
+    pub fn command_has_read_stdin(&self) -> bool {
+        self.shared.has_read_stdin.load(Ordering::Relaxed)
+    }
+
+    pub fn record_stdin_read(&self) {
+        self.shared.has_read_stdin.store(true, Ordering::Relaxed);
+    }
+
+    /// Creates the collector for a job's output.
+    pub fn capture(&self, job: &Job) -> Capture<'_> {
+        let plan = &self.shared.output;
+        let timeout = self.command().limits().timeout;
+        let begin = |logs| LogDir::begin(logs, self.index, &job.task, &self.control, timeout);
+        Capture::new(
+            plan,
+            self.index,
+            job,
+            plan.logs().and_then(begin),
+            self.outbox(),
+            &self.control,
+        )
+    }
+
+    /// Whether output goes to a log file too.
+    pub fn has_logs(&self) -> bool {
+        self.shared.output.logs().is_some()
+    }
+
+    /// Starts the command. Its stdout is a pipe unless it inherits one of the worker's streams.
+    pub fn spawn(
+        &self,
+        job: &Job,
+        stdin: Stdin<'_>,
+        inherited: Option<OutputStream>,
+    ) -> io::Result<Child> {
+        Child::start(&self.control, stdin, inherited, |stdio| {
+            self.command().spawn(self.index, Some(job), stdio)
+        })
+    }
+
+    /// Starts the persistent command, whose arguments and environment name no task.
+    pub fn spawn_persistent(&self) -> io::Result<Child> {
+        Child::start(&self.control, Stdin::Pipe, None, |stdio| {
+            self.command().spawn(self.index, None, stdio)
+        })
+    }
+
+    /// Reports that the slot can take a task.
+    pub fn report_prepared(&self) {
+        self.outbox().input(Input::Prepared(self.index));
+    }
+
+    /// Whether output must wait for the line that announces its task.
+    pub fn awaits_announcement(&self) -> bool {
+        self.shared.output.relays_stdout() && self.shared.ready.has_unannounced()
+    }
+
+    /// Reports a run, and returns the next job from the ready queue.
+    pub fn complete(&self, run: Result<RunOutput, CannotRun>) -> Option<Job> {
+        let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());
+        if was_stopped && !self.control.is_stopping() {
+            // If the worker is being stopped too, it must know that before it judges the run.
+            thread::sleep(STOP_SIGNAL_LAG);
+        }
+        self.shared.ready.complete(self.index, &self.control, run)
+    }
+}

@@ -1,0 +1,71 @@
+//! Runs this executable as a helper process.
+//!
+//! Safe Rust cannot run code between `fork` and `exec`. So a helper changes its own process, and
+//! then executes the program in its arguments.
+
+use anyhow::{Context as _, Result};
+use std::ffi::OsString;
+use std::os::fd::RawFd;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
+use std::{env, fs, io};
+use strum::{AsRefStr, EnumString};
+
+/// What a helper does. The first argument selects it.
+#[derive(AsRefStr, Clone, Copy, EnumString)]
+pub enum Role {
+    /// Runs a worker for `worker -S`.
+    #[strum(serialize = "--internal-agent")]
+    Agent,
+    /// Runs a program that outlives the terminal.
+    #[strum(serialize = "--internal-daemon")]
+    Daemon,
+    /// Runs a program that is killed with its parent.
+    #[strum(serialize = "--internal-dependent")]
+    Dependent,
+    /// Holds the connections of a `worker -S` that is killed.
+    #[strum(serialize = "--internal-keeper")]
+    Keeper,
+}
+
+impl Role {
+    /// The role of this process, and its other arguments.
+    pub fn of_this_process() -> Option<(Self, Vec<OsString>)> {
+        let mut arguments = env::args_os().skip(1);
+        let role = arguments.next()?.to_str()?.parse().ok()?;
+        Some((role, arguments.collect()))
+    }
+
+    /// The command that starts a helper with this role.
+    pub fn command(self) -> io::Result<Command> {
+        let mut command = Command::new(env::current_exe()?);
+        command.arg(self.as_ref());
+        Ok(command)
+    }
+}
+
+pub fn exec_as_daemon(command: &[OsString]) -> Result<()> {
+    rustix::process::setsid().context("cannot start a session")?;
+    // The daemon would keep the caller's pipes open and its locks held.
+    let entries = fs::read_dir("/dev/fd").into_iter().flatten().flatten();
+    let open: Vec<RawFd> = entries
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .collect();
+    for descriptor in open.into_iter().filter(|descriptor| *descriptor > 2) {
+        let _ = nix::unistd::close(descriptor);
+    }
+    exec(command)
+}
+
+pub fn exec_as_dependent(command: &[OsString]) -> Result<()> {
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
+    exec(command)
+}
+
+/// Returns only on failure.
+fn exec(command: &[OsString]) -> Result<()> {
+    let (program, arguments) = command.split_first().context("no program is given")?;
+    let error = Command::new(program).args(arguments).exec();
+    Err(error).with_context(|| format!("cannot run {}", program.to_string_lossy()))
+}

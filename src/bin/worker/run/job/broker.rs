@@ -1,0 +1,201 @@
+//! The broker of a call: how to reach it, and where its jobs are recorded.
+
+use super::store::{Store, file_name};
+use crate::observe::JobQueues;
+use crate::run::line::scope::{Scope, find, within};
+use crate::{admin, broker as private};
+use std::time::Duration;
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::base::ownership::check_state_owner;
+use work_queue::base::{
+    Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
+};
+use work_queue::cli::{Common, GivenOption, parse_options, without_password};
+use work_queue::output::Report;
+use work_queue::queues::{Declare, QueueName, WorkQueue};
+
+/// How long a request waits at least for a private broker that is being started again.
+const RESTART_TIME: Duration = Duration::from_secs(60);
+
+pub struct Broker {
+    pub store: Store,
+    pub is_private: bool,
+    /// Looks after the private broker, while a job runs on it.
+    pub watch: Option<private::Watch>,
+    /// The options of this call, with the broker's URL.
+    pub options: Vec<GivenOption>,
+    /// What a suggested command needs to reach this broker.
+    access_options: String,
+    common: Common,
+    connection_name: String,
+    /// `--retry-for`.
+    retry_for: Option<RetryFor>,
+}
+
+impl Broker {
+    /// Like [`Self::for_job`], but fails at once if the private broker would accept no task.
+    pub fn for_new_job(
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        if chooses_private(common, report) {
+            private::check_space(report)?;
+        }
+        Self::for_job(common, given, report)
+    }
+
+    /// Like [`Self::open`], and keeps the private broker running. If that is lost, the run ends as after a signal.
+    pub fn for_job(
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        let mut broker = Self::open(common, given, report)?;
+        if broker.is_private {
+            broker.watch = Some(private::Watch::start(report, request_stop)?);
+        }
+        Ok(broker)
+    }
+
+    /// Chooses the broker, and starts it if it is the private one.
+    pub fn open(common: &Common, given: &[GivenOption], report: &Report) -> anyhow::Result<Self> {
+        let is_private = chooses_private(common, report);
+        let url = if is_private {
+            private::running_url(report)?
+        } else {
+            common.url()
+        };
+        let mut options = within(given, &[Scope::Credentials, Scope::Call]);
+        options.retain(|option| option.name != "url");
+        options.push(GivenOption::with_value("url", &url));
+        let retry_for = find(given, "retry-for");
+        let mut shared = options.clone();
+        shared.retain(|option| option.name != "retry-for");
+        Ok(Self {
+            store: store(&url, report)?,
+            is_private,
+            watch: None,
+            options,
+            access_options: access_options(given),
+            common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
+            connection_name: format!("worker {}", report.worker_id()),
+            retry_for: retry_for.and_then(|option| option.value().to_str()?.parse().ok()),
+        })
+    }
+
+    /// `retry_for` applies without `--retry-for`. `management` is the scheme of that API, if it is used.
+    pub fn connector(
+        &self,
+        retry_for: RetryFor,
+        interrupt: &WhenInterrupted,
+        management: Option<Scheme>,
+    ) -> Result<Connector, Fault> {
+        let retry_for = match retry_for {
+            RetryFor::AtMost(limit) if self.watch.is_some() => {
+                RetryFor::AtMost(limit.max(RESTART_TIME))
+            }
+            other => other,
+        };
+        let (name, retry_for) = (
+            self.connection_name.clone(),
+            self.retry_for.unwrap_or(retry_for),
+        );
+        self.common
+            .connector(name, retry_for, interrupt.clone(), management)
+    }
+
+    /// The command that continues a job.
+    pub fn resume_hint(&self, name: &QueueName) -> String {
+        format!(
+            "worker run {}{}",
+            name.as_option("--resume"),
+            self.access_options
+        )
+    }
+
+    /// The command that applies `subcommand` to the job `name`.
+    pub fn job_hint(&self, subcommand: &str, name: &QueueName) -> String {
+        self.hint(&format!("{subcommand} {}", name.as_option("--job")))
+    }
+
+    /// The command that runs `worker` with `arguments` on this broker.
+    pub fn hint(&self, arguments: &str) -> String {
+        format!("worker {arguments}{}", self.access_options)
+    }
+}
+
+/// The settings of an administrative command on the job `name`.
+pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Config, Fault> {
+    let queues = JobQueues {
+        work: name.clone(),
+        dead_letters: name.dead_letters(),
+        retry_delays: Vec::new(),
+    };
+    admin::Config::new(work_queue(name), queues, connector.clone(), None)
+}
+
+/// The job's queue, whatever its type.
+pub fn work_queue(name: &QueueName) -> WorkQueue {
+    WorkQueue {
+        name: name.clone(),
+        queue_type: None,
+        max_priority: None,
+        declare: Declare::Yes,
+    }
+}
+
+/// Calls `request` on a new connection. Transient errors are retried for `--retry-for`.
+pub fn with_connection<T>(
+    connector: &Connector,
+    report: &Report,
+    mut request: impl FnMut(&mut Connection) -> Result<T, Fault>,
+) -> Result<T, Fault> {
+    let request = |mut connection: Connection| {
+        let result = request(&mut connection)?;
+        let _ = connection.close();
+        Ok(result)
+    };
+    connector.connect_with(None, request, |fault| {
+        report.warn(&format!("{fault}; retrying"));
+    })
+}
+
+/// The records of the broker at `url`. Those of the private broker are in its directory, and go with it.
+pub fn store(url: &str, report: &Report) -> Result<Store, Fault> {
+    let path = if is_private(url, report) {
+        private::directory(report)?.join("jobs")
+    } else {
+        state_home()?.join("jobs").join(store_name(url)?)
+    };
+    check_state_owner(&path)?;
+    Ok(Store(path))
+}
+
+fn store_name(url: &str) -> Result<String, Fault> {
+    let nodes = split_urls(url).into_iter().map(Endpoint::parse);
+    let nodes = nodes.map(|node| node.map(|node| format!("{}/{}", node.address(), node.vhost)));
+    // The order of a cluster's URLs does not matter.
+    let first = nodes.collect::<Result<Vec<_>, _>>()?.into_iter().min();
+    Ok(file_name(&first.unwrap_or_default()))
+}
+
+fn chooses_private(common: &Common, report: &Report) -> bool {
+    !common.has_url() || is_private(&common.url(), report)
+}
+
+fn is_private(url: &str, report: &Report) -> bool {
+    private::saved_url(report).is_some_and(|own| own == url)
+}
+
+/// The options with which the user has reached the broker, each after a space.
+fn access_options(given: &[GivenOption]) -> String {
+    let is_for_access = |name: &str| name == "url" || Scope::of(name) == Scope::Credentials;
+    let options = given.iter().filter(|option| is_for_access(&option.name));
+    let words = options.flat_map(|option| {
+        let value = without_password(&option.value().to_string_lossy());
+        [" --", &option.name, " ", &quoted(value.as_bytes())].map(str::to_owned)
+    });
+    words.collect()
+}

@@ -1,0 +1,118 @@
+//! The state and the counts of a job, from its ledger. No I/O.
+
+use super::ledger::Totals;
+use super::record::{End, Record, display};
+use crate::observe::Leftovers;
+use serde_json::json;
+use std::time::{Duration, UNIX_EPOCH};
+use work_queue::output::Fields;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "lowercase")]
+pub enum State {
+    Running,
+    /// The list was not sent completely.
+    Incomplete,
+    /// Tasks are left, or may be.
+    Unfinished,
+    /// Nothing is left to run, but not every task has succeeded.
+    Failed,
+    Done,
+}
+
+/// Whether an input without an outcome may still get one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    Running,
+    Stopped,
+    /// The broker has no task left.
+    Exhausted,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Figures {
+    pub state: State,
+    pub done: u64,
+    /// Waiting, running or delayed.
+    pub left: u64,
+    pub dead: u64,
+    /// Gone without having succeeded: cancelled, dropped or purged.
+    pub discarded: u64,
+}
+
+impl Figures {
+    /// The broker's `leftovers` say how many of the unfinished inputs are dead letters, which a user may
+    /// replay at any time, and count the tasks that are not on the list.
+    pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
+        let Totals { inputs, added, .. } = totals;
+        // Release 0.4.0 kept no outcomes of a job that had succeeded.
+        let done = record.sent.filter(|_| record.has_succeeded());
+        let done = done.unwrap_or(inputs.done);
+        let unfinished = record
+            .sent
+            .map_or(0, |sent| sent.saturating_sub(done + inputs.discarded));
+        let has_ended = progress == Progress::Exhausted || record.end.is_some();
+        let has_other_tasks =
+            totals.is_shared || record.sent.is_none() || (unfinished == 0 && has_ended);
+        // Otherwise, whatever else the broker has are copies of the inputs.
+        let (other_tasks, dead) = if has_other_tasks {
+            (leftovers.tasks, leftovers.dead)
+        } else {
+            (0, leftovers.dead.min(unfinished))
+        };
+        let open = unfinished.saturating_sub(dead);
+        let (left, gone) = match progress {
+            Progress::Exhausted => (0, open),
+            Progress::Running | Progress::Stopped => (open, 0),
+        };
+        let (left, discarded) = (
+            left.max(other_tasks),
+            gone + inputs.discarded + added.discarded,
+        );
+        let state = match record.end {
+            _ if progress == Progress::Running => State::Running,
+            _ if record.sent.is_none() => State::Incomplete,
+            _ if left > 0 || totals.held > 0 => State::Unfinished,
+            _ if dead > 0 || discarded > 0 => State::Failed,
+            Some(End::Failed) => State::Failed,
+            _ if has_ended => State::Done,
+            _ => State::Unfinished,
+        };
+        Self {
+            state,
+            done: done + added.done,
+            left,
+            dead,
+            discarded,
+        }
+    }
+
+    /// Whether inputs have neither an outcome nor a task in the broker, so that another worker may have run them.
+    pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
+        let known = totals.inputs.done + totals.inputs.discarded + leftovers.tasks + leftovers.dead;
+        record.end.is_none() && (totals.is_shared || record.sent.is_none_or(|sent| sent > known))
+    }
+
+    /// The fields of the JSON event `job`.
+    pub fn fields(&self, record: &Record) -> Fields {
+        let started = UNIX_EPOCH + Duration::from_millis(record.started_ms.min(LATEST_MS));
+        json!({
+            "name": record.name,
+            "state": <&str>::from(self.state),
+            "started": humantime::format_rfc3339_millis(started).to_string(),
+            "directory": record.directory().to_string_lossy(),
+            "command": display(&record.command),
+            "sent": record.sent,
+            "done": self.done,
+            "left": self.left,
+            "dead": self.dead,
+            "discarded": self.discarded,
+        })
+    }
+}
+
+/// The end of the year 9999, after which a time cannot be formatted.
+const LATEST_MS: u64 = 253_402_300_799_000;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,237 @@
+//! `worker jobs`: lists the user's jobs, and the broker's other work queues.
+
+use super::broker::{Broker, admin_config, with_connection};
+use super::counts::{Figures, Progress, State};
+use super::delete::delete_jobs;
+use super::other_workers::Others;
+use super::prune::{KEPT_JOBS, is_pruned};
+use super::record::display;
+use super::store::Job;
+use crate::admin::columns::{self, Column, compact};
+use crate::admin::management::{Address, Management};
+use crate::admin::{self, Consent, terminal_size};
+use crate::broker as private;
+use crate::observe::Leftovers;
+use crate::run::line::args::JobsArgs;
+use crate::run::line::scope::find;
+use serde_json::json;
+use std::collections::BTreeSet;
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
+use work_queue::cli::Common;
+use work_queue::output::{Report, Verbosity};
+use work_queue::queues::{Auxiliary, QueueName};
+
+const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
+
+const COLUMNS: [(&str, Column); 7] = [
+    ("NAME", Column::Text(usize::MAX)),
+    ("AGE", Column::Number),
+    ("STATE", Column::Text(10)),
+    ("DONE", Column::Number),
+    ("LEFT", Column::Number),
+    ("FAILED", Column::Number),
+    ("COMMAND", Column::Text(12)),
+];
+
+/// `only` is the job that `--job` has selected.
+pub fn list_jobs(
+    args: &JobsArgs,
+    only: Option<&QueueName>,
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    if !common.has_url() && private::saved_url(report).is_none() {
+        report.note(NO_JOBS);
+        return Ok(ExitCode::DONE);
+    }
+    let api = Address::given(args.management.clone())?;
+    let broker = Broker::open(common, &args.given, report)?;
+    let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
+    let connector = broker.connector(
+        admin::RETRY_FOR,
+        &interrupt,
+        api.as_ref().map(Address::scheme),
+    )?;
+    let (jobs, queues, names) = with_connection(&connector, report, |connection| {
+        // This takes seconds, during which the connection keeps a private broker from its idle stop.
+        let names = match (only, args.delete_older_than) {
+            (None, None) => queue_names(&broker, api.as_ref(), &connector, report),
+            _ => Ok(Vec::new()),
+        };
+        let mut jobs = broker.store.jobs();
+        jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+        if let Some(age) = args.delete_older_than {
+            jobs.retain(|job| job.record.age() > age && !job.is_running());
+            let queue = find(&args.given, "queue");
+            jobs.retain(|job| queue.is_none_or(|it| it.value() == job.name.as_str()));
+        }
+        let jobs = with_figures(jobs, &connector, connection, report)?;
+        let queues = other_queues(names.iter().flatten(), &jobs, connection)?;
+        Ok((jobs, queues, names))
+    })?;
+    print(&jobs, &queues, report);
+    report.result()?;
+    if args.delete_older_than.is_some() {
+        let jobs: Vec<&Job> = jobs.iter().map(|(job, _)| job).collect();
+        let consent = if args.yes {
+            Consent::Given
+        } else {
+            Consent::Missing
+        };
+        return Ok(delete_jobs(&jobs, consent, &connector, report)?);
+    }
+    if jobs.is_empty() {
+        report.note(NO_JOBS);
+    } else if jobs
+        .iter()
+        .any(|(_, it)| !matches!(it.state, State::Done | State::Running))
+    {
+        report.note(&format!(
+            "a job that is done is deleted after {KEPT_JOBS} newer ones; to delete any other:"
+        ));
+        for arguments in ["delete --yes --job NAME", "jobs --delete-older-than 30d"] {
+            report.line_on_stderr(&format!("  {}", broker.hint(arguments)));
+        }
+    }
+    match names {
+        Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
+        Err(fault) => report.note(&format!("other work queues cannot be listed: {fault}")),
+        Ok(_) => {}
+    }
+    Ok(ExitCode::DONE)
+}
+
+fn queue_names(
+    broker: &Broker,
+    api: Option<&Address>,
+    connector: &Connector,
+    report: &Report,
+) -> Result<Vec<String>, Fault> {
+    match api.zip(connector.endpoints.first()) {
+        Some((api, node)) => Management::new(api, node, &connector.options)?.queue_names(),
+        None if broker.is_private => {
+            let report = report.for_thread(Verbosity::Normal);
+            interruptible(&connector.options.when_interrupted, move || {
+                let names = private::queue_names(&report);
+                names.map_err(|error| Fault::new(Kind::Other, format!("{error:#}")))
+            })
+        }
+        None => Err(Fault::new(Kind::Config, "that needs --management URL")),
+    }
+}
+
+/// The `recorded` jobs whose queue exists, the oldest first.
+fn with_figures(
+    recorded: Vec<Job>,
+    connector: &Connector,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<Vec<(Job, Figures)>, Fault> {
+    let mut jobs = Vec::new();
+    for job in recorded.into_iter().rev() {
+        match figures(&job, connector, connection, report) {
+            Ok(figures) => jobs.extend(figures.map(|figures| (job, figures))),
+            Err(_) if connection.is_alive() && is_pruned(&job) => {}
+            Err(fault) => return Err(fault),
+        }
+    }
+    Ok(jobs)
+}
+
+/// Returns `None` if the job's queue is gone.
+fn figures(
+    job: &Job,
+    connector: &Connector,
+    connection: &mut Connection,
+    report: &Report,
+) -> Result<Option<Figures>, Fault> {
+    // A run also holds the lock of an old job that it deletes.
+    let is_running = !job.record.has_succeeded() && job.is_running();
+    let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
+        // On another machine with the same home, `localhost` is another broker.
+        if !is_running && job.record.host == report.host() {
+            if let Some(lock) = job.try_lock()? {
+                job.remove(lock);
+            }
+        }
+        return Ok(None);
+    };
+    let mut ledger = job.read_ledger()?;
+    if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
+        let config = admin_config(connector, &job.name)?;
+        let others = Others::read(&job.record, &config, report).unwrap_or_default();
+        others.enter(&mut ledger, &mut |_| {});
+    }
+    let progress = match leftovers {
+        _ if is_running => Progress::Running,
+        _ if leftovers.has_no_tasks() => Progress::Exhausted,
+        _ => Progress::Stopped,
+    };
+    Ok(Some(Figures::new(
+        &job.record,
+        ledger.totals(),
+        leftovers,
+        progress,
+    )))
+}
+
+/// The queues that are neither a job's nor an auxiliary queue, as far as the user may count them.
+fn other_queues<'a>(
+    names: impl Iterator<Item = &'a String>,
+    jobs: &[(Job, Figures)],
+    connection: &mut Connection,
+) -> Result<Vec<(QueueName, Leftovers)>, Fault> {
+    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    let own: BTreeSet<&str> = jobs.iter().map(|(job, _)| job.name.as_str()).collect();
+    let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
+    let others = names.difference(&own).filter(|name| !is_auxiliary(name));
+    let mut queues = Vec::new();
+    for name in others.filter_map(|name| name.parse::<QueueName>().ok()) {
+        match Leftovers::count(connection, &name) {
+            Ok(leftovers) => queues.extend(leftovers.map(|it| (name, it))),
+            Err(fault) if !connection.is_alive() => return Err(fault),
+            Err(_) => {}
+        }
+    }
+    Ok(queues)
+}
+
+fn print(jobs: &[(Job, Figures)], queues: &[(QueueName, Leftovers)], report: &mut Report) {
+    let mut rows = Vec::new();
+    for (name, Leftovers { tasks, dead, .. }) in queues {
+        report.json_event(
+            "queue",
+            || json!({ "name": name.as_str(), "left": tasks, "dead": dead }),
+        );
+        let cells = [
+            name.as_str(),
+            "-",
+            "queue",
+            "-",
+            &tasks.to_string(),
+            &dead.to_string(),
+            "-",
+        ];
+        rows.push(cells.map(str::to_owned));
+    }
+    for (Job { record, .. }, figures) in jobs {
+        report.json_event("job", || figures.fields(record));
+        rows.push([
+            record.name.clone(),
+            compact(record.age()),
+            <&str>::from(figures.state).to_owned(),
+            figures.done.to_string(),
+            figures.left.to_string(),
+            (figures.dead + figures.discarded).to_string(),
+            display(&record.command),
+        ]);
+    }
+    if !rows.is_empty() && !report.is_json() {
+        let width = terminal_size().map_or(usize::MAX, |(_, width)| width);
+        let table = columns::render(COLUMNS, rows.into_iter(), width).join("\n");
+        report.event("jobs", || Some(table), || json!({}));
+    }
+    report.flush();
+}

@@ -1,0 +1,19 @@
+//! What is stored about a job.
+//!
+//! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job.
+//! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
+//! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. `relocation` follows a moved directory.
+//! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
+
+pub(super) mod broker;
+pub(super) mod choice;
+pub(super) mod counts;
+mod delete;
+pub mod ledger;
+pub(super) mod list;
+pub(super) mod lookup;
+pub(super) mod other_workers;
+pub(super) mod prune;
+pub(super) mod record;
+pub(super) mod relocation;
+pub(super) mod store;

@@ -1,0 +1,80 @@
+//! Enters the outcomes of other workers in a ledger, from the job's history.
+
+use super::ledger::{Entry, Ledger};
+use super::record::Record;
+use crate::admin;
+use std::collections::HashMap;
+use work_queue::base::{Fault, Kind, Table};
+use work_queue::history::Outcome;
+use work_queue::output::sink::Ending;
+use work_queue::output::{Report, Verbosity};
+use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
+
+/// The endings in the history. A success outweighs any other ending of its task.
+#[derive(Default)]
+pub struct Others {
+    inputs: Table<Option<Ending>>,
+    added: HashMap<u128, Ending>,
+}
+
+impl Others {
+    /// A history that the broker lacks or refuses is empty.
+    pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
+        let mut others = Self::default();
+        // An ID does not tell the inputs of a longer list apart.
+        if record.sent > Some(MAX_POSITION_OF_ID) {
+            return Ok(others);
+        }
+        let mut silent = report.for_thread(Verbosity::Quiet);
+        let read = admin::attempts(config, &mut silent, |header, attempt| {
+            let ending = match attempt.outcome {
+                Outcome::Done => Ending::Done,
+                Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
+                Outcome::Dead | Outcome::Failed | Outcome::Interrupted => return,
+            };
+            let better =
+                |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
+            if let Some(position) = position_of_id(&attempt.id, &record.batch) {
+                // If the ledger lacks an outcome of its own workers, it lacks the output too.
+                if header.run {
+                    return;
+                }
+                let old = others.inputs.get(position);
+                others.inputs.set(position, Some(better(old)));
+            } else {
+                let old = others.added.get(&attempt.task_number()).copied();
+                others.added.insert(attempt.task_number(), better(old));
+            }
+        });
+        match read {
+            Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
+            _ => Ok(others),
+        }
+    }
+
+    /// Applies what `ledger` lacks, and passes each new entry to `store`.
+    pub fn enter(&self, ledger: &mut Ledger, store: &mut dyn FnMut(&Entry)) {
+        let mut add = |ledger: &mut Ledger, position, ending| {
+            let entry = Entry::settled(position, ending);
+            store(&entry);
+            ledger.apply(&entry);
+        };
+        for (position, ending) in self.inputs.iter_from(0) {
+            let is_new =
+                ledger.position(Some(position)) == position && !ledger.is_finished(position);
+            if let Some(ending) = ending.filter(|_| is_new) {
+                add(ledger, position, ending);
+            }
+        }
+        let known = ledger.totals().added;
+        for (ending, known) in [
+            (Ending::Done, known.done),
+            (Ending::Discarded, known.discarded),
+        ] {
+            let count = self.added.values().filter(|it| **it == ending).count();
+            for _ in known..count as u64 {
+                add(ledger, ledger.position(None), ending);
+            }
+        }
+    }
+}

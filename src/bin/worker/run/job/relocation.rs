@@ -1,0 +1,66 @@
+//! `--resume --workdir DIR` for a job whose directory has moved.
+
+use super::store::Job;
+use crate::run::line::scope::{Scope, find, within};
+use std::io;
+use std::path::{Path, PathBuf};
+use work_queue::base::{Fault, Kind, working_directory};
+use work_queue::cli::GivenOption;
+
+/// Records the job's new directory, if `--workdir` names one. Returns the `given` options that are left to apply.
+///
+/// With hosts, `--workdir` is their directory, and the job moves only if its own directory is gone.
+pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
+    let mut given = given.to_vec();
+    let Some(workdir) = find(&given, "workdir").map(|option| PathBuf::from(option.value())) else {
+        return Ok(given);
+    };
+    let mut work = job.record.work();
+    work.override_with(&given);
+    let hosts = within(&work.options, &[Scope::Hosts]);
+    if !hosts.is_empty() && job.record.directory().is_dir() {
+        return Ok(given);
+    }
+    let directory = if hosts.iter().all(|option| option.value() == ":") {
+        given.retain(|option| option.name != "workdir");
+        let directory = existing(&workdir)?;
+        move_recorded_workdir(job, &directory);
+        directory
+    } else if workdir.is_absolute() && workdir.is_dir() {
+        workdir
+    } else {
+        working_directory()?
+    };
+    let joblog = job.record.joblog().unwrap_or_default();
+    if let Ok(name) = joblog.strip_prefix(job.record.directory()) {
+        job.record.joblog = Some(directory.join(name).into_os_string().into());
+    }
+    job.record.directory = directory.into_os_string().into();
+    job.save()?;
+    Ok(given)
+}
+
+/// A `--workdir` within the job's directory has moved with it.
+fn move_recorded_workdir(job: &mut Job, directory: &Path) {
+    let mut work = job.record.work();
+    for option in work.options.iter_mut().filter(|it| it.name == "workdir") {
+        if let Ok(rest) = Path::new(option.value()).strip_prefix(job.record.directory()) {
+            *option = GivenOption::with_value("workdir", directory.join(rest));
+        }
+    }
+    job.record.set_work(work);
+}
+
+/// The absolute name of `directory`. It is not created, because the job's inputs would be missing there.
+fn existing(directory: &Path) -> Result<PathBuf, Fault> {
+    let found = directory.canonicalize().and_then(|path| {
+        let is_directory = path.is_dir();
+        is_directory
+            .then_some(path)
+            .ok_or(io::ErrorKind::NotADirectory.into())
+    });
+    found.map_err(|error| {
+        let text = format!("cannot use --workdir {}: {error}", directory.display());
+        Fault::new(Kind::Config, text)
+    })
+}

@@ -1,0 +1,189 @@
+//! The directory with the user's jobs on one broker. Each job has a directory in it.
+
+use super::ledger::{Journal, Ledger, Order};
+use super::record::Record;
+use ring::digest::{SHA256, digest};
+use std::cmp::Reverse;
+use std::fmt::Write as _;
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind, replace_file, try_lock};
+use work_queue::queues::QueueName;
+
+const RECORD_FILE: &str = "record.json";
+
+/// Is locked while the job runs. Unlike a process ID, a lock is never stale.
+const LOCK_FILE: &str = "lock";
+
+/// `worker jobs` holds a lock for a moment, to see whether it is free.
+const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
+const LOCK_INTERVAL: Duration = Duration::from_millis(10);
+
+#[derive(Clone)]
+pub struct Store(pub PathBuf);
+
+/// A job's directory, and what its record said when it was read.
+#[derive(Clone)]
+pub struct Job {
+    path: PathBuf,
+    pub name: QueueName,
+    pub record: Record,
+}
+
+/// Marks a job as running, until it is dropped.
+pub struct Lock {
+    _file: File,
+}
+
+impl Store {
+    /// All jobs, the latest first. Records that cannot be read are left out.
+    pub fn jobs(&self) -> Vec<Job> {
+        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let jobs = entries.filter_map(|entry| Job::load(entry.path()).ok()?);
+        let mut jobs: Vec<Job> = jobs.collect();
+        jobs.sort_by_key(|job| Reverse(job.record.started_ms));
+        jobs
+    }
+
+    pub fn find(&self, name: &QueueName) -> Result<Option<Job>, Fault> {
+        Job::load(self.0.join(file_name(name.as_str())))
+    }
+
+    /// Records a new job, and replaces any earlier one of this name. Returns `None` if that is running.
+    pub fn create(&self, name: &QueueName, record: Record) -> Result<Option<(Job, Lock)>, Fault> {
+        let job = Job {
+            path: self.0.join(file_name(name.as_str())),
+            name: name.clone(),
+            record: Record {
+                name: name.as_str().to_owned(),
+                ..record
+            },
+        };
+        let created = DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&job.path);
+        created.map_err(|error| cannot_use(&job.path, &error))?;
+        let Some(lock) = job.lock()? else {
+            return Ok(None);
+        };
+        Journal::remove(&job.path);
+        job.save()?;
+        Ok(Some((job, lock)))
+    }
+}
+
+impl Job {
+    fn load(path: PathBuf) -> Result<Option<Self>, Fault> {
+        let file = path.join(RECORD_FILE);
+        let parse = |bytes: Vec<u8>| {
+            let record: Record = serde_json::from_slice(&bytes)?;
+            let name = record.name.parse().map_err(io::Error::other)?;
+            Ok(Self { path, name, record })
+        };
+        match fs::read(&file).and_then(parse) {
+            Ok(job) => Ok(Some(job)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(cannot_use(&file, &error)),
+        }
+    }
+
+    /// The job as it is recorded now, unless it has been removed.
+    pub fn reload(&self) -> Result<Option<Self>, Fault> {
+        Self::load(self.path.clone())
+    }
+
+    pub fn save(&self) -> Result<(), Fault> {
+        let file = self.path.join(RECORD_FILE);
+        let json = serde_json::to_string_pretty(&self.record).map_err(io::Error::from);
+        let saved = json.and_then(|json| replace_file(&file, json.as_bytes()));
+        saved.map_err(|error| self.cannot_write(&error))
+    }
+
+    /// The ledger as it is now, for a process that does not run the job.
+    pub fn read_ledger(&self) -> Result<Ledger, Fault> {
+        let mut ledger = self.empty_ledger();
+        let read = Journal::read(&self.path, &self.record.batch, &mut ledger);
+        read.map_err(|error| cannot_use(&self.path, &error))?;
+        Ok(ledger)
+    }
+
+    pub fn open_ledger(&self) -> Result<(Ledger, Journal), Fault> {
+        let mut ledger = self.empty_ledger();
+        let journal = Journal::open(&self.path, &self.record.batch, &mut ledger);
+        Ok((ledger, journal.map_err(|error| self.cannot_write(&error))?))
+    }
+
+    fn empty_ledger(&self) -> Ledger {
+        let mut ledger = Ledger::new(if self.record.keep_order {
+            Order::OfList
+        } else {
+            Order::AsFinished
+        });
+        if let Some(length) = self.record.sent {
+            ledger.set_length(length);
+        }
+        ledger
+    }
+
+    pub fn cannot_write(&self, error: &io::Error) -> Fault {
+        let text = format!("cannot write to {}: {error}", self.path.display());
+        Fault::new(Kind::InputOutput, text)
+    }
+
+    /// Returns `None` if the job is running.
+    pub fn lock(&self) -> Result<Option<Lock>, Fault> {
+        let deadline = Instant::now() + LOCK_TIMEOUT;
+        loop {
+            match self.try_lock()? {
+                None if Instant::now() < deadline => thread::sleep(LOCK_INTERVAL),
+                lock => return Ok(lock),
+            }
+        }
+    }
+
+    /// Like [`Self::lock`], without waiting.
+    pub fn try_lock(&self) -> Result<Option<Lock>, Fault> {
+        let path = self.path.join(LOCK_FILE);
+        let lock = || {
+            let file = File::options()
+                .append(true)
+                .create(true)
+                .mode(0o600)
+                .open(&path)?;
+            Ok(try_lock(&file)?.then_some(Lock { _file: file }))
+        };
+        lock().map_err(|error| cannot_use(&path, &error))
+    }
+
+    pub fn is_running(&self) -> bool {
+        matches!(self.try_lock(), Ok(None))
+    }
+
+    /// Removes the directory. What remains after an error is harmless.
+    pub fn remove(&self, _lock: Lock) {
+        let _ = fs::remove_dir_all(&self.path);
+    }
+}
+
+/// A file name for `text`, which may be long, contain slashes, or differ from another only in case.
+pub fn file_name(text: &str) -> String {
+    let hash = digest(&SHA256, text.as_bytes());
+    let bytes = hash.as_ref().iter().take(8);
+    bytes.fold(String::new(), |mut name, byte| {
+        let _ = write!(name, "{byte:02x}");
+        name
+    })
+}
+
+fn cannot_use(path: &Path, error: &io::Error) -> Fault {
+    let text = format!(
+        "cannot keep the job's record in {}: {error}",
+        path.display()
+    );
+    Fault::new(Kind::InputOutput, text)
+}

@@ -1,0 +1,197 @@
+//! The command lines of `worker run` and `worker jobs`.
+
+use super::options::RunOptions;
+use super::scope::LIST_OPTIONS;
+use super::{advice, spellings};
+use crate::consumer::WorkerArgs;
+use clap::builder::Resettable::Reset;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
+use clap::{Arg, ArgAction, Args, Command, ValueHint};
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+use work_queue::base::duration;
+use work_queue::cli::GivenOption;
+use work_queue::new_task::NewTaskArgs;
+use work_queue::queues::QueueName;
+
+const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
+       worker run [OPTIONS] COMMAND [ARG]... < LIST
+       worker run [OPTIONS] < COMMANDS
+       worker run [OPTIONS] --resume [NAME]";
+
+/// The options that the help shows, with the text that replaces their own, if any.
+const SHOWN_OPTIONS: [(&str, Option<&str>); 15] = [
+    (
+        "concurrency",
+        Some("Run up to N tasks at once, on each host [default: one per CPU]"),
+    ),
+    (
+        "sshlogin",
+        Some("Run the tasks on HOSTS through ssh, as in `node1,8/node2`"),
+    ),
+    (
+        "file",
+        Some("Read the inputs from FILE, one per line [default: stdin]"),
+    ),
+    (
+        "csv",
+        Some("Read the inputs from the rows of a CSV file; `{name}` is a column"),
+    ),
+    (
+        "null",
+        Some("Inputs end with NUL, as from `find -print0`; with --lines, replies do too"),
+    ),
+    (
+        "group",
+        Some("With --stdin: give each command up to N inputs"),
+    ),
+    ("stdin", Some("Give COMMAND its input on stdin")),
+    ("colsep", None),
+    ("lines", None),
+    ("timeout", None),
+    ("retries", None),
+    ("log-dir", None),
+    ("rate", None),
+    (
+        "url",
+        Some("URL of the broker [default: the private broker, started if necessary]"),
+    ),
+    (
+        "queue",
+        Some("Name the job, and so its queue; NAME must be unused"),
+    ),
+];
+
+#[derive(Args, Debug)]
+#[command(override_usage = USAGE, args = borrowed_options())]
+pub struct RunArgs {
+    /// Command or shell line to run for each input, then any lists, each after `:::`
+    #[arg(value_name = "COMMAND", trailing_var_arg = true, value_hint = ValueHint::CommandWithArguments)]
+    pub words: Vec<OsString>,
+
+    /// Print the outputs in the order of the inputs
+    #[arg(short, long)]
+    pub keep_order: bool,
+
+    /// Continue a job, and run its failed tasks again [default: this directory's latest unfinished job]
+    ///
+    /// The job keeps its directory, command and options. Options that are given here, such as -j and
+    /// -S, replace the earlier ones.
+    #[arg(long, value_name = "NAME")]
+    #[allow(
+        clippy::option_option,
+        reason = "this is how clap declares an optional value"
+    )]
+    pub resume: Option<Option<QueueName>>,
+
+    #[command(flatten)]
+    options: RunOptions,
+
+    /// Write a line for each finished input to FILE, in GNU parallel's format
+    #[arg(long, value_name = "FILE", value_parser = PathBufValueParser::new().try_map(joblog_name), value_hint = ValueHint::FilePath)]
+    pub joblog: Option<PathBuf>,
+
+    /// Read a list from FILE, as after `::::`
+    #[arg(short, long, alias = "argfile", value_name = "FILE", hide = true)]
+    pub arg_file: Vec<PathBuf>,
+
+    /// Pair the values of all lists, instead of combining them
+    #[arg(long, alias = "xapply", hide = true)]
+    pub link: bool,
+
+    /// Print the commands instead of running them
+    #[arg(long, alias = "dryrun", hide = true)]
+    pub dry_run: bool,
+
+    /// Options of GNU parallel that change nothing here
+    #[arg(short = 'r', long, aliases = ["bar", "eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count, hide = true)]
+    no_run_if_empty: u8,
+
+    #[arg(skip)]
+    pub given: Vec<GivenOption>,
+}
+
+#[derive(Args, Debug)]
+pub struct JobsArgs {
+    /// Also list the other work queues, with RabbitMQ's management API at URL
+    #[arg(long, value_name = "URL", value_hint = ValueHint::Url)]
+    pub management: Option<String>,
+
+    /// Delete the jobs that started more than DUR ago, such as `30d`, unless they are running
+    #[arg(long, value_name = "DUR", value_parser = age, conflicts_with = "management")]
+    pub delete_older_than: Option<Duration>,
+
+    /// Confirm; without this option, only list the jobs that would be deleted
+    #[arg(long, requires = "delete_older_than")]
+    pub yes: bool,
+
+    #[arg(skip)]
+    pub given: Vec<GivenOption>,
+}
+
+impl RunArgs {
+    pub fn keep_options(&mut self, options: Vec<GivenOption>) {
+        self.given = spellings::normalized(options);
+    }
+
+    /// Whether `--resume` is given without a name.
+    pub fn resumes_unnamed_job(&self) -> bool {
+        matches!(self.resume, Some(None))
+    }
+}
+
+impl JobsArgs {
+    pub fn keep_options(&mut self, options: Vec<GivenOption>) {
+        self.given = options;
+    }
+}
+
+/// The worker's options, and the sender's for reading a list. Their owners check how they combine.
+fn borrowed_options() -> Vec<Arg> {
+    let of_sender = NewTaskArgs::augment_args(Command::new("new_task"));
+    let of_worker = WorkerArgs::augment_args(Command::new("worker"));
+    let is_for_list = |arg: &&Arg| LIST_OPTIONS.contains(&arg.get_long().unwrap_or_default());
+    let for_list = of_sender.get_arguments().filter(is_for_list);
+    let for_tasks = of_worker.get_arguments().filter(|arg| {
+        // The worker's --dry-run takes a body.
+        let long = arg
+            .get_long()
+            .filter(|long| !is_for_list(arg) && *long != "dry-run");
+        long.is_some_and(|long| advice::tip(&format!("--{long}")).is_none())
+    });
+    for_list.chain(for_tasks).cloned().map(adapted).collect()
+}
+
+fn adapted(arg: Arg) -> Arg {
+    let is_this = |(long, _): &(&str, _)| arg.get_long() == Some(long);
+    let position = SHOWN_OPTIONS.iter().position(is_this);
+    let arg = arg.requires(Reset).conflicts_with(Reset).group(Reset);
+    let arg = spellings::extended(arg).help_heading(None).long_help(None);
+    let Some(position) = position else {
+        return arg.hide(true);
+    };
+    let arg = arg.display_order(position);
+    match SHOWN_OPTIONS[position] {
+        ("queue", Some(help)) => arg.help(help).default_value(None).env(None),
+        (_, Some(help)) => arg.help(help).default_value(None),
+        (_, None) => arg,
+    }
+}
+
+/// Whoever writes `30` may mean days, and would lose nearly all jobs.
+fn age(text: &str) -> Result<Duration, String> {
+    let age = duration(text)?;
+    if !age.is_zero() && !text.contains(char::is_alphabetic) {
+        return Err("it needs a unit, as in 30d".to_owned());
+    }
+    Ok(age)
+}
+
+/// Parses the value of `--joblog`. GNU parallel reads `-` as stdout, and `+FILE` as a file to append to.
+fn joblog_name(path: PathBuf) -> Result<PathBuf, &'static str> {
+    match path.as_os_str().as_encoded_bytes() {
+        b"-" | [b'+', ..] => Err("it must name a file; only --resume appends to the log"),
+        _ => Ok(path),
+    }
+}

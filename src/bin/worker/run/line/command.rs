@@ -1,0 +1,187 @@
+//! Decides how the command is read: directly or by a shell, and with which placeholders.
+//!
+//! A command runs directly whenever it can, and `{1}` stays plain text wherever it can. Scripts rely on both.
+
+use super::advice::PERL_TIP;
+use super::plan::Work;
+use super::scope::{Scope, find, within};
+use crate::consumer::{CommandArgs, exported_function, find_program};
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::path::Path;
+use work_queue::cli::{GivenOption, parse_options};
+
+/// The worker's options that say how the command is read.
+const SHELL: &str = "internal-shell";
+const LISTS: &str = "internal-lists";
+
+/// Commands that only a shell has.
+const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for if let read set source \
+    time type ulimit umask until while";
+
+const NO_PLACE: &str = "COMMAND has no placeholder, and does not end where an argument can follow; \
+    write {} where the input belongs";
+
+impl Work {
+    /// Completes a command as the user typed it, for tasks that have a value from each of `lists`.
+    /// Fails with a usage error.
+    pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
+        let mut command = self.command_args()?;
+        let appends_columns = self.has("colsep") && command.missing_placeholder().is_some();
+        if lists > 1 || appends_columns || self.unfilled_placeholder(&command).is_some() {
+            self.number_values(lists);
+            command = self.command_args()?;
+        }
+        if self.command.is_empty() || needs_shell(&command, self.has_hosts()) {
+            self.number_values(lists);
+            self.options.push(GivenOption::flag(SHELL));
+            command = self.command_args()?;
+        }
+        if self.has_perl(&command) {
+            return Err(PERL_TIP.to_owned());
+        }
+        if let Some(hint) = self.unfilled_placeholder(&command) {
+            return Err(hint);
+        }
+        if let Some(placeholder) = command.missing_placeholder() {
+            self.command.push(placeholder.into());
+            let line = self.command_args()?.line().unwrap_or_default();
+            if line.is_some_and(|line| !line.is_input() && !line.ends_with_argument()) {
+                return Err(NO_PLACE.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    pub fn runs_in_shell(&self) -> bool {
+        self.has(SHELL)
+    }
+
+    /// Whether each input is a line for the shell.
+    pub fn runs_inputs(&self) -> bool {
+        let line = self.command_args().and_then(|command| command.line());
+        line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
+    }
+
+    /// The word after which the job is named.
+    pub fn program(&self) -> OsString {
+        let first = self.command.first().cloned().unwrap_or_default();
+        match first.to_string_lossy().split_whitespace().next() {
+            Some(word) if self.runs_in_shell() => word.into(),
+            _ => first.clone(),
+        }
+    }
+
+    /// The options that a line needs with today's hosts and environment.
+    pub fn shell_options(&self) -> Vec<GivenOption> {
+        if !self.runs_in_shell() {
+            Vec::new()
+        } else if self.has_hosts() {
+            let functions = functions_in(self.command.join(" ".as_ref())).into_iter();
+            functions
+                .map(|it| GivenOption::with_value("env", it))
+                .collect()
+        } else {
+            // A retry does not find a missing program either. With hosts, another one may have it.
+            vec![GivenOption::with_value("fatal-exit", "126,127")]
+        }
+    }
+
+    /// Turns on `{1}` and `{%}`, unless the command takes its input in another way.
+    fn number_values(&mut self, lists: usize) {
+        if ![LISTS, "fields", "lines", "json-lines"]
+            .into_iter()
+            .any(|it| self.has(it))
+        {
+            // `-I {}` is a habit from xargs, which in GNU parallel leaves all placeholders on.
+            self.options
+                .retain(|it| it.name != "replace" || it.value() != "{}");
+            self.options
+                .push(GivenOption::with_value(LISTS, lists.max(1).to_string()));
+        }
+    }
+
+    /// Whether the command has `{= … =}`, or for one of several lists `{1= … =}`.
+    fn has_perl(&self, command: &CommandArgs) -> bool {
+        let text = self.command.join(" ".as_ref());
+        let text = text.to_string_lossy();
+        let is_position = |c: char| c.is_ascii_digit() && self.has(LISTS);
+        let mut after_braces = text.split('{').skip(1);
+        let opens = after_braces.any(|it| it.trim_start_matches(is_position).starts_with('='));
+        opens && text.contains("=}") && command.has_placeholder(&"{}".into())
+    }
+
+    /// Advice on a placeholder that would stay as it is. Beside one that is filled, `{1}` may be meant
+    /// literally, and the worker only warns.
+    fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
+        let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
+        let lacks_slot = !self.has(LISTS) && self.command.iter().any(has_slot);
+        let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
+        command.hints().into_iter().find(|_| is_doubtful)
+    }
+
+    fn command_args(&self) -> Result<CommandArgs, String> {
+        let mut options = within(&self.options, &[Scope::Format]);
+        options.extend(find(&self.options, "body-as-code").cloned());
+        // Without a command, the line is empty until it gets its placeholder.
+        let empty = [OsString::new()];
+        let words = Some(&self.command[..]).filter(|it| !it.is_empty());
+        parse_options(&options, words.unwrap_or(&empty))
+    }
+}
+
+fn needs_shell(command: &CommandArgs, has_hosts: bool) -> bool {
+    let Some(program) = command.words().first() else {
+        return false;
+    };
+    let name = program.to_string_lossy();
+    let is_line =
+        !Path::new(program).exists() && (is_line(&name) || command.has_placeholder(program));
+    // A host may have a program of the same name, such as `time`.
+    let is_builtin = BUILTINS
+        .split(' ')
+        .any(|it| it == name && !(has_hosts && it == "time"));
+    let is_of_shell = is_builtin || exported_function(&name).is_some();
+    is_line || has_operator(command) || (is_of_shell && find_program(program).is_err())
+}
+
+/// Whether the first word of a command is more than the name of a program.
+fn is_line(text: &str) -> bool {
+    let first = text.split_whitespace().next().unwrap_or_default();
+    // A path with a space may exist only on the hosts of -S.
+    let may_be_path = text.starts_with('/') && !text.contains(" -") && !Path::new(first).is_file();
+    let is_assignment = text
+        .split_once('=')
+        .is_some_and(|(name, _)| !name.contains('/'));
+    (first != text && !may_be_path)
+        || is_assignment
+        || text.contains(['|', '>', '<', ';', '&', '$'])
+        || text.starts_with(['(', '{', '`', '~', '"', '\''])
+}
+
+/// Whether a quoted operator follows a placeholder, as in `gzip -c {} '>' {}.gz`. Before one it may be a
+/// pattern, as in `grep '>' {}`.
+fn has_operator(command: &CommandArgs) -> bool {
+    let Some((_, words)) = command.words().split_last() else {
+        return false;
+    };
+    let pairs = words.windows(2);
+    let pairs = pairs.skip_while(|pair| !command.has_placeholder(&pair[0]));
+    // An option before it shows that it is a value, as in `cut {} -d '|' -f 1`.
+    let mut candidates = pairs.filter(|pair| !pair[0].as_encoded_bytes().starts_with(b"-"));
+    candidates.any(|pair| [">", ">>", "2>", "|", "&&"].iter().any(|it| pair[1] == *it))
+}
+
+/// The variables of the exported functions that `line` names, and of those that they name in turn.
+fn functions_in(line: OsString) -> BTreeSet<String> {
+    let mut variables = BTreeSet::new();
+    let mut texts = vec![line];
+    while let Some(text) = texts.pop() {
+        let text = text.to_string_lossy();
+        let names = text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c));
+        for (variable, body) in names.filter_map(exported_function) {
+            texts.extend(variables.insert(variable).then_some(body));
+        }
+    }
+    variables
+}

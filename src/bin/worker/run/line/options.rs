@@ -1,0 +1,80 @@
+//! The options that a run carries out itself, or hands to its workers as settings. A job records them.
+
+use clap::{Args, Command};
+use work_queue::cli::{GivenOption, parse_options};
+use work_queue::new_task::{Halt, HaltMode};
+use work_queue::output::sink::{JobSettings, Live, Tag};
+
+#[derive(Args, Debug)]
+pub struct RunOptions {
+    /// Start each line of output with the input and a tab
+    #[arg(long, display_order = 20)]
+    tag: bool,
+
+    /// Like --tag, with STR, which may have placeholders
+    #[arg(
+        long,
+        alias = "tag-string",
+        value_name = "STR",
+        hide_short_help = true,
+        display_order = 20,
+        allow_hyphen_values = true
+    )]
+    tagstring: Option<String>,
+
+    /// Print lines as they come, also those of failed attempts
+    ///
+    /// A task that is interrupted prints again when it is resumed. With -k, only the oldest running task is
+    /// live. This is the default with one slot on a terminal.
+    #[arg(long, aliases = ["lb", "linebuffer", "line-buffered", "ungroup"], display_order = 20)]
+    line_buffer: bool,
+
+    /// Stop early, as in `soon,fail=1`; `now` also ends running tasks
+    ///
+    /// WHEN is `soon` or `now`, followed by `,fail=N`, `,success=N` or `,done=N`. N may be a percentage. `1`
+    /// and `2` stand for `soon,fail=1` and `now,fail=1`. The other inputs stay for --resume. The default of
+    /// --retries becomes 0.
+    #[arg(long, alias = "halt-on-error", value_name = "WHEN", display_order = 20)]
+    halt: Option<Halt>,
+}
+
+impl RunOptions {
+    /// The long names.
+    pub fn names() -> Vec<String> {
+        let command = Self::augment_args(Command::new("run"));
+        let names = command.get_arguments().filter_map(|arg| arg.get_long());
+        names.map(str::to_owned).collect()
+    }
+
+    /// `options` must be among [`Self::names`]. Fails with a usage error.
+    pub fn parse(options: &[GivenOption]) -> Result<Self, String> {
+        parse_options(options, &[])
+    }
+
+    pub fn halt(&self) -> Halt {
+        self.halt.unwrap_or_default()
+    }
+
+    pub fn may_halt(&self) -> bool {
+        self.halt().mode != HaltMode::Never
+    }
+
+    /// `has_terminal` says that a person watches stdout.
+    pub fn settings(&self, batch: &str, has_terminal: bool) -> JobSettings {
+        JobSettings {
+            batch: batch.to_owned(),
+            tag: match &self.tagstring {
+                Some(template) => Some(Tag::Template(template.clone())),
+                None => self.tag.then_some(Tag::Input),
+            },
+            live: match (self.line_buffer, has_terminal) {
+                (true, _) => Live::Always,
+                (false, true) => Live::WithOneSlot,
+                (false, false) => Live::Never,
+            },
+            halts_on_success: self.halt().counts_successes(),
+            halts_on_failure: self.halt().counts_failures(),
+            wants_attempts: false,
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Turns the command line of `worker run` into those of the sender and the worker.
+
+use super::args::RunArgs;
+use super::options::RunOptions;
+use super::scope::{IMPLIED_OPTIONS, Scope, find, within};
+use super::{advice, inputs, spellings, warnings};
+use crate::consumer::WorkerArgs;
+use crate::ssh::HOST_LIST_TIP;
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _};
+use std::path::{self, Path};
+use work_queue::cli::{GivenOption, parse_options};
+use work_queue::new_task::NewTaskArgs;
+use work_queue::queues::QueueName;
+
+/// The options with which the command gets a body as a whole, or by names.
+const BODY_OPTIONS: [&str; 5] = ["stdin", "lines", "json-lines", "fields", "csv"];
+
+const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.log";
+
+/// What a job runs for each task.
+#[derive(Clone, Debug)]
+pub struct Work {
+    pub command: Vec<OsString>,
+    pub options: Vec<GivenOption>,
+}
+
+/// A new job.
+pub struct Plan {
+    pub work: Work,
+    /// `None` if no word follows `:::`.
+    pub list: Option<NewTaskArgs>,
+    pub name: Option<QueueName>,
+    /// The worker's command line, without the broker and the queue.
+    pub worker: WorkerArgs,
+    pub warnings: Vec<String>,
+}
+
+impl RunArgs {
+    /// A usage error that clap cannot detect.
+    pub fn mistake(&self) -> Option<String> {
+        let mut names = self.given.iter().map(|option| format!("--{}", option.name));
+        let refused = names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)));
+        refused.or_else(|| match self.resume {
+            Some(_) => Plan::check_resume(self).err(),
+            None => Plan::new(self).err(),
+        })
+    }
+}
+
+impl Plan {
+    /// Fails with a usage error.
+    pub fn new(args: &RunArgs) -> Result<Self, String> {
+        let (command, lists) = inputs::split(args)?;
+        check_options(args, command, lists.len())?;
+        let has = |name| find(&args.given, name).is_some();
+        let mut work = Work {
+            command: command.to_vec(),
+            options: within(&args.given, &Scope::RECORDED),
+        };
+        let format = within(&args.given, &[Scope::Format]);
+        if has("csv") && format.iter().all(|option| option.name == "stdin") {
+            work.options.push(GivenOption::flag("fields"));
+        }
+        if has("null") && has("lines") {
+            work.options.push(GivenOption::flag("null"));
+        }
+        if !work.has_hosts() {
+            // Commands on this machine have all variables.
+            work.options.retain(|option| option.name != "env");
+            work.settle_workdir()?;
+        }
+        work.interpret(lists.len())?;
+        let worker = work.worker(&[])?;
+        let program = work.program();
+        if worker.remote.is_next_host(&program.to_string_lossy()) {
+            return Err(HOST_LIST_TIP.to_owned());
+        }
+        let names_program = spellings::names_program(&args.given, &program);
+        // With the program gone, the inputs would run in its place.
+        if names_program && worker.command.has_placeholder(&program) {
+            return Err(spellings::QUOTE_TIP.to_owned());
+        }
+        let warnings = [
+            names_program.then(|| spellings::QUOTE_TIP.to_owned()),
+            warnings::about_lists(&lists),
+            warnings::about_placeholders(&worker.command),
+            warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
+        ];
+        let name = find(&args.given, "queue").map(|it| it.value().to_string_lossy().parse());
+        Ok(Self {
+            work,
+            list: inputs::sender(&args.given, &lists)?,
+            name: name.transpose()?,
+            worker,
+            warnings: warnings.into_iter().flatten().collect(),
+        })
+    }
+
+    /// Fails if `--resume` comes with something that cannot change during a job.
+    pub fn check_resume(args: &RunArgs) -> Result<(), String> {
+        if !args.words.is_empty() {
+            return Err(
+                "--resume takes no command, because the job has recorded its own; write: \
+                        worker run --resume [NAME]"
+                    .to_owned(),
+            );
+        }
+        match within(&args.given, &Scope::FIXED).first() {
+            Some(option) if option.name == "queue" => {
+                Err("to name the job, write: worker run --resume NAME".to_owned())
+            }
+            Some(option) => Err(format!(
+                "--{} cannot change when a job is resumed",
+                option.name
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
+fn check_options(args: &RunArgs, command: &[OsString], lists: usize) -> Result<(), String> {
+    let given = |name| find(&args.given, name);
+    let tip = |option| advice::tip(option).unwrap_or_default();
+    let body_option = BODY_OPTIONS.into_iter().find(|name| given(name).is_some());
+    let is_typed = lists == 0 && given("file").is_none() && io::stdin().is_terminal();
+    if command.is_empty() && (is_typed || body_option.is_some()) {
+        return Err(NO_COMMAND.to_owned());
+    }
+    if let Some(option) = body_option.filter(|_| lists > 1) {
+        return Err(format!("--{option} cannot be used with several lists"));
+    }
+    match given("group") {
+        Some(size) if size.value() == "0" => {
+            return Err(format!("-n must be at least 1; {}", tip("-N0")));
+        }
+        Some(_) if given("stdin").is_none() => {
+            let tip = tip("-X");
+            return Err(format!(
+                "-n needs --stdin, because an argument holds one input; {tip}"
+            ));
+        }
+        _ => {}
+    }
+    if args.keep_order && given("log-format").is_some_and(|it| it.value() == "json") {
+        return Err("--keep-order applies to text output, not to JSON events".to_owned());
+    }
+    Ok(())
+}
+
+impl Work {
+    pub fn has(&self, option: &str) -> bool {
+        find(&self.options, option).is_some()
+    }
+
+    pub fn has_hosts(&self) -> bool {
+        !within(&self.options, &[Scope::Hosts]).is_empty()
+    }
+
+    /// Makes `--workdir` work without hosts: `-S :` then runs the tasks there.
+    fn settle_workdir(&mut self) -> Result<(), String> {
+        let Some(option) = find(&self.options, "workdir") else {
+            return Ok(());
+        };
+        let name = option.value().to_string_lossy();
+        if name.contains('{') && name.contains('}') {
+            return Err(
+                "--workdir takes no placeholders; write as in: 'cd {//} && make'".to_owned(),
+            );
+        }
+        let directory = path::absolute(option.value());
+        let directory = directory.map_err(|error| format!("cannot use --workdir: {error}"))?;
+        self.options.retain(|option| option.name != "workdir");
+        if directory.canonicalize().ok() != Path::new(".").canonicalize().ok() {
+            self.options.push(GivenOption::with_value("sshlogin", ":"));
+            self.options
+                .push(GivenOption::with_value("workdir", directory));
+        }
+        Ok(())
+    }
+
+    /// Replaces the options that are among `given` too.
+    pub fn override_with(&mut self, given: &[GivenOption]) {
+        let given = within(given, &Scope::RECORDED);
+        self.options.retain(|old| find(&given, &old.name).is_none());
+        let hosts = within(&given, &[Scope::Hosts]);
+        if matches!(&hosts[..], [only] if only.value() == ":") {
+            self.options.retain(|old| old.name != "workdir");
+        }
+        if !hosts.is_empty() {
+            self.options
+                .retain(|old| Scope::of(&old.name) != Scope::Hosts);
+        }
+        self.options.extend(given);
+    }
+
+    pub fn run_options(&self) -> Result<RunOptions, String> {
+        RunOptions::parse(&within(&self.options, &[Scope::Run]))
+    }
+
+    /// The worker's command line, with the `further` options of this call. Fails with a usage error.
+    pub fn worker(&self, further: &[GivenOption]) -> Result<WorkerArgs, String> {
+        let own = within(&self.options, &Scope::OF_WORKERS);
+        let mut options = [&own, further, &self.shell_options()].concat();
+        // Whoever asks to halt wants to know early.
+        if self.run_options()?.may_halt() && !self.has("retries") {
+            options.push(GivenOption::with_value("retries", "0"));
+        }
+        options.extend(IMPLIED_OPTIONS.map(GivenOption::flag));
+        if find(&options, "concurrency").is_none() {
+            options.push(GivenOption::with_value("concurrency", "100%"));
+        }
+        let mut args: WorkerArgs = parse_options(&options, &self.command)?;
+        args.keep_options(|| options);
+        args.mistake().map_or(Ok(args), Err)
+    }
+}

@@ -1,0 +1,82 @@
+//! GNU parallel's spellings of options, and the short options that mean something else there.
+
+use super::advice;
+use super::scope::find;
+use crate::consumer::{concurrency, exported_function, find_program};
+use clap::{Arg, value_parser};
+use std::ffi::{OsStr, OsString};
+use work_queue::cli::GivenOption;
+
+/// The slots of `-j 0`. GNU parallel gets about as many from the usual limit on open files.
+const MANY_SLOTS: &str = "250";
+
+pub const QUOTE_TIP: &str = "-q has taken a program's name as the name of the job; it is not parallel's --quote, so leave it out or choose another name";
+
+pub const UNGROUP_TIP: &str =
+    "-u takes the URL of the broker, such as amqp://HOST, and is not parallel's --ungroup";
+
+/// Adds parallel's names and values to an option of the worker or the sender.
+pub fn extended(arg: Arg) -> Arg {
+    let slots = |text: &str| concurrency(if text == "0" { MANY_SLOTS } else { text });
+    match arg.get_long().unwrap_or_default() {
+        "concurrency" => arg
+            .short_alias('P')
+            .aliases(["jobs", "max-procs"])
+            .value_parser(slots),
+        "group" => arg
+            .short_alias('N')
+            .aliases(["max-args", "max-replace-args"])
+            .value_parser(value_parser!(u32)),
+        "colsep" => arg.short_alias('C').alias("col-sep"),
+        "workdir" => arg.alias("work-dir"),
+        // The error for `-u -j 4` is then about the URL.
+        "url" => arg.allow_hyphen_values(true),
+        _ => arg,
+    }
+}
+
+/// Replaces the values that only [`extended`] accepts, and drops those that change nothing.
+pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
+    let has = |name| find(&options, name).is_some();
+    let (has_stdin, has_colsep) = (has("stdin"), has("colsep"));
+    options.retain(|option| match &*option.name {
+        "group" => has_stdin || option.value() != "1",
+        "replace" => !has_colsep || option.value() != "{}",
+        _ => true,
+    });
+    for option in &mut options {
+        if option.name == "concurrency" && option.value() == "0" {
+            *option = GivenOption::with_value("concurrency", MANY_SLOTS);
+        }
+    }
+    options
+}
+
+/// Whether the job is named after a program other than its own, as when `-q` has taken the command's first word.
+pub fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
+    find(options, "queue").is_some_and(|name| name.value() != own && is_program(name.value()))
+}
+
+/// Whether the value of `--url` is not even meant as a URL.
+pub fn lacks_url(options: &[GivenOption]) -> bool {
+    find(options, "url").is_some_and(|url| is_no_url(url.value()))
+}
+
+/// The advice for the unknown `option`. If `-q` or `-u` has taken the program, the option is that program's.
+pub fn tip(option: &str, arguments: &[OsString]) -> Option<&'static str> {
+    let mut pairs = arguments.windows(2).take_while(|pair| pair[0] != option);
+    let taken = pairs.find_map(|pair| match pair[0].to_str()? {
+        "-q" => is_program(&pair[1]).then_some(QUOTE_TIP),
+        "-u" => is_no_url(&pair[1]).then_some(UNGROUP_TIP),
+        _ => None,
+    });
+    advice::tip(option).or(taken)
+}
+
+fn is_program(name: &OsStr) -> bool {
+    find_program(name).is_ok() || exported_function(&name.to_string_lossy()).is_some()
+}
+
+fn is_no_url(value: &OsStr) -> bool {
+    !value.as_encoded_bytes().contains(&b':')
+}

@@ -1,0 +1,175 @@
+//! Warnings for a command line that runs, but not as it would with GNU parallel.
+
+use crate::consumer::{CommandArgs, exported_function};
+use crate::template::is_shell;
+use std::path::Path;
+use work_queue::base::escape;
+use work_queue::new_task::{CombinedList, ValueSource};
+
+/// Options whose value is a separator, as in `cut -d ';'`.
+const SEPARATOR_OPTIONS: [&str; 3] = ["-d", "-F", "-t"];
+
+const QUOTE_ALL: &str = "for a shell, put the whole command in one pair of quotes";
+
+const SEVERAL_LINES: &str = "the only word after `:::` has several lines, and is one input; for an input per line, use a pipe";
+
+const WHOLE_ROW: &str = "with --colsep, `{}` is the whole line; the columns are {1}, {2} and so on";
+
+const NO_SLOT: &str =
+    "with -I %, `{%}` is the input in braces, not the slot; write {} for the input instead";
+
+/// A command that runs without a shell.
+struct Direct<'a> {
+    command: &'a CommandArgs,
+    /// The file name of the program.
+    program: String,
+    arguments: Vec<String>,
+}
+
+pub fn about_lists(lists: &[CombinedList]) -> Option<String> {
+    let has_lines = |list: &CombinedList| match &list.source {
+        ValueSource::Words(words) => {
+            matches!(&words[..], [word] if word.as_encoded_bytes().trim_ascii().contains(&b'\n'))
+        }
+        ValueSource::File(_) => false,
+    };
+    lists
+        .iter()
+        .any(has_lines)
+        .then(|| SEVERAL_LINES.to_owned())
+}
+
+/// The warning for placeholders of GNU parallel that `-I` or `--colsep` changes.
+pub fn about_placeholders(command: &CommandArgs) -> Option<String> {
+    let text = command.words().join(" ".as_ref());
+    let text = text.to_string_lossy();
+    if command.has_whole_row() && text.contains("{}") {
+        return Some(WHOLE_ROW.to_owned());
+    }
+    if text.contains("{%}") && command.has_placeholder(&"%".into()) {
+        return Some(NO_SLOT.to_owned());
+    }
+    let mut others = ["{.}", "{/}", "{//}", "{/.}", "{#}"].into_iter();
+    let literal = others.find(|it| text.contains(it) && !command.has_placeholder(&it.into()))?;
+    Some(format!(
+        "`{literal}` is passed as it is, because of -I or --lines"
+    ))
+}
+
+/// The first warning for a command that runs without a shell.
+pub fn about_arguments(command: &CommandArgs) -> Option<String> {
+    let (program, arguments) = command.words().split_first()?;
+    let name = program.to_string_lossy();
+    if exported_function(&name).is_some() {
+        let name = escape(name.as_bytes());
+        return Some(format!(
+            "running the program `{name}`, not the exported function; for the function, write '{name} {{}}'"
+        ));
+    }
+    let direct = Direct {
+        command,
+        program: Path::new(program).file_name()?.to_string_lossy().into(),
+        arguments: arguments
+            .iter()
+            .map(|it| it.to_string_lossy().into())
+            .collect(),
+    };
+    direct.script_without_input().or_else(|| {
+        let mut positions = 0..direct.arguments.len();
+        positions.find_map(|at| direct.about_argument(at))
+    })
+}
+
+impl Direct<'_> {
+    /// The warning for `bash -c f`, whose script never reads the arguments after it.
+    fn script_without_input(&self) -> Option<String> {
+        let at = (0..self.arguments.len()).find(|at| self.is_script(*at))?;
+        let (script, rest) = self.arguments[at..].split_first()?;
+        let mut parameters = script
+            .split('$')
+            .skip(1)
+            .map(|it| it.trim_start_matches(['{', '!']));
+        let is_argument = |c: char| c.is_ascii_digit() || "@*".contains(c);
+        let reads = parameters.any(|it| it.starts_with(is_argument) || it.starts_with("TASK_"));
+        let is_given = rest.iter().any(|word| self.has_placeholder(word));
+        (is_given && !reads && !self.has_placeholder(script)).then(|| {
+            "the script after -c never sees its input; leave out the shell and its -c, and write {} \
+             where the input belongs"
+                .to_owned()
+        })
+    }
+
+    fn about_argument(&self, at: usize) -> Option<String> {
+        let word = &self.arguments[at];
+        let what = if self.program == "find" || self.is_script(at) {
+            return None;
+        } else if self.is_operator(at) {
+            "an argument, not an operator"
+        } else if self.has_shell_syntax(word) {
+            "passed as it is"
+        } else if self.is_several(word) {
+            "a single argument"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "`{}` is {what}; {QUOTE_ALL}",
+            escape(word.as_bytes())
+        ))
+    }
+
+    /// Whether this argument follows the `-c` of a shell.
+    fn is_script(&self, at: usize) -> bool {
+        let before = &self.arguments[..at];
+        let is_option =
+            |it: &String| it.starts_with('-') && !it.starts_with("--") && it.contains('c');
+        let mut programs = before.iter().chain([&self.program]);
+        before.last().is_some_and(is_option) && programs.any(|it| is_shell(it.as_bytes()))
+    }
+
+    fn is_operator(&self, at: usize) -> bool {
+        let (word, before) = (&self.arguments[at], &self.arguments[..at]);
+        if before
+            .last()
+            .is_some_and(|it| SEPARATOR_OPTIONS.contains(&&**it))
+        {
+            return false;
+        }
+        let is_filled = self.has_placeholder(word);
+        // The first argument that is no option may be a pattern, as in `grep -c '>' {}`.
+        let is_pattern = !is_filled && before.iter().all(|it| it.starts_with('-'));
+        let redirects = word.trim_start_matches(['1', '2', '&']).starts_with('>');
+        match &**word {
+            ";" | "<" | "&" | "&&" | "||" | "2>&1" => true,
+            _ if word.starts_with('<') => is_filled && !word.contains('>'),
+            _ if word.ends_with(';') => is_filled && !word.contains(' '),
+            _ => (redirects || word == "|") && !is_pattern,
+        }
+    }
+
+    /// Whether `word` has the quotes, escapes or substitutions that a second shell would remove.
+    fn has_shell_syntax(&self, word: &str) -> bool {
+        let substitutes = word.contains("$(") || word.contains('`');
+        match word.as_bytes() {
+            [first @ (b'"' | b'\''), .., last] => first == last,
+            [b'\\', second, ..] => b"<>|;&'\"".contains(second),
+            [b'`', ..] | [b'$', b'(' | b'{' | b'A'..=b'Z' | b'a'..=b'z', ..] => true,
+            _ => substitutes && self.has_placeholder(word),
+        }
+    }
+
+    fn is_several(&self, word: &str) -> bool {
+        let Some((first, _)) = word.trim().split_once(' ') else {
+            return false;
+        };
+        let is_option = first.starts_with('-') && !first.contains('=');
+        // These programs join their arguments anyway, and a field's name may have a space.
+        let is_text = ["echo", "printf", "ssh"].contains(&&*self.program);
+        let has_input = word.split(' ').any(|it| self.has_placeholder(it));
+        !is_text && (is_option || has_input)
+    }
+
+    fn has_placeholder(&self, word: &str) -> bool {
+        self.command.has_placeholder(&word.into())
+    }
+}

@@ -1,0 +1,92 @@
+//! `--joblog`: a line for each outcome, in GNU parallel's format.
+
+use crate::consumer::CommandArgs;
+use crate::run::job::record::{Record, Word};
+use crate::template::{CommandDisplay, Input};
+use std::fs::OpenOptions;
+use std::io;
+use std::path::{self, Path, PathBuf};
+use work_queue::base::{Fault, Kind, escape};
+use work_queue::cli::without_password;
+use work_queue::new_task::joblog::{self, LogMode, Row};
+use work_queue::output::Report;
+use work_queue::output::sink::Attempt;
+use work_queue::task::TaskBody;
+
+pub struct JobLog {
+    file: joblog::JobLog,
+    command: CommandDisplay,
+}
+
+/// The path for the job's record. Fails if it cannot be written, but leaves its content alone.
+pub fn checked(path: &Path) -> Result<Word, Fault> {
+    let check = || -> io::Result<PathBuf> {
+        // The reader of a named pipe would take the close for the end.
+        if !path.exists() || path.is_file() || path.is_dir() {
+            OpenOptions::new().append(true).create(true).open(path)?;
+        }
+        path::absolute(path)
+    };
+    let absolute = check().map_err(|error| {
+        let text = format!("cannot write the log {}: {error}", path.display());
+        Fault::new(Kind::InputOutput, text)
+    })?;
+    Ok(absolute.into_os_string().into())
+}
+
+impl JobLog {
+    /// Opens the log of the job, if it has one.
+    pub fn open(
+        record: &Record,
+        command: &CommandArgs,
+        mode: LogMode,
+        report: &Report,
+    ) -> Result<Option<Self>, Fault> {
+        let Some(path) = record.joblog() else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            file: joblog::JobLog::open(&path, mode, report)?,
+            command: command.display()?,
+        }))
+    }
+
+    /// Appends the line of the task at `position`, which has printed `received` bytes.
+    pub fn add(&mut self, position: u64, attempt: &Attempt, received: u64) -> Result<(), Fault> {
+        let body = TaskBody {
+            bytes: attempt.body.clone(),
+            size: attempt.body_size,
+        };
+        let command = self.command_line(position, attempt, &body);
+        self.file.add_row(&Row {
+            number: position,
+            host: Some(&attempt.host),
+            started: attempt.started,
+            elapsed: attempt.elapsed,
+            sent: body.size,
+            received,
+            exit_status: (attempt.exit_code, attempt.signal),
+            command: &command.unwrap_or_else(|| joblog::command(&body)),
+        })
+    }
+
+    /// The task's command, unless that would not show the input. Backslashes stay single, because
+    /// `parallel --retry-failed` runs this column.
+    fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
+        if !body.is_whole() || !self.command.contains_body() {
+            return None;
+        }
+        let line = self.command.line(Input {
+            body: &body.bytes,
+            number: Some(position),
+            slot: attempt.slot,
+        });
+        Some(escape(&match String::from_utf8(line.ok()?) {
+            Ok(text) => {
+                let words: Vec<_> = text.split(' ').map(without_password).collect();
+                words.join(" ").into_bytes()
+            }
+            Err(error) => error.into_bytes(),
+        }))
+    }
+}

@@ -1,0 +1,211 @@
+//! The end of a session: finds out how the job stands, records that, and chooses the exit code.
+
+use super::halting::Halted;
+use super::sink::LedgerSink;
+use crate::admin::{self, Action, Consent};
+use crate::observe::Leftovers;
+use crate::run::job::broker::{Broker, admin_config, with_connection};
+use crate::run::job::counts::{Figures, Progress, State};
+use crate::run::job::ledger::Totals;
+use crate::run::job::other_workers::Others;
+use crate::run::job::record::End;
+use crate::run::job::store::{Job, Lock};
+use crate::run::line::advice::WORDS_TIP;
+use crate::run::output::summary::Summary;
+use std::time::Instant;
+use work_queue::base::{ExitCode, Fault, Kind, WhenInterrupted, counted};
+use work_queue::output::{Report, Verbosity};
+
+/// Why a job is known to be finished.
+#[derive(Clone, Copy, Default)]
+pub struct Verdict {
+    /// The counts that have confirmed the ledger, or `None` if the workers have found the end.
+    pub leftovers: Option<Leftovers>,
+    /// A persistent command may have given wrong replies.
+    pub is_doubtful: bool,
+}
+
+/// What a session has come to.
+pub struct Conclusion<'a> {
+    pub job: Job,
+    pub lock: Lock,
+    pub broker: &'a Broker,
+    pub started: Instant,
+    pub sink: LedgerSink,
+    /// `None` if the workers have stopped before the end.
+    pub verdict: Option<Verdict>,
+    pub halted: Option<Halted>,
+    /// The job is new, and has got no task.
+    pub is_empty: bool,
+    /// The job is new, and no worker can start with its command line.
+    pub is_mistyped: bool,
+    /// The errors of the worker and of the sender. The first decides the exit code.
+    pub errors: Vec<anyhow::Error>,
+}
+
+impl Conclusion<'_> {
+    pub fn finish(
+        mut self,
+        interrupt: &WhenInterrupted,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
+        // After a halt that counts as a success, nobody will resume the job for its held output.
+        let halted = self.halted.take();
+        if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
+            self.sink.finish();
+        }
+        let mut connector = self.broker.connector(admin::RETRY_FOR, interrupt, None)?;
+        // Whoever has stopped the job does not want to wait for a broker that is down.
+        if self.verdict.is_none() {
+            connector = connector.without_retries();
+        }
+        let config = admin_config(&connector, &self.job.name)?;
+        let mut silent = report.for_thread(Verbosity::Quiet);
+        if self.is_empty && admin::delete_if_empty(&config, &mut silent).unwrap_or(false) {
+            return self.discard(report);
+        }
+        let mut figures = self.figures(&config, report);
+        let is_untouched = |it: &Figures| it.done + it.dead + it.discarded == 0;
+        if self.is_mistyped && figures.as_ref().is_ok_and(is_untouched) {
+            let delete = Action::Delete(Consent::Given);
+            if admin::run(delete, &config, &mut silent).is_ok() {
+                return self.discard(report);
+            }
+        }
+        // The record must not say more than the ledger on disk.
+        let failure = self.sink.close();
+        if let (Ok(figures), Some(verdict), None) = (&mut figures, self.verdict, &failure) {
+            if figures.state == State::Done && verdict.is_doubtful {
+                (figures.state, self.job.record.end) = (State::Failed, Some(End::Failed));
+            } else if figures.state == State::Done {
+                self.job.record.end = Some(End::Succeeded);
+            }
+        }
+        let failure = failure.or(self.job.save().err());
+        if let Some(fault) = failure {
+            self.errors.insert(0, fault.into());
+        }
+        if let Some(watch) = &self.broker.watch {
+            watch.explain(&mut self.errors);
+        }
+        let code = match &halted {
+            Some(halted) if self.errors.is_empty() => halted.code,
+            _ => self.exit_code(figures.as_ref()),
+        };
+        for error in &self.errors {
+            report.error(error);
+        }
+        let summary = Summary {
+            job: &self.job,
+            broker: self.broker,
+            figures,
+            totals: self.sink.totals(),
+            failures: self.sink.failures(),
+            halt_reason: halted.map(|it| it.reason),
+            elapsed: self.started.elapsed(),
+        };
+        let kind = self
+            .errors
+            .first()
+            .and_then(|it| Some(it.downcast_ref::<Fault>()?.kind));
+        if kind == Some(Kind::StdoutClosed) && !report.is_json() {
+            summary.print_for_closed_pipe(report);
+        } else {
+            summary.print(code, &config, report);
+        }
+        Ok(code)
+    }
+
+    /// Ends a job in which nothing has run, and whose queue is deleted.
+    fn discard(self, report: &Report) -> anyhow::Result<ExitCode> {
+        self.job.remove(self.lock);
+        match self.errors.into_iter().next() {
+            Some(error) => Err(error),
+            None if self.verdict.is_none() => Ok(ExitCode::NOT_ACCEPTED),
+            None => {
+                report.note(&format!("the list is empty; {WORDS_TIP}"));
+                Ok(ExitCode::DONE)
+            }
+        }
+    }
+
+    fn figures(&self, config: &admin::Config, report: &Report) -> Result<Figures, Fault> {
+        let record = &self.job.record;
+        // Another worker may have run a dead letter that is missing.
+        let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
+        if let Some(leftovers) = self
+            .verdict
+            .and_then(|it| it.leftovers.filter(has_all_letters))
+        {
+            return Ok(Figures::new(
+                record,
+                self.sink.totals(),
+                leftovers,
+                Progress::Exhausted,
+            ));
+        }
+        let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
+        let leftovers = match with_connection(&config.connector, report, count) {
+            Err(_) if self.verdict.is_none() => {
+                let totals = self.sink.totals();
+                let dead = totals.inputs.dead;
+                let leftovers = Leftovers {
+                    dead,
+                    ..Leftovers::default()
+                };
+                return Ok(Figures::new(record, totals, leftovers, Progress::Stopped));
+            }
+            counted => counted?.ok_or_else(|| Fault::new(Kind::Queue, "its queue is gone"))?,
+        };
+        let is_exhausted = self.verdict.is_some() && leftovers.tasks == 0;
+        if is_exhausted {
+            self.store_other_outcomes(config, report)?;
+            return Ok(Figures::new(
+                record,
+                self.sink.totals(),
+                leftovers,
+                Progress::Exhausted,
+            ));
+        }
+        let mut totals = self.sink.totals();
+        if Figures::lacks_outcomes(record, totals, leftovers) {
+            let mut ledger = self.job.read_ledger()?;
+            let others = Others::read(record, config, report).unwrap_or_default();
+            others.enter(&mut ledger, &mut |_| {});
+            totals = Totals {
+                held: totals.held,
+                ..ledger.totals()
+            };
+        }
+        Ok(Figures::new(record, totals, leftovers, Progress::Stopped))
+    }
+
+    /// Call this only when the broker has no task left that could still deliver a missing output.
+    fn store_other_outcomes(&self, config: &admin::Config, report: &Report) -> Result<(), Fault> {
+        let others = Others::read(&self.job.record, config, report)?;
+        let before = self.sink.totals().inputs.done;
+        self.sink.enter(&others);
+        if let count @ 1.. = self.sink.totals().inputs.done - before {
+            report.warn_always(&format!(
+                "the output of {} is missing; another worker has printed it",
+                counted(count, "successful task")
+            ));
+        }
+        Ok(())
+    }
+
+    fn exit_code(&self, figures: Result<&Figures, &Fault>) -> ExitCode {
+        match (self.errors.first(), self.verdict, figures) {
+            (Some(error), ..) => error
+                .downcast_ref()
+                .map_or(ExitCode::FAILURE, Fault::exit_code),
+            (None, None, _) => ExitCode::NOT_ACCEPTED,
+            (None, Some(_), Err(fault)) => fault.exit_code(),
+            (None, Some(_), Ok(figures)) => match figures.state {
+                State::Done => ExitCode::DONE,
+                State::Failed => ExitCode::FAILURE,
+                State::Running | State::Incomplete | State::Unfinished => ExitCode::NOT_ACCEPTED,
+            },
+        }
+    }
+}

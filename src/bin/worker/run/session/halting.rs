@@ -1,0 +1,56 @@
+//! `--halt`: decides from a session's outcomes when no further task may start. No I/O.
+
+use work_queue::base::ExitCode;
+use work_queue::new_task::{self, HaltMode, ResultCounts};
+use work_queue::output::sink::{Ending, Halt};
+
+#[derive(Default)]
+pub struct Halting {
+    policy: new_task::Halt,
+    counts: ResultCounts,
+    /// The counts that have reached the threshold.
+    decisive: Option<ResultCounts>,
+}
+
+/// Why a session has halted.
+pub struct Halted {
+    pub reason: String,
+    pub code: ExitCode,
+}
+
+impl Halting {
+    pub fn new(policy: new_task::Halt) -> Self {
+        Self {
+            policy,
+            ..Self::default()
+        }
+    }
+
+    pub fn count(&mut self, ending: Ending) {
+        if ending.is_success() {
+            self.counts.done += 1;
+        } else {
+            self.counts.failed += 1;
+        }
+    }
+
+    /// Returns a halt once. A percentage needs the `length` of the list.
+    pub fn check(&mut self, length: Option<u64>) -> Option<Halt> {
+        let is_due = self.counts.total() > 0 && self.policy.is_due(self.counts, length);
+        if !is_due || self.decisive.is_some() {
+            return None;
+        }
+        self.decisive = Some(self.counts);
+        Some(match self.policy.mode {
+            HaltMode::Now => Halt::Terminate,
+            HaltMode::Soon | HaltMode::Never => Halt::Drain,
+        })
+    }
+
+    pub fn halted(&self) -> Option<Halted> {
+        Some(Halted {
+            reason: self.policy.reason(self.decisive?),
+            code: self.policy.exit_code(self.counts),
+        })
+    }
+}

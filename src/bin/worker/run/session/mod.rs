@@ -1,0 +1,249 @@
+//! Works on a job until it is finished or interrupted.
+//!
+//! `start` and `resume` each prepare a session, in which `sending` and the worker run. `sink` carries out the
+//! ledger's decisions, and `halting` those of `--halt`. The `conclusion` chooses the exit code.
+
+mod conclusion;
+mod halting;
+pub(super) mod resume;
+mod sending;
+mod signals;
+mod sink;
+pub(super) mod start;
+
+use super::job::broker::{Broker, admin_config, with_connection};
+use super::job::record::Word;
+use super::job::store::{Job, Lock};
+use super::output::joblog::JobLog;
+use crate::admin::{self, ProgressDisplay};
+use crate::consumer::{self, JobEnd, WorkerArgs};
+use crate::observe::Leftovers;
+use conclusion::{Conclusion, Verdict};
+use halting::Halted;
+use sending::Sending;
+use signals::Signals;
+use sink::LedgerSink;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
+use work_queue::cli::GivenOption;
+use work_queue::new_task::List;
+use work_queue::new_task::joblog::LogMode;
+use work_queue::output::Report;
+use work_queue::queues::{Auxiliary, inspect_briefly};
+
+/// How often the queue is counted while there is a sender and no worker.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+pub enum Origin {
+    New(Box<List>),
+    /// The job gets its earlier options back if no worker starts with the new ones.
+    Resumed {
+        earlier_options: Vec<Word>,
+    },
+}
+
+enum Look {
+    HasTasks,
+    /// The counts are those that have confirmed the ledger, if it has ended the job.
+    Finished(Option<Leftovers>),
+}
+
+pub struct Session<'a> {
+    job: Job,
+    lock: Lock,
+    broker: &'a Broker,
+    signals: &'a Signals,
+    started: Instant,
+}
+
+impl<'a> Session<'a> {
+    pub fn new(job: Job, lock: Lock, broker: &'a Broker, signals: &'a Signals) -> Self {
+        Self {
+            job,
+            lock,
+            broker,
+            signals,
+            started: Instant::now(),
+        }
+    }
+
+    /// Sends the list, if the job is new, and runs the tasks.
+    pub fn run(mut self, origin: Origin, report: &mut Report) -> anyhow::Result<ExitCode> {
+        let (list, earlier_options) = match origin {
+            Origin::New(list) => (Some(*list), None),
+            Origin::Resumed { earlier_options } => (None, Some(earlier_options)),
+        };
+        let mut options = self.broker.options.clone();
+        options.push(GivenOption::with_value("queue", self.job.name.as_str()));
+        let (work, unusable) = (self.job.record.work(), |text| {
+            Fault::new(Kind::Config, text)
+        });
+        let worker = work.worker(&options).map_err(unusable)?;
+        let mode = list
+            .as_ref()
+            .map_or(LogMode::Continue, |_| LogMode::Overwrite);
+        let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
+        let own = work.run_options().map_err(unusable)?;
+        let sink = LedgerSink::open(&self.job, &own, joblog, &self.signals.first, report)?;
+        if worker.passes_url() {
+            sink.expect_other_tasks();
+        }
+        let connector = self
+            .broker
+            .connector(admin::RETRY_FOR, &self.signals.first, None)?;
+        let config = admin_config(&connector, &self.job.name)?;
+        // A progress bar would get in the way of typing.
+        let shows_progress = !list.as_ref().is_some_and(List::is_typed);
+        let progress =
+            shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
+        let sending =
+            list.map(|list| Sending::start(list, &self.job, sink.clone(), self.broker, report));
+        let sending = sending.transpose()?;
+        let outcome = self.work(&worker, sending.as_ref(), &sink, report);
+        drop(progress);
+        let verdict = outcome.as_ref().ok().copied().flatten();
+        let cannot_start = outcome.as_ref().is_err_and(prevents_start);
+        if let Some(options) = earlier_options.filter(|_| cannot_start) {
+            self.job.record.options = options;
+        }
+        let mut errors = Vec::from_iter(outcome.err());
+        // Ctrl+C on `worker run … | tee out` ends both programs, which is no error.
+        if is_interrupted(&self.signals.first) {
+            errors.retain(|error| kind(error) != Some(Kind::StdoutClosed));
+        }
+        // An interrupted run never counts as a success.
+        let is_valid =
+            |it: &Halted| it.code != ExitCode::DONE || !is_interrupted(&self.signals.first);
+        let halted = sink.halted().filter(is_valid);
+        let has_result = halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE);
+        let sent = sending.map(|sending| sending.finish(has_result, report));
+        let is_mistyped = cannot_start && sent.is_some();
+        let is_empty = matches!(sent, Some((0, _)));
+        match sent {
+            Some((count, Ok(()))) => self.job.record.sent = Some(count),
+            Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
+            _ => {}
+        }
+        let conclusion = Conclusion {
+            job: self.job,
+            lock: self.lock,
+            broker: self.broker,
+            started: self.started,
+            sink,
+            verdict,
+            halted,
+            is_empty,
+            is_mistyped,
+            errors,
+        };
+        conclusion.finish(&self.signals.next()?, report)
+    }
+
+    /// Works until the job is finished. Returns `None` if the workers have stopped before that.
+    ///
+    /// The ledger ends a job that has only its own inputs. Otherwise the workers find the end, as with
+    /// `--until-done`. They learn from the history that the list is still being sent. Where they cannot, they
+    /// exit too early, and are started again.
+    fn work(
+        &self,
+        worker: &WorkerArgs,
+        sending: Option<&Sending>,
+        sink: &LedgerSink,
+        report: &mut Report,
+    ) -> anyhow::Result<Option<Verdict>> {
+        let connector = self
+            .broker
+            .connector(RetryFor::Forever, &self.signals.first, None)?;
+        let mut verdict = Verdict::default();
+        let mut has_workers_verdict = false;
+        while !sink.is_halted() {
+            match self.look(sink, sending, has_workers_verdict, &connector, report) {
+                Ok(Look::Finished(leftovers)) => {
+                    return Ok(Some(Verdict {
+                        leftovers,
+                        ..verdict
+                    }));
+                }
+                Ok(Look::HasTasks) => {}
+                Err(_) if is_interrupted(&self.signals.first) => break,
+                Err(fault) => return Err(fault.into()),
+            }
+            report.detail("starting the workers");
+            match consumer::run_job(worker, sink, report)? {
+                JobEnd::Stopped => break,
+                end => verdict.is_doubtful |= end == JobEnd::Doubtful,
+            }
+            has_workers_verdict = !sink.was_complete();
+        }
+        Ok(None)
+    }
+
+    /// Finds out whether workers are needed.
+    fn look(
+        &self,
+        sink: &LedgerSink,
+        sending: Option<&Sending>,
+        has_workers_verdict: bool,
+        connector: &Connector,
+        report: &Report,
+    ) -> Result<Look, Fault> {
+        if has_workers_verdict {
+            return Ok(match sending {
+                Some(sending) if self.await_tasks(sending, connector, report)? => Look::HasTasks,
+                _ => Look::Finished(None),
+            });
+        }
+        if sink.is_complete() {
+            report.detail("every input has an outcome; counting what is left in the queue");
+            let count = |connection: &mut Connection| {
+                // A paused or draining worker is no consumer, and may still run a task.
+                let roster =
+                    match inspect_briefly(connection, &Auxiliary::Roster.name(&self.job.name)) {
+                        Err(fault) if fault.kind == Kind::Refused => None,
+                        roster => roster?,
+                    };
+                let has_workers = roster.is_some_and(|it| it.consumers > 0);
+                Ok((has_workers, Leftovers::count(connection, &self.job.name)?))
+            };
+            let (has_workers, leftovers) = with_connection(connector, report, count)?;
+            if !has_workers && leftovers.is_none_or(Leftovers::has_no_tasks) {
+                return Ok(Look::Finished(leftovers));
+            }
+            report.detail("the queue has further tasks or workers; waiting for them");
+            sink.expect_other_tasks();
+        }
+        Ok(Look::HasTasks)
+    }
+
+    /// Waits until tasks are left or the list has ended, and returns whether tasks are left.
+    fn await_tasks(
+        &self,
+        sending: &Sending,
+        connector: &Connector,
+        report: &Report,
+    ) -> Result<bool, Fault> {
+        report.detail("the workers found no task; waiting for more of the list");
+        with_connection(connector, report, |connection| {
+            loop {
+                let is_last = sending.is_finished();
+                let leftovers = Leftovers::count(connection, &self.job.name)?;
+                let has_tasks = leftovers.is_some_and(|it| it.tasks > 0);
+                if has_tasks || is_last {
+                    return Ok(has_tasks);
+                }
+                sleep_until(Instant::now() + POLL_INTERVAL, &self.signals.first)?;
+            }
+        })
+    }
+}
+
+/// Whether `error` says that no worker can start with this command line.
+fn prevents_start(error: &anyhow::Error) -> bool {
+    matches!(kind(error), Some(Kind::Config | Kind::NoHost))
+}
+
+fn kind(error: &anyhow::Error) -> Option<Kind> {
+    error.downcast_ref::<Fault>().map(|fault| fault.kind)
+}

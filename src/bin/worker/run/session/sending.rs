@@ -1,0 +1,122 @@
+//! The thread that sends a job's list while the worker runs.
+
+use super::sink::{LedgerSink, SIGNAL_DELAY};
+use crate::broker::Watch;
+use crate::run::job::broker::{Broker, work_queue};
+use crate::run::job::store::Job;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
+use std::time::{Duration, Instant};
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::{
+    Fault, Kind, SignalEscalation, counted, interrupt_handle, on_signal, sleep_until, spawn,
+};
+use work_queue::new_task::List;
+use work_queue::output::{Report, Verbosity};
+
+/// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// How long an interrupted run waits for a memory alarm to pass. A broker needs a few seconds to page tasks out.
+const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The number of published tasks, and why they are not the whole list.
+pub type Sent = (u64, Result<(), Fault>);
+
+pub struct Sending {
+    result: Receiver<Sent>,
+    /// One message gives up a pipe, and two give up any list.
+    stop: Sender<()>,
+    is_pipe: bool,
+}
+
+impl Sending {
+    /// Records in the job when the whole list has been sent.
+    ///
+    /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
+    /// unless there is a second signal or the private broker keeps refusing it, because only a whole list lets the job
+    /// succeed later.
+    pub fn start(
+        list: List,
+        job: &Job,
+        sink: LedgerSink,
+        broker: &Broker,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let may_stall = list.may_stall();
+        let (stop, requests) = unbounded();
+        let stop_at_signal = stop.clone();
+        let signalled = on_signal(SignalEscalation::BESIDE_WORKER, move || {
+            let _ = stop_at_signal.send(());
+        })?;
+        let (handle, interrupt) = interrupt_handle();
+        let watch = broker.watch.clone();
+        spawn("list stop", move || {
+            let _ = requests.recv();
+            if !may_stall {
+                await_second_request(&requests, watch.as_ref());
+            }
+            drop(handle);
+        })?;
+        let connector = broker.connector(RetryFor::Forever, &interrupt, None)?;
+        report.detail("sending the list; the job cannot end before the list does");
+        let progress = report.for_thread(Verbosity::Verbose);
+        let (mut job, mut report) = (job.clone(), report.for_thread(Verbosity::Normal));
+        let (sender, result) = bounded(1);
+        spawn("list", move || {
+            let queue = work_queue(&job.name);
+            let record = |count| {
+                if may_stall {
+                    sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
+                }
+                job.record.sent = Some(count);
+                // The end of the session saves the record again, and reports an error.
+                let _ = job.save();
+                progress.detail(&format!(
+                    "the list has ended; waiting for {}",
+                    counted(count, "outcome")
+                ));
+                sink.set_length(count);
+                Ok(())
+            };
+            let _ = sender.send(list.send(queue, &connector, &mut report, record));
+        })?;
+        Ok(Self {
+            result,
+            stop,
+            is_pipe: may_stall,
+        })
+    }
+
+    pub fn is_finished(&self) -> bool {
+        !self.result.is_empty()
+    }
+
+    /// Waits for the thread, after the worker has ended. A job that `has_result` needs no further input.
+    pub fn finish(self, has_result: bool, report: &Report) -> Sent {
+        let result = self.result.recv_timeout(GRACE).or_else(|_| {
+            if self.is_pipe || has_result {
+                let _ = self.stop.send(()).and_then(|()| self.stop.send(()));
+            } else {
+                report.note("sending the rest of the list, so that the job can be resumed; a second Ctrl+C stops that");
+            }
+            self.result.recv()
+        });
+        result.unwrap_or((
+            0,
+            Err(Fault::new(Kind::Other, "the sender has ended unexpectedly")),
+        ))
+    }
+}
+
+/// Returns at the next request, or as soon as the list would wait for a broker that does not recover by itself.
+fn await_second_request(requests: &Receiver<()>, watch: Option<&Watch>) {
+    let mut had_memory_at = Instant::now();
+    while !watch.is_some_and(Watch::needs_user) && had_memory_at.elapsed() < MEMORY_ALARM_TIMEOUT {
+        if requests.recv_timeout(SIGNAL_DELAY) != Err(RecvTimeoutError::Timeout) {
+            return;
+        }
+        if !watch.is_some_and(Watch::lacks_memory) {
+            had_memory_at = Instant::now();
+        }
+    }
+}

@@ -1,0 +1,365 @@
+//! Carries out the ledger's decisions: prints or holds each output, records the outcome, and steers the worker.
+
+use super::halting::{Halted, Halting};
+use crate::run::job::ledger::{Entry, Journal, Ledger, Room, Step, Totals};
+use crate::run::job::other_workers::Others;
+use crate::run::job::store::Job;
+use crate::run::line::options::RunOptions;
+use crate::run::output::failures::Failures;
+use crate::run::output::joblog::JobLog;
+use crate::run::output::stdout;
+use crossbeam_channel::{Receiver, Sender, unbounded};
+use std::collections::HashMap;
+use std::io;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, Kind, WhenInterrupted, sleep_until};
+use work_queue::output::sink::{
+    Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
+};
+use work_queue::output::{Report, SpillBuffer, Verbosity, stdout_fault};
+
+/// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.
+pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
+
+/// The ledger of a running session. The sender's thread has a clone.
+#[derive(Clone)]
+pub struct LedgerSink {
+    settings: JobSettings,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    job: Job,
+    ledger: Ledger,
+    journal: Journal,
+    joblog: Option<JobLog>,
+    /// The lines of running tasks that are not due yet.
+    unprinted: HashMap<Option<u64>, SpillBuffer>,
+    failures: Failures,
+    halting: Halting,
+    report: Report,
+    signal: WhenInterrupted,
+    subscriber: Option<(Sender<Notice>, Waker)>,
+    /// The ledger may end the job, because it seems to know all tasks.
+    may_end_job: bool,
+    /// The subscriber has been told so.
+    was_complete: bool,
+    halt: Option<Halt>,
+    /// The journal may end in a torn entry, so nothing may follow.
+    is_closed: bool,
+    /// Why the job was halted.
+    fault: Option<Fault>,
+}
+
+impl LedgerSink {
+    /// Restores the job's ledger, and prints the held output that is due.
+    pub fn open(
+        job: &Job,
+        options: &RunOptions,
+        joblog: Option<JobLog>,
+        signal: &WhenInterrupted,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let (ledger, journal) = job.open_ledger()?;
+        let settings = JobSettings {
+            wants_attempts: joblog.is_some(),
+            ..options.settings(&job.record.batch, report.is_terminal() && !report.is_json())
+        };
+        let mut state = State {
+            job: job.clone(),
+            ledger,
+            journal,
+            joblog,
+            unprinted: HashMap::new(),
+            failures: Failures::default(),
+            halting: Halting::new(options.halt()),
+            report: report.for_thread(Verbosity::Verbose),
+            signal: signal.clone(),
+            subscriber: None,
+            may_end_job: true,
+            was_complete: false,
+            halt: None,
+            is_closed: false,
+            fault: None,
+        };
+        state.update(State::print_due);
+        Ok(Self {
+            settings,
+            state: Arc::new(Mutex::new(state)),
+        })
+    }
+
+    /// Records that the whole list has been sent.
+    pub fn set_length(&self, length: u64) {
+        let mut state = self.state();
+        state.ledger.set_length(length);
+        state.check_halting();
+        state.announce_if_complete();
+        if let Some((_, wake)) = &state.subscriber {
+            wake();
+        }
+    }
+
+    /// Whether every input has an outcome, and no other task is known.
+    pub fn is_complete(&self) -> bool {
+        self.state().is_complete()
+    }
+
+    /// Whether the latest workers were told that the job is complete, so that their exit proves nothing.
+    pub fn was_complete(&self) -> bool {
+        self.state().was_complete
+    }
+
+    pub fn is_halted(&self) -> bool {
+        self.state().halt.is_some()
+    }
+
+    /// Leaves the end of the job to the workers' general rule.
+    pub fn expect_other_tasks(&self) {
+        self.state().may_end_job = false;
+    }
+
+    /// Why `--halt` has applied, if it has.
+    pub fn halted(&self) -> Option<Halted> {
+        self.state().halting.halted()
+    }
+
+    pub fn failures(&self) -> Failures {
+        self.state().failures.clone()
+    }
+
+    pub fn totals(&self) -> Totals {
+        self.state().ledger.totals()
+    }
+
+    /// Prints all held output. Call this when no further outcome can come.
+    pub fn finish(&self) {
+        let mut state = self.state();
+        state.ledger.on_job_finished();
+        state.update(State::print_due);
+    }
+
+    pub fn enter(&self, others: &Others) {
+        self.state().update(|state| {
+            let mut stored = Ok(());
+            others.enter(&mut state.ledger, &mut |entry| {
+                if stored.is_ok() {
+                    stored = state.journal.append(entry, &SpillBuffer::default());
+                }
+            });
+            stored
+        });
+    }
+
+    /// Waits for the disk, and returns what has gone wrong during the session.
+    pub fn close(&self) -> Option<Fault> {
+        let state = &mut *self.state();
+        let closed = state.journal.close(&state.ledger);
+        let failure = closed.err().map(|error| state.job.cannot_write(&error));
+        state.fault.take().or(failure)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl OutcomeSink for LedgerSink {
+    fn settings(&self) -> &JobSettings {
+        &self.settings
+    }
+
+    fn finished(&self) -> Vec<Range<u64>> {
+        self.state().ledger.finished()
+    }
+
+    fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
+        let (mut state, (sender, notices)) = (self.state(), unbounded());
+        (state.subscriber, state.was_complete) = (Some((sender, wake)), false);
+        state.announce_if_complete();
+        notices
+    }
+
+    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
+        let mut state = self.state();
+        state.update(|state| state.record(outcome, stdout));
+        if state.is_closed {
+            return Receipt::Pending;
+        }
+        state.check_halting();
+        state.announce_if_complete();
+        Receipt::Recorded
+    }
+
+    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+        let state = &mut *self.state();
+        match progress {
+            Progress::Added => state.ledger.on_added_task(),
+            Progress::Lines(input) => state.on_lines(*input, stdout),
+            Progress::Retry(input, failure) => {
+                // Such lines would pile up for all inputs that wait for a retry.
+                state.unprinted.remove(input);
+                if let Some(position) = input {
+                    state.failures.on_retry(*position, failure);
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    /// Runs `change`, whose errors are those of the journal, and halts the job if the disk is full.
+    fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
+        if self.is_closed {
+            return;
+        }
+        let (error, halt) = match change(self).map(|()| self.journal.maintain(&self.ledger)) {
+            Ok(Room::Enough) => return,
+            Ok(Room::Low(error)) => (error, Halt::Drain),
+            Err(error) => {
+                self.is_closed = true;
+                self.notify(Notice::Closed);
+                (error, Halt::Terminate)
+            }
+        };
+        self.fail(halt, self.job.cannot_write(&error));
+    }
+
+    fn record(&mut self, outcome: &TaskOutcome, output: &SpillBuffer) -> io::Result<()> {
+        let position = self.ledger.position(outcome.position);
+        let earlier = self.unprinted.remove(&outcome.position);
+        let joined = earlier.map(|mut lines| output.copy_to(&mut lines).map(|()| lines));
+        let joined = joined.transpose()?;
+        let output = joined.as_ref().unwrap_or(output);
+        let entry = match self.ledger.step(position) {
+            Step::Discard => return Ok(()),
+            Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
+            Step::Print | Step::Hold => Entry::Held(position, outcome.ending),
+        };
+        self.log(position, outcome, output);
+        self.journal.append(&entry, output)?;
+        self.ledger.apply(&entry);
+        self.failures
+            .on_outcome(position, outcome.failure.as_deref());
+        self.halting.count(outcome.ending);
+        self.print_due()?;
+        self.print_due_lines();
+        Ok(())
+    }
+
+    /// Prints the lines of a running task if its output is due, and otherwise keeps them.
+    fn on_lines(&mut self, input: Option<u64>, lines: &SpillBuffer) {
+        match self.ledger.step(self.ledger.position(input)) {
+            Step::Discard => {}
+            Step::Print if self.print(lines) => {}
+            // Only reading the temporary file can fail, which would also have kept them from stdout.
+            Step::Print | Step::Hold => {
+                drop(lines.copy_to(self.unprinted.entry(input).or_default()));
+            }
+        }
+    }
+
+    /// Catches up with a running task whose turn has come.
+    fn print_due_lines(&mut self) {
+        let is_due =
+            |input: &&Option<u64>| self.ledger.step(self.ledger.position(**input)) == Step::Print;
+        if let Some(input) = self.unprinted.keys().find(is_due).copied() {
+            let lines = self.unprinted.remove(&input).unwrap_or_default();
+            self.on_lines(input, &lines);
+        }
+    }
+
+    /// A job that is complete ends as any other does.
+    fn check_halting(&mut self) {
+        let halt = self.halting.check(self.ledger.length());
+        if let Some(halt) = halt.filter(|_| !self.is_complete()) {
+            self.halt(halt);
+        }
+    }
+
+    /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
+    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &SpillBuffer) {
+        let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
+            return;
+        };
+        if let Err(fault) = joblog.add(position, attempt, output.size().unwrap_or(0)) {
+            self.fail(Halt::Drain, fault);
+        }
+    }
+
+    /// Returns whether the output is written.
+    fn print(&mut self, output: &SpillBuffer) -> bool {
+        if output.is_empty() {
+            return true;
+        }
+        let printed = stdout::print(&self.report, |to| output.copy_to(to));
+        printed.map_err(|error| self.lose_stdout(&error)).is_ok()
+    }
+
+    fn print_due(&mut self) -> io::Result<()> {
+        while let Some((position, ending)) = self.ledger.next_due() {
+            let (mut output, size) = self.journal.held(position)?;
+            let printed = stdout::print(&self.report, |to| io::copy(&mut output, to).map(drop));
+            drop(output);
+            if let Err(error) = printed {
+                self.lose_stdout(&error);
+                break;
+            }
+            let entry = Entry::settled(position, ending);
+            self.journal.append(&entry, &SpillBuffer::default())?;
+            self.journal.release(size);
+            self.ledger.apply(&entry);
+        }
+        Ok(())
+    }
+
+    /// A closed terminal stops nothing: SIGHUP decides that. A closed pipe ends the run at once, unless the
+    /// same Ctrl+C has asked for a drain.
+    fn lose_stdout(&mut self, error: &io::Error) {
+        self.ledger.on_stdout_lost();
+        let fault = stdout_fault(error);
+        if self.report.is_terminal() {
+            return;
+        }
+        if fault.kind != Kind::StdoutClosed {
+            self.fail(Halt::Drain, fault);
+        } else if sleep_until(Instant::now() + SIGNAL_DELAY, &self.signal).is_ok() {
+            self.fail(Halt::Terminate, fault);
+        }
+    }
+
+    fn fail(&mut self, halt: Halt, fault: Fault) {
+        // The error itself comes only after the running tasks.
+        if halt == Halt::Drain && self.halt.is_none() {
+            let text = format!("{fault}; starting no further task");
+            self.report.warn_always(&text);
+        }
+        self.fault.get_or_insert(fault);
+        self.halt(halt);
+    }
+
+    fn halt(&mut self, halt: Halt) {
+        if Some(halt) > self.halt {
+            self.halt = Some(halt);
+            self.notify(Notice::Halt(halt));
+        }
+    }
+
+    fn is_complete(&self) -> bool {
+        self.may_end_job && self.ledger.is_complete() && !self.ledger.totals().is_shared
+    }
+
+    fn announce_if_complete(&mut self) {
+        if self.is_complete() && !std::mem::replace(&mut self.was_complete, true) {
+            self.notify(Notice::Complete);
+        }
+    }
+
+    fn notify(&self, notice: Notice) {
+        if let Some((subscriber, _)) = &self.subscriber {
+            let _ = subscriber.send(notice);
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Starts a new job.
+
+use super::signals::Signals;
+use super::{Origin, Session};
+use crate::admin;
+use crate::observe::Leftovers;
+use crate::run::job::broker::{Broker, with_connection, work_queue};
+use crate::run::job::prune::prune;
+use crate::run::job::record::{Record, is_inside_task};
+use crate::run::job::store::{Job, Lock};
+use crate::run::line::advice::WORDS_TIP;
+use crate::run::line::args::RunArgs;
+use crate::run::line::dry_run::print_commands;
+use crate::run::line::plan::Plan;
+use crate::run::line::scope::find;
+use crate::run::output::joblog;
+use clap::ValueEnum as _;
+use std::ffi::OsStr;
+use std::path::Path;
+use work_queue::amqp::Connection;
+use work_queue::base::{ExitCode, Fault, Kind, concurrently, counted, working_directory};
+use work_queue::cli::Common;
+use work_queue::history::now_ms;
+use work_queue::new_task::List;
+use work_queue::output::{Report, Verbosity};
+use work_queue::queues::{Auxiliary, QueueName, QueueType, WorkQueue, inspect_briefly, lock};
+
+/// How many characters of the program's name a job's name has.
+const MAX_NAME_LENGTH: usize = 16;
+
+/// How many random names are tried. Each is taken with a probability of less than one in a hundred.
+const MAX_NAMES: usize = 20;
+
+pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let plan = Plan::new(args).map_err(|text| Fault::new(Kind::Config, text))?;
+    plan.warnings.iter().for_each(|text| report.warn(text));
+    let (program, runs_inputs) = (plan.work.program(), plan.work.runs_inputs());
+    if !args.dry_run {
+        plan.worker.check_program()?;
+    }
+    let Some(list) = &plan.list else {
+        report.note("no input follows `:::`");
+        return Ok(ExitCode::DONE);
+    };
+    if args.dry_run {
+        return print_commands(&plan.worker.command, list, report);
+    }
+    let mut list = List::open(list, report)?;
+    if list.is_typed() {
+        report.note(WORDS_TIP);
+    }
+    if args.keep_order {
+        list.keep_order();
+    }
+    let mut record = Record {
+        started_ms: now_ms(),
+        host: report.host().to_owned(),
+        directory: working_directory()?.into_os_string().into(),
+        keep_order: args.keep_order,
+        joblog: args.joblog.as_deref().map(joblog::checked).transpose()?,
+        batch: list.batch(),
+        is_nested: is_inside_task(),
+        ..Record::default()
+    };
+    record.set_work(plan.work);
+    let broker = Broker::for_new_job(common, &args.given, report)?;
+    if runs_inputs && !broker.is_private {
+        report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
+    }
+    let signals = Signals::install()?;
+    let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+    let queue_type = find(&args.given, "queue-type");
+    let queue_type = queue_type.and_then(|it| QueueType::from_str(it.value().to_str()?, true).ok());
+    let earlier = broker.store.jobs();
+    let (job, lock) = with_connection(&connector, report, |connection| {
+        let mut create = |name: &QueueName| {
+            let queue = WorkQueue {
+                queue_type,
+                ..work_queue(name)
+            };
+            create(&queue, &record, &broker, connection)
+        };
+        let created = if let Some(name) = &plan.name {
+            create(name)?.ok_or_else(|| is_taken(name, &broker))?
+        } else {
+            let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
+            let created = names.find_map(|name| create(&name).transpose());
+            created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
+        };
+        note_unfinished(&earlier, &record, &broker, connection, report);
+        Ok(created)
+    })?;
+    job.name.hint_as_job();
+    let mut silent = report.for_thread(Verbosity::Quiet);
+    let session = Session::new(job, lock, &broker, &signals);
+    let prune = || prune(&earlier, &connector, &mut silent);
+    let ((), code) = concurrently(prune, || session.run(Origin::New(Box::new(list)), report));
+    code
+}
+
+/// Points to the latest job with the same command line, if that has not finished.
+fn note_unfinished(
+    earlier: &[Job],
+    new: &Record,
+    broker: &Broker,
+    connection: &mut Connection,
+    report: &Report,
+) {
+    let directory = new.directory();
+    let is_same = |job: &&Job| job.record.command == new.command && job.record.runs_in(&directory);
+    let Some(job) = earlier
+        .iter()
+        .find(is_same)
+        .filter(|job| job.record.end.is_none())
+    else {
+        return;
+    };
+    let name = &job.name;
+    if job.is_running() {
+        return report.note(&format!(
+            "starting a new job; job {name} runs the same command"
+        ));
+    }
+    if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name) {
+        if tasks + dead > 0 {
+            let (tasks, hint) = (counted(tasks + dead, "task"), broker.resume_hint(name));
+            report.note(&format!(
+                "starting a new job; job {name} still has {tasks}: {hint}"
+            ));
+        }
+    }
+}
+
+/// Creates the record and the queue, unless the name is in use.
+fn create(
+    queue: &WorkQueue,
+    record: &Record,
+    broker: &Broker,
+    connection: &mut Connection,
+) -> Result<Option<(Job, Lock)>, Fault> {
+    let name = &queue.name;
+    // Two runs might otherwise both find the name unused. Closing the connection releases the lock.
+    let _lock = lock(connection, &Auxiliary::StreamLock.name(name))?;
+    if inspect_briefly(connection, name.as_str())?.is_some() {
+        return Ok(None);
+    }
+    // These may have outlived their work queue, and would bring its tasks or its pause into this job.
+    let leftovers = [
+        Auxiliary::DeadLetters,
+        Auxiliary::DelayIndex,
+        Auxiliary::Stream,
+        Auxiliary::History,
+    ];
+    for object in leftovers {
+        match inspect_briefly(connection, &object.name(name)) {
+            Ok(Some(_)) => return Ok(None),
+            // The job will do without what its user may not access.
+            Err(fault) if fault.kind != Kind::Refused => return Err(fault),
+            _ => {}
+        }
+    }
+    // The record comes first, so that no queue is ever without one.
+    let Some((job, lock)) = broker.store.create(name, record.clone())? else {
+        return Ok(None);
+    };
+    if let Err(fault) = queue.open(connection) {
+        job.remove(lock);
+        return Err(fault);
+    }
+    Ok(Some((job, lock)))
+}
+
+/// A name such as `gzip-3f2a`.
+fn random_name(program: &OsStr) -> Option<QueueName> {
+    let stem = Path::new(program)
+        .file_stem()
+        .unwrap_or_default()
+        .to_string_lossy();
+    let letters = stem
+        .chars()
+        .filter(|c| c.is_ascii_alphanumeric() || *c == '_');
+    let stem: String = letters.take(MAX_NAME_LENGTH).collect();
+    let stem = if stem.is_empty() { "job" } else { &stem };
+    let [.., high, low] = uuid::Uuid::now_v7().into_bytes();
+    format!("{stem}-{high:02x}{low:02x}").parse().ok()
+}
+
+fn is_taken(name: &QueueName, broker: &Broker) -> Fault {
+    let (advice, commands) = if let Ok(Some(_)) = broker.store.find(name) {
+        let commands = vec![
+            broker.resume_hint(name),
+            broker.job_hint("delete --yes", name),
+        ];
+        ("continue that job, or discard it", commands)
+    } else {
+        let prefix = if broker.is_private {
+            "AMQP_URL=$(worker broker) "
+        } else {
+            ""
+        };
+        let delete = broker.hint(&format!("delete --yes {}", name.as_option("-q")));
+        (
+            "or discard that queue with all its tasks",
+            vec![format!("{prefix}{delete}")],
+        )
+    };
+    let text = format!("the name `{name}` is in use; choose another, {advice}:");
+    Fault::new(Kind::Queue, text).with_commands(commands)
+}

@@ -1,0 +1,111 @@
+//! Decides, without I/O, when an agent suspends the commands and when it continues them.
+//!
+//! What arrives after an outage may be older than the launcher's decision to give up this host. So a renewal
+//! counts from the time that it names, not from its arrival.
+
+use crate::ssh::protocol::MAX_SUSPENSION;
+use std::time::Duration;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Suspend,
+    Continue,
+    Abandon,
+}
+
+/// All times are those of the session's clock.
+pub(super) struct Lease {
+    duration: Duration,
+    renewed_at: Duration,
+    is_revoked: bool,
+    is_suspended: bool,
+}
+
+impl Lease {
+    pub fn new(duration: Duration) -> Self {
+        Self {
+            duration,
+            renewed_at: Duration::ZERO,
+            is_revoked: false,
+            is_suspended: false,
+        }
+    }
+
+    /// How long it is until [`Self::decide`] has something to decide without a renewal.
+    pub fn remaining(&self, now: Duration) -> Duration {
+        let limit = if self.is_suspended {
+            MAX_SUSPENSION
+        } else {
+            self.duration
+        };
+        limit.saturating_sub(self.age(now))
+    }
+
+    pub fn renew(&mut self, time: Duration) {
+        self.renewed_at = self.renewed_at.max(time);
+        self.is_revoked = false;
+    }
+
+    /// Ends the lease until the next renewal.
+    pub fn revoke(&mut self) {
+        self.is_revoked = true;
+    }
+
+    pub fn decide(&mut self, now: Duration) -> Option<Decision> {
+        let has_expired = self.is_revoked || self.age(now) >= self.duration;
+        match (
+            std::mem::replace(&mut self.is_suspended, has_expired),
+            has_expired,
+        ) {
+            (false, false) => None,
+            (false, true) => Some(Decision::Suspend),
+            (true, false) => Some(Decision::Continue),
+            (true, true) => (self.age(now) >= MAX_SUSPENSION).then_some(Decision::Abandon),
+        }
+    }
+
+    /// The time since the last renewal, if the commands are suspended.
+    pub fn outage(&self, now: Duration) -> Option<Duration> {
+        self.is_suspended.then(|| self.age(now))
+    }
+
+    fn age(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.renewed_at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_delayed_renewal_neither_prolongs_the_lease_nor_continues_the_commands() {
+        let mut lease = Lease::new(at(35));
+        // This arrives when the link returns for a moment, after 33 seconds.
+        lease.renew(at(1));
+        assert_eq!(
+            (lease.decide(at(34)), lease.remaining(at(34))),
+            (None, at(2))
+        );
+        assert_eq!(lease.decide(at(36)), Some(Decision::Suspend));
+        lease.renew(at(2));
+        assert_eq!(
+            (lease.decide(at(300)), lease.outage(at(300))),
+            (None, Some(at(298)))
+        );
+        lease.renew(at(300));
+        assert_eq!(lease.decide(at(301)), Some(Decision::Continue));
+        assert_eq!(lease.outage(at(302)), None);
+    }
+
+    #[test]
+    fn a_suspension_is_bounded() {
+        let mut lease = Lease::new(at(5));
+        assert_eq!(lease.decide(at(5)), Some(Decision::Suspend));
+        assert_eq!(lease.decide(MAX_SUSPENSION), Some(Decision::Abandon));
+    }
+}

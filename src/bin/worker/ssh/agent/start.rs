@@ -1,0 +1,144 @@
+//! Starts the worker of an assignment.
+
+use super::notices;
+use crate::helper::Role;
+use crate::ssh::job::is_setting;
+use crate::ssh::protocol::Assignment;
+use anyhow::{Context as _, Result};
+use crossbeam_channel::Sender;
+use std::ffi::OsString;
+use std::io::{Seek as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{self, Path};
+use std::process::{Child, Stdio};
+use std::{env, fs};
+use url::Url;
+use work_queue::base::{Endpoint, Scheme};
+use work_queue::output::sink::Notice;
+
+pub(super) struct Started {
+    pub worker: Child,
+    /// A listener for each node that the worker reaches through the launcher.
+    pub listeners: Vec<(usize, TcpListener)>,
+    pub notices: Option<Sender<Notice>>,
+}
+
+pub(super) fn start(assignment: &Assignment) -> Result<Started> {
+    let (mut urls, mut listeners) = (Vec::new(), Vec::new());
+    for (node, (url, is_tunnelled)) in assignment.nodes.iter().enumerate() {
+        urls.push(url.clone());
+        if *is_tunnelled {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))
+                .context("cannot listen on 127.0.0.1")?;
+            urls[node] =
+                through_tunnel(url, listener.local_addr()?.port()).context("invalid URL")?;
+            listeners.push((node, listener));
+        }
+    }
+    let executable = env::current_exe()?;
+    let mut command = Role::Dependent.command()?;
+    command.arg(&executable).args(&assignment.arguments);
+    for (name, _) in env::vars_os().filter(|(name, _)| is_setting(name)) {
+        command.env_remove(name);
+    }
+    command.envs(assignment.environment.iter().cloned());
+    command.env("AMQP_URL", urls.join(","));
+    if assignment.sends_tasks {
+        command.env("PATH", path_with_new_task(assignment, &executable));
+    }
+    command.env("PWD", enter(assignment)?);
+    command.stdin(Stdio::null());
+    if let Some(content) = &assignment.stdin {
+        let mut file = tempfile::tempfile().context("cannot create a temporary file")?;
+        file.write_all(content)?;
+        file.rewind()?;
+        command.stdin(file);
+    }
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let pipe = assignment
+        .gets_notices
+        .then(|| notices::attach(&mut command));
+    let (_reader, notices) = pipe.transpose()?.unzip();
+    Ok(Started {
+        worker: command.spawn().context("cannot start the worker")?,
+        listeners,
+        notices,
+    })
+}
+
+/// `new_task` is beside the executable, in an installation and in the copy of `bootstrap.sh`.
+fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
+    let given = assignment
+        .environment
+        .iter()
+        .find(|(name, _)| name == "PATH");
+    let path = given
+        .map(|(_, path)| path.clone())
+        .or_else(|| env::var_os("PATH"));
+    let directory = executable.parent().unwrap_or(executable).as_os_str();
+    [&path.unwrap_or_else(|| "/usr/bin:/bin".into()), directory].join(":".as_ref())
+}
+
+/// Changes to the first of the directories that exists, and returns it.
+fn enter(assignment: &Assignment) -> Result<OsString> {
+    let first = assignment
+        .directories
+        .first()
+        .context("no directory is given")?;
+    let shown = first.to_string_lossy();
+    if assignment.creates_directory {
+        fs::create_dir_all(first).with_context(|| format!("cannot create {shown}"))?;
+    }
+    let try_one = |name: &OsString| {
+        let directory = path::absolute(name)?;
+        env::set_current_dir(&directory).map(|()| directory.into_os_string())
+    };
+    try_one(first).or_else(|error| {
+        let other = assignment.directories[1..]
+            .iter()
+            .find_map(|name| try_one(name).ok());
+        other.with_context(|| {
+            format!("cannot enter {shown}: {error}; --workdir names another directory")
+        })
+    })
+}
+
+/// The URL of a node at the tunnel's end. TLS still verifies the node's own name.
+fn through_tunnel(url: &str, port: u16) -> Option<String> {
+    let node = Endpoint::parse(url).ok()?;
+    let mut url = Url::parse(url).ok()?;
+    url.set_host(Some("127.0.0.1")).ok()?;
+    url.set_port(Some(port)).ok()?;
+    if node.scheme == Scheme::Tls && node.server_name.is_none() {
+        let query = url.query().unwrap_or_default().trim_end_matches('&');
+        let query = format!("{query}&server_name_indication={}", node.host);
+        url.set_query(Some(query.trim_start_matches('&')));
+    }
+    Some(url.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tunnel_changes_only_the_address() {
+        for (url, server_name) in [
+            ("amqp://", None),
+            ("amqp://me:a%2Fb@[::1]:99/jobs?heartbeat=5", None),
+            ("amqps://localhost", Some("localhost")),
+            ("amqps://[::1]?heartbeat=5&", Some("::1")),
+            ("amqps://localhost?server_name_indication=mq", Some("mq")),
+        ] {
+            let node = Endpoint::parse(url).unwrap();
+            let tunnelled = Endpoint::parse(&through_tunnel(url, 7).unwrap()).unwrap();
+            let expected = Endpoint {
+                host: "127.0.0.1".to_owned(),
+                port: 7,
+                server_name: server_name.map(str::to_owned),
+                ..node
+            };
+            assert_eq!(tunnelled, expected, "{url}");
+        }
+    }
+}

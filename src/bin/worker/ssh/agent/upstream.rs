@@ -1,0 +1,78 @@
+//! Sends the worker's output, and everything else, to the launcher.
+
+use crate::ssh::protocol::{Frame, MAX_CHUNK};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::fd::OwnedFd;
+use std::process::Child;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+/// So many reads empty the largest pipe.
+const MAX_READS: usize = 16;
+
+/// One of the worker's output pipes, and the frame that carries its bytes.
+struct Pipe(File, fn(Vec<u8>) -> Frame);
+
+pub(super) struct Upstream {
+    pipes: Vec<Pipe>,
+    /// The launcher, and a buffer for reading.
+    writer: Mutex<(File, Vec<u8>)>,
+}
+
+impl Upstream {
+    pub fn new(launcher: File, worker: &mut Child) -> io::Result<Self> {
+        let stdout = worker
+            .stdout
+            .take()
+            .map(|it| Pipe(OwnedFd::from(it).into(), Frame::Stdout));
+        let stderr = worker
+            .stderr
+            .take()
+            .map(|it| Pipe(OwnedFd::from(it).into(), Frame::Stderr));
+        let pipes: Vec<Pipe> = stdout.into_iter().chain(stderr).collect();
+        for Pipe(pipe, _) in &pipes {
+            rustix::io::ioctl_fionbio(pipe, true)?;
+        }
+        Ok(Self {
+            pipes,
+            writer: Mutex::new((launcher, vec![0; MAX_CHUNK])),
+        })
+    }
+
+    /// Sends what the worker has printed so far, and then `frame`. An acknowledgement thus never overtakes
+    /// its task's output.
+    pub fn send(&self, frame: Option<&Frame>) -> io::Result<()> {
+        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let (launcher, buffer) = &mut *writer;
+        let mut written = Ok(());
+        for Pipe(pipe, carrier) in &self.pipes {
+            for _ in 0..MAX_READS {
+                let Ok(count @ 1..) = (&*pipe).read(buffer) else {
+                    break;
+                };
+                // After an error the pipes are still read, or the worker could not exit.
+                written = written.and(carrier(buffer[..count].to_vec()).write(launcher));
+                if count < buffer.len() {
+                    break;
+                }
+            }
+        }
+        written.and_then(|()| frame.map_or(Ok(()), |frame| frame.write(launcher)))
+    }
+
+    /// Waits until the worker prints something. Returns `false` once it has closed its output.
+    pub fn wait(&self, timeout: Duration) -> io::Result<bool> {
+        let polled = self
+            .pipes
+            .iter()
+            .map(|Pipe(pipe, _)| PollFd::new(pipe, PollFlags::IN));
+        let mut polled: Vec<_> = polled.collect();
+        let timeout = Timespec::try_from(timeout).map_err(io::Error::other)?;
+        rustix::io::retry_on_intr(|| poll(&mut polled, Some(&timeout)))?;
+        Ok(!polled
+            .iter()
+            .all(|pipe| pipe.revents().contains(PollFlags::HUP)))
+    }
+}

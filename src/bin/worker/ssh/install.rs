@@ -1,0 +1,166 @@
+//! The launcher's side of `bootstrap.sh`: copies this executable to the hosts that lack it.
+
+use super::gate::Gate;
+use super::notice::{Listener, Notice};
+use super::protocol::{MAX_CHUNK, READY};
+use super::supervisor::Failure;
+use crate::helper::Role;
+use anyhow::{Context as _, Result};
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use std::collections::HashMap;
+use std::io::{self, BufRead, Read as _, Write};
+use std::process::{Command, Stdio};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+use std::{env, fs};
+use uuid::Uuid;
+use work_queue::base::concurrently;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Precedes the lines of `bootstrap.sh`.
+const PREFIX: &str = "work-queue: ";
+
+/// The time that a busy machine gets to compress the executable, while the host has nothing to say.
+const COMPRESSION_ALLOWANCE: Duration = Duration::from_secs(30);
+
+const CACHE_REMEDY: &str =
+    "choose another directory with `XDG_CACHE_HOME=DIR worker --env XDG_CACHE_HOME`";
+
+pub(super) struct Installer {
+    executable: Vec<u8>,
+    /// The executable after `gzip`, unless that has failed. Only the first upload waits for it.
+    compressed: OnceLock<Option<Vec<u8>>>,
+    /// The script with the start of its call.
+    script: String,
+    /// Admits one upload at a time to each home.
+    homes: Mutex<HashMap<String, Gate>>,
+}
+
+impl Installer {
+    /// `cache` replaces the hosts' own `XDG_CACHE_HOME`.
+    pub fn new(cache: Option<&str>) -> Result<Self> {
+        let executable = env::current_exe().and_then(fs::read);
+        let executable = executable.context("cannot read this executable")?;
+        // The name of the build contains a hash, since versions are not unique.
+        let digest = ring::digest::digest(&ring::digest::SHA256, &executable);
+        let hash = BASE64_URL_SAFE_NO_PAD.encode(digest.as_ref());
+        let (script, size) = (include_str!("bootstrap.sh"), executable.len());
+        let cache = cache.map(|path| format!("XDG_CACHE_HOME='{}'\n", path.replace('\'', r"'\''")));
+        let (cache, agent) = (cache.unwrap_or_default(), Role::Agent.as_ref());
+        Ok(Self {
+            script: format!(
+                "{script}{cache}bootstrap {VERSION}-{hash:.16} {size} 'worker {VERSION}' {agent}"
+            ),
+            executable,
+            compressed: OnceLock::new(),
+            homes: Mutex::default(),
+        })
+    }
+
+    /// Runs `bootstrap.sh` until the agent is ready, and skips what login scripts print. Their last line may
+    /// lack a newline. `on_login` is called when the script has started.
+    pub fn start_agent(
+        &self,
+        stdin: &mut impl Write,
+        stdout: &mut impl BufRead,
+        listener: &Listener,
+        mut on_login: impl FnMut(),
+    ) -> Result<()> {
+        stdin.write_all(format!("{} {}\n", self.script, Uuid::now_v7()).as_bytes())?;
+        let mut turn = None;
+        loop {
+            let line = read_line(stdout)?;
+            if line.ends_with(READY) {
+                return Ok(());
+            }
+            let (_, message) = line.split_once(PREFIX).unwrap_or_default();
+            match message.split_once(' ').unwrap_or((message, "")) {
+                ("hello", _) => on_login(),
+                ("missing", rest) => {
+                    let (name, format) = rest.split_once(' ').unwrap_or((rest, ""));
+                    // Another host may have filled this home meanwhile, so the script looks again first.
+                    if turn.is_none() {
+                        turn = Some(self.gate(name).enter(|| listener(Notice::Waiting)));
+                        stdin.write_all(b"check\n")?;
+                    } else {
+                        self.upload(format == "gzip", stdin, listener)?;
+                    }
+                }
+                ("unwritable", cause) => {
+                    let text =
+                        format!("cannot store a copy of this worker ({cause}); {CACHE_REMEDY}");
+                    return Err(Failure::permanent(text).into());
+                }
+                ("unusable", cause) => {
+                    return Err(Failure::permanent(explain_unusable(cause)).into());
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn gate(&self, home: &str) -> Gate {
+        let mut homes = self.homes.lock().unwrap_or_else(PoisonError::into_inner);
+        homes
+            .entry(home.to_owned())
+            .or_insert_with(|| Gate::new(1))
+            .clone()
+    }
+
+    fn upload(&self, has_gzip: bool, stdin: &mut impl Write, listener: &Listener) -> Result<()> {
+        listener(Notice::Connecting(COMPRESSION_ALLOWANCE));
+        let compressed = has_gzip.then(|| self.compressed.get_or_init(|| gzip(&self.executable)));
+        let (format, bytes) = match compressed {
+            Some(Some(bytes)) => ("gzip", bytes),
+            _ => ("plain", &self.executable),
+        };
+        listener(Notice::Copying(bytes.len()));
+        stdin.write_all(format!("{format} {}\n", bytes.len()).as_bytes())?;
+        for chunk in bytes.chunks(MAX_CHUNK) {
+            stdin.write_all(chunk)?;
+            // A slow copy is no sign of a hang.
+            listener(Notice::Waiting);
+        }
+        Ok(())
+    }
+}
+
+fn explain_unusable(cause: &str) -> String {
+    let remedy = if cause.contains("Permission denied") {
+        format!("its file system may be mounted noexec; {CACHE_REMEDY}")
+    } else {
+        format!(
+            "install worker {VERSION} there, such as the static build of `scripts/archive ARCH-unknown-linux-musl`"
+        )
+    };
+    format!("cannot run a copy of this worker ({cause}); {remedy}")
+}
+
+/// Compresses quickly, because on a fast network this takes longer than the copy.
+fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
+    let mut command = Command::new("gzip");
+    command.arg("-1").env_remove("GZIP").stderr(Stdio::null());
+    let mut gzip = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .ok()?;
+    let mut stdin = gzip.stdin.take()?;
+    let (written, output) =
+        concurrently(move || stdin.write_all(bytes), || gzip.wait_with_output());
+    let output = output
+        .ok()
+        .filter(|output| written.is_ok() && output.status.success());
+    Some(output?.stdout)
+}
+
+/// Reads a line of bounded length, and fails at the end of the input.
+pub(super) fn read_line(from: &mut impl BufRead) -> io::Result<String> {
+    let mut line = Vec::new();
+    match from.take(MAX_CHUNK as u64).read_until(b'\n', &mut line)? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(String::from_utf8_lossy(&line).trim_end().to_owned()),
+    }
+}

@@ -1,0 +1,334 @@
+//! Turns the launcher's command line and environment into what each host runs.
+
+use super::args::RemoteArgs;
+use super::gate::Gate;
+use super::host::Host;
+use super::install::Installer;
+use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
+use super::supervisor::Settings;
+use crate::login::try_login;
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+use std::{env, io};
+use uuid::Uuid;
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::amqp::is_listening;
+use work_queue::base::{
+    Endpoint, Fault, Kind, WhenInterrupted, read_bounded, split_urls, working_directory,
+};
+use work_queue::cli::{Common, GivenOption};
+use work_queue::output::Report;
+use work_queue::output::marked::MARK_VARIABLE;
+use work_queue::output::sink::JobSettings;
+
+/// The options that do not reach a worker as they were given.
+const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";
+
+/// The system's whole bundle has about 220 KiB.
+const MAX_CACERT_KIB: u64 = 4096;
+
+/// By default, the sshd of a jump host starts to drop connections beyond ten unfinished logins.
+const PROXY_LOGINS: usize = 8;
+
+/// RabbitMQ proposes this heartbeat by default, and the shorter one applies.
+const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
+
+/// A shorter lease could expire on a link that works.
+const MIN_LEASE: Duration = Duration::from_millis(1750);
+
+/// The command line of `worker -S`.
+pub struct Config<'a> {
+    pub args: &'a RemoteArgs,
+    /// All options, including those in `common`.
+    pub options: &'a [GivenOption],
+    pub command: &'a [OsString],
+    pub common: &'a Common,
+    pub settings: Settings,
+}
+
+/// What a worker must know about the host that `-S` runs it on. It travels as JSON in a hidden option.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Hosted {
+    /// The name that the user gave the host, unless it is the launcher's machine.
+    pub alias: Option<String>,
+    /// The worker has these slots, and `shares` times its `--concurrency`.
+    pub slots: u16,
+    pub shares: u16,
+    /// The launcher carries the connections to the broker, and decides when they have failed.
+    pub is_tunnelled: bool,
+    /// Other hosts work on the job, and get the tasks that the broker requeues.
+    pub has_peers: bool,
+    /// Present if the launcher is a `worker run`.
+    pub run: Option<JobSettings>,
+}
+
+impl Hosted {
+    /// Whether an acknowledgement could overtake its outcome, or a start the halt that the outcome causes.
+    pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
+        !is_tunnelled || run.may_halt()
+    }
+}
+
+impl FromStr for Hosted {
+    type Err = serde_json::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        serde_json::from_str(text)
+    }
+}
+
+/// What all hosts have in common.
+pub(super) struct Job {
+    /// `None` if no host needs ssh.
+    pub installer: Option<Installer>,
+    pub proxy_logins: Gate,
+    /// Tells the messages of workers from the output of their commands.
+    pub mark: String,
+    /// See [`Hosted::run`].
+    pub run: Option<JobSettings>,
+    connect_timeout: Duration,
+    heartbeat: Duration,
+    has_several_hosts: bool,
+    /// The URLs of the broker's nodes, with passwords.
+    nodes: Vec<(String, Endpoint)>,
+    options: Vec<GivenOption>,
+    command: Vec<OsString>,
+    workdir: Option<OsString>,
+    /// The working directory as the shell names it.
+    directory: PathBuf,
+    environment: Vec<(OsString, OsString)>,
+    cacert: Option<Vec<u8>>,
+}
+
+impl Job {
+    /// The workers colour their lines on stdout if `report` would.
+    pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
+        let common = config.common;
+        let [_, (_, cacert), (_, cert), _] = common.files();
+        if cert.is_some() {
+            let text = "--cert and `certfile` cannot be used with -S, which copies no private key; \
+                        start a worker on each host";
+            return Err(Fault::new(Kind::Config, text).into());
+        }
+        let urls = common.url_with_password()?;
+        let nodes = split_urls(&urls).into_iter();
+        let nodes = nodes.map(|url| Ok((url.to_owned(), Endpoint::parse(url)?)));
+        let (connect_timeout, heartbeat) = common.timeouts()?;
+        let mut options = config.options.to_vec();
+        options.retain(|option| LAUNCHER_OPTIONS.split(' ').all(|name| name != option.name));
+        if !report.highlight_style().is_plain() {
+            options.push(GivenOption::with_value("color", "always"));
+        }
+        let environment = environment(&config.args.env, report);
+        let cache = environment
+            .iter()
+            .find(|(name, _)| name == "XDG_CACHE_HOME");
+        let cache = cache.and_then(|(_, path)| path.to_str());
+        let needs_ssh = !hosts.iter().all(Host::is_local);
+        Ok(Self {
+            installer: needs_ssh.then(|| Installer::new(cache)).transpose()?,
+            proxy_logins: Gate::new(PROXY_LOGINS),
+            mark: format!("<{}>", Uuid::now_v7()),
+            run: None,
+            connect_timeout,
+            heartbeat,
+            has_several_hosts: hosts.len() > 1,
+            nodes: nodes.collect::<Result<_, Fault>>()?,
+            options,
+            command: config.command.to_vec(),
+            workdir: config.args.workdir.clone(),
+            directory: working_directory()?,
+            environment,
+            cacert: cacert.as_deref().map(read_cacert).transpose()?,
+        })
+    }
+
+    /// How long a host may be silent before another takes over. The broker allows a connection the same time.
+    pub fn silence_timeout(&self) -> Duration {
+        self.heartbeat * 2
+    }
+
+    /// How long a host runs its commands without being heard: until shortly before another could get its tasks.
+    pub fn lease(&self) -> Duration {
+        let takeover = if self.is_tunnelled() {
+            self.silence_timeout().min(MAX_SUSPENSION)
+        } else {
+            // The broker waits for two heartbeats, of which one may have passed when the link fails.
+            self.heartbeat.min(BROKER_HEARTBEAT)
+        };
+        MIN_LEASE.max(takeover * 7 / 8)
+    }
+
+    /// The timeout of ssh, for a host to which the user's configuration gives that of `configured`.
+    pub fn connect_timeout(&self, configured: Option<Duration>) -> Duration {
+        let configured = configured.filter(|_| !self.has_option("connect-timeout"));
+        configured.unwrap_or(self.connect_timeout)
+    }
+
+    /// A connector for the launcher itself. The password file is not read again, as it may be a pipe.
+    pub fn connector(
+        &self,
+        common: &Common,
+        name: String,
+        interrupt: WhenInterrupted,
+    ) -> Result<Connector, Fault> {
+        let endpoints = self.nodes.iter().map(|(_, node)| node.clone()).collect();
+        common.connector_for(endpoints, name, RetryFor::Forever, interrupt)
+    }
+
+    pub fn has_option(&self, name: &str) -> bool {
+        self.options.iter().any(|option| option.name == name)
+    }
+
+    /// Whether hosts reach any node of the broker through the launcher.
+    pub fn has_tunnel(&self) -> bool {
+        self.nodes.iter().any(|(_, node)| node.is_loopback())
+    }
+
+    /// Whether hosts reach the broker only through the launcher.
+    pub fn is_tunnelled(&self) -> bool {
+        self.nodes.iter().all(|(_, node)| node.is_loopback())
+    }
+
+    pub fn sends_receipts(&self) -> bool {
+        let run = self.run.as_ref();
+        run.is_some_and(|run| Hosted::needs_receipts(self.is_tunnelled(), run))
+    }
+
+    /// What connects to a tunnelled node.
+    pub fn dialer(&self, node: usize) -> impl FnOnce() -> io::Result<TcpStream> + use<> {
+        let node = self.nodes.get(node).filter(|(_, node)| node.is_loopback());
+        let address = node.map(|(_, node)| (node.host.clone(), node.port));
+        move || TcpStream::connect(address.ok_or(io::ErrorKind::InvalidInput)?)
+    }
+
+    /// The error of a connection to the broker, if it is behind the tunnel and does not listen.
+    pub fn check_tunnel_targets(&self) -> Option<Fault> {
+        let is_down = |(_, node): &(_, Endpoint)| !is_listening(node, self.connect_timeout);
+        let (_, node) = self.nodes.first()?;
+        (self.is_tunnelled() && self.nodes.iter().all(is_down)).then(|| try_login(node).err())?
+    }
+
+    /// What `host` runs.
+    pub fn assignment(&self, host: &Host, predecessor: Option<Predecessor>) -> Assignment {
+        let mark = (MARK_VARIABLE.into(), self.mark.clone().into());
+        Assignment {
+            directories: self.directories(host),
+            creates_directory: self.workdir.is_some(),
+            arguments: self.arguments(host),
+            environment: self.environment.iter().cloned().chain([mark]).collect(),
+            nodes: self
+                .nodes
+                .iter()
+                .map(|(url, node)| (self.url_for_hosts(url), node.is_loopback()))
+                .collect(),
+            sends_tasks: self.has_option("pass-url"),
+            gets_notices: self.run.is_some(),
+            stdin: self.cacert.clone(),
+            lease: self.lease(),
+            predecessor,
+        }
+    }
+
+    /// Whether the commands connect through the tunnel, where they must wait for a slow reader of our
+    /// stdout. A timeout still serves to try another node, and the user's is kept.
+    fn commands_must_wait(&self) -> bool {
+        let needs_no_timeout =
+            |node: &Endpoint| node.is_loopback() && node.options.connect_timeout.is_none();
+        self.has_option("pass-url")
+            && matches!(&self.nodes[..], [(_, node)] if needs_no_timeout(node))
+    }
+
+    fn url_for_hosts(&self, url: &str) -> String {
+        if !self.commands_must_wait() {
+            return url.to_owned();
+        }
+        let url = url.trim_end_matches(['?', '&']);
+        let separator = if url.contains('?') { '&' } else { '?' };
+        format!(
+            "{url}{separator}connection_timeout={}",
+            MAX_SUSPENSION.as_millis()
+        )
+    }
+
+    /// The names of the working directory. Hosts may share the shell's, or the one without symbolic links.
+    fn directories(&self, host: &Host) -> Vec<OsString> {
+        let home = env::var_os("HOME").filter(|_| !host.is_local());
+        let below_home = home.and_then(|home| self.directory.strip_prefix(home).ok());
+        match (&self.workdir, below_home) {
+            (Some(name), Some(path)) if name == "." => vec![Path::new(".").join(path).into()],
+            (Some(name), _) if name != "." => vec![name.clone()],
+            _ => {
+                let physical = self.directory.canonicalize().ok();
+                [self.directory.clone()]
+                    .into_iter()
+                    .chain(physical)
+                    .map(Into::into)
+                    .collect()
+            }
+        }
+    }
+
+    fn arguments(&self, host: &Host) -> Vec<OsString> {
+        let hosted = Hosted {
+            alias: (!host.is_local()).then(|| host.name.clone()),
+            slots: host.slots,
+            shares: host.shares,
+            is_tunnelled: self.is_tunnelled(),
+            has_peers: self.has_several_hosts,
+            run: self.run.clone(),
+        };
+        let hosted = GivenOption::with_value(
+            "internal-hosted",
+            serde_json::to_string(&hosted).unwrap_or_default(),
+        );
+        let options = self.options.iter().chain([&hosted]);
+        let mut arguments: Vec<OsString> = options.map(|option| option.word.clone()).collect();
+        arguments.extend(self.cacert.as_ref().map(|_| "--cacert=/dev/stdin".into()));
+        if self.commands_must_wait() && !self.has_option("connect-timeout") {
+            // The URL's timeout is not meant for the worker.
+            arguments
+                .push(format!("--connect-timeout={}ms", self.connect_timeout.as_millis()).into());
+        }
+        arguments.push("--".into());
+        arguments.extend_from_slice(&self.command);
+        arguments
+    }
+}
+
+/// Whether a variable belongs to the job, and so has the launcher's value on all hosts.
+pub(super) fn is_setting(name: &OsString) -> bool {
+    name.as_encoded_bytes().starts_with(b"TASK_")
+}
+
+/// The job's variables, and those with these `names`. A name may be that of an exported bash function.
+fn environment(names: &[String], report: &Report) -> Vec<(OsString, OsString)> {
+    let mut variables: Vec<_> = env::vars_os()
+        .filter(|(name, _)| is_setting(name))
+        .collect();
+    for name in names {
+        let forms = [name.clone(), format!("BASH_FUNC_{name}%%")];
+        match forms
+            .into_iter()
+            .find_map(|name| Some((name.clone().into(), env::var_os(name)?)))
+        {
+            Some(variable) => variables.push(variable),
+            None => report.warn_always(&format!(
+                "--env {name}: there is no such variable; is it exported?"
+            )),
+        }
+    }
+    variables
+}
+
+fn read_cacert(path: &Path) -> Result<Vec<u8>, Fault> {
+    read_bounded(path, MAX_CACERT_KIB).map_err(|error| {
+        let text = format!("cannot read --cacert {}: {error}", path.display());
+        Fault::new(Kind::Config, text)
+    })
+}

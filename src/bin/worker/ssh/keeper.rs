@@ -1,0 +1,139 @@
+//! A helper process that holds the tunnels' connections to the broker after the launcher's death.
+//!
+//! The broker would otherwise requeue the tasks while the hosts still run their commands. A connection is
+//! held until its session's process has exited, which follows the worker's exit, or until the lease has ended.
+
+use super::supervisor::REQUEUE_TIME;
+use crate::helper::Role;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
+    SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
+};
+use rustix::process::{Pid, test_kill_process};
+use std::fs;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::net::TcpStream;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::process::Stdio;
+use std::thread;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The size of a control message with one descriptor.
+const SPACE: usize = rustix::cmsg_space!(ScmRights(1));
+
+/// A connection, which is held until a deadline or, without one, as long as its session's process exists.
+struct Held {
+    socket: OwnedFd,
+    session: Pid,
+    until: Option<Instant>,
+}
+
+/// The launcher's end of the keeper's stdin.
+pub(super) struct Keeper {
+    socket: UnixStream,
+    lease: Duration,
+}
+
+impl Keeper {
+    pub fn start(lease: Duration) -> io::Result<Self> {
+        let (sender, stdin) = UnixStream::pair()?;
+        let mut command = Role::Keeper.command()?;
+        command
+            .process_group(0)
+            .env_remove("AMQP_URL")
+            .env_remove(work_queue::cli::CONCEALED);
+        command
+            .stdin(OwnedFd::from(stdin))
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        command.spawn().map(|_| Self {
+            socket: sender,
+            lease,
+        })
+    }
+
+    /// Sends a duplicate of `socket`. From now on, only a shutdown closes its connection.
+    pub fn share(&self, socket: &TcpStream, session: Pid) {
+        let (mut space, sockets) = ([MaybeUninit::uninit(); SPACE], [socket.as_fd()]);
+        let mut control = SendAncillaryBuffer::new(&mut space);
+        control.push(SendAncillaryMessage::ScmRights(&sockets));
+        self.send(session, self.lease + REQUEUE_TIME, &mut control);
+    }
+
+    /// Holds the connections of a session that the launcher has closed for this `time`, even if it exits.
+    pub fn hold(&self, session: Pid, time: Duration) {
+        self.send(session, time, &mut SendAncillaryBuffer::default());
+    }
+
+    fn send(&self, session: Pid, time: Duration, control: &mut SendAncillaryBuffer) {
+        let milliseconds = u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
+        let parts = [
+            session.as_raw_nonzero().get().to_ne_bytes(),
+            milliseconds.to_ne_bytes(),
+        ];
+        let parts = parts.each_ref().map(|part| IoSlice::new(part));
+        // The connection matters more than its protection.
+        let _ = sendmsg(&self.socket, &parts, control, SendFlags::DONTWAIT);
+    }
+}
+
+/// Acts as the keeper.
+pub fn keep_connections() {
+    let (mut held, mut limit) = (Vec::<Held>::new(), Duration::ZERO);
+    while let Some((session, time, socket)) = receive() {
+        held.retain(|it| is_open(&it.socket));
+        if let Some(socket) = socket {
+            limit = time;
+            held.push(Held {
+                socket,
+                session,
+                until: None,
+            });
+        } else {
+            let closed = held.iter_mut().filter(|it| it.session == session);
+            closed.for_each(|it| it.until = Some(Instant::now() + time));
+        }
+    }
+    let deadline = Instant::now() + limit;
+    while !held.is_empty() && Instant::now() < deadline {
+        held.retain(|it| match it.until {
+            Some(until) => Instant::now() < until && is_open(&it.socket),
+            None => is_alive(it.session),
+        });
+        thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// An orphan remains as a zombie in a container whose first process reaps nothing.
+fn is_alive(process: Pid) -> bool {
+    let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
+    test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))
+}
+
+/// Returns `None` once the launcher is gone.
+fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
+    let (mut space, mut id, mut milliseconds) = ([MaybeUninit::uninit(); SPACE], [0; 4], [0; 4]);
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    let mut parts = [IoSliceMut::new(&mut id), IoSliceMut::new(&mut milliseconds)];
+    recvmsg(io::stdin(), &mut parts, &mut control, RecvFlags::empty()).ok()?;
+    let socket = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
+        _ => None,
+    });
+    // At the end of the stream, the ID stays 0.
+    let session = Pid::from_raw(i32::from_ne_bytes(id))?;
+    let time = Duration::from_millis(u32::from_ne_bytes(milliseconds).into());
+    Some((session, time, socket))
+}
+
+/// `poll` reports a connection that both sides have shut down, even if no events are requested.
+fn is_open(socket: &OwnedFd) -> bool {
+    let mut polled = [PollFd::new(socket, PollFlags::empty())];
+    poll(&mut polled, Some(&Timespec::default())) != Ok(1)
+}

@@ -1,0 +1,110 @@
+//! Turns the frames of a host's agent into output and into events for the supervisor.
+
+use super::Launcher;
+use crate::ssh::output::{Stream, Transcript};
+use crate::ssh::protocol::{Frame, Packet, Predecessor};
+use crate::ssh::supervisor::{Event, Exit, Failure, Reason};
+use signal_hook::consts::SIGTERM;
+use work_queue::base::ExitCode;
+
+impl Launcher<'_> {
+    pub(super) fn on_frame(&mut self, index: usize, frame: Frame) -> Option<Event> {
+        let connection = self.connections[index].as_mut()?;
+        let (host, transcript) = (self.hosts[index].label(), &mut connection.transcript);
+        let event = match frame {
+            Frame::Ping => Event::Ping,
+            Frame::Heartbeat { outage, .. } => outage.map_or(Event::Ping, Event::Suspended),
+            Frame::PredecessorGone => {
+                let pid = self.workers[index].as_ref().map(|worker| worker.pid);
+                self.abandoned.release((index, pid));
+                Event::PredecessorGone
+            }
+            Frame::Tunnel(Packet::Open(id, node)) => {
+                let dial = self.job.dialer(node);
+                let keeper = self.keeper.clone().zip(connection.session.pid());
+                connection.tunnel.open(id, move || {
+                    let socket = dial()?;
+                    if let Some((keeper, session)) = keeper {
+                        keeper.share(&socket, session);
+                    }
+                    Ok(socket)
+                });
+                Event::Ping
+            }
+            Frame::Tunnel(packet) => {
+                connection.tunnel.receive(packet);
+                Event::Ping
+            }
+            Frame::Started { pid, machine } => {
+                self.output
+                    .detail(host, &format!("its worker runs as process {pid}"));
+                self.check_machine(index, machine.clone());
+                self.workers[index] = Some(Predecessor { pid, machine });
+                return Some(Event::Started);
+            }
+            Frame::Stdout(chunk) => {
+                self.output
+                    .receive(host, transcript, Stream::Stdout, &chunk);
+                Event::Output
+            }
+            Frame::Stderr(chunk) => {
+                self.output
+                    .receive(host, transcript, Stream::Stderr, &chunk);
+                Event::Output
+            }
+            Frame::Exited(code) => {
+                let error = self.output.finish(transcript);
+                exit_event(ExitCode(code), error, transcript)
+            }
+            Frame::Abandoned => {
+                self.output.finish(transcript);
+                let text = "it stopped its worker, as it heard nothing from this machine";
+                Event::Terminated(Failure::transient(text.to_owned()))
+            }
+            Frame::Killed(signal) => {
+                let text = transcript
+                    .error
+                    .take()
+                    .unwrap_or_else(|| format!("signal {signal} ended its worker"));
+                // A worker handles TERM from before it connects.
+                match signal.into() {
+                    SIGTERM => Event::NotStarted(Failure::transient(text)),
+                    _ => Event::Terminated(Failure::transient(text)),
+                }
+            }
+            Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
+        };
+        if transcript.has_given_up {
+            self.supervisor.on_given_up();
+        }
+        for _ in 0..std::mem::take(&mut transcript.failures) {
+            self.supervisor.on_task_failed();
+        }
+        for text in std::mem::take(&mut transcript.silent_consumers) {
+            self.supervisor.on_silent_consumer(index, text);
+        }
+        Some(event)
+    }
+
+    /// Warns if two names lead to one machine, whose tasks would then share slot numbers.
+    fn check_machine(&mut self, index: usize, machine: String) {
+        let first = *self.machines.entry(machine).or_insert(index);
+        if first != index && self.job.has_option("process-slot-var") {
+            let [first, second] = [first, index].map(|index| self.hosts[index].label());
+            self.output.report().warn_always(&format!(
+                "{first} and {second} seem to be one machine, so their tasks share slot numbers; use one name for both"
+            ));
+        }
+    }
+}
+
+/// What a worker's exit means.
+fn exit_event(code: ExitCode, error: Option<String>, transcript: &Transcript) -> Event {
+    match error {
+        Some(error) if transcript.lacks_program => Event::NotStarted(Failure::permanent(error)),
+        error => Event::Exited(
+            Exit { code, error },
+            transcript.reason.unwrap_or(Reason::Failed),
+        ),
+    }
+}

@@ -1,0 +1,301 @@
+//! One attempt to run a worker on one host: an `ssh` process, and the threads that talk to it.
+
+use super::gate::Pass;
+use super::host::Host;
+use super::install::read_line;
+use super::job::Job;
+use super::notice::{Listener, Notice};
+use super::protocol::{Frame, PING_INTERVAL, Packet, Predecessor, READY, Request};
+use super::renewal::Renewals;
+use super::ssh::{self, SshConfig};
+use super::supervisor::{Failure, LOGIN_HINT};
+use super::tunnel::Emit;
+use crate::helper::Role;
+use anyhow::{Context as _, Result, ensure};
+use crossbeam_channel::{Receiver, Sender, bounded, select, tick, unbounded};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use std::io::{self, BufReader, Write as _};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use work_queue::base::spawn;
+
+/// How long ssh may take to explain a closed connection. A `ProxyCommand` may keep stderr open.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How many packets from the broker wait for a slow link. Further ones stay in their sockets.
+const PACKETS_IN_FLIGHT: usize = 16;
+
+/// The exit code of ssh for its own errors.
+const SSH_ERROR: i32 = 255;
+
+/// The process of a session, which is started on another thread.
+enum Process {
+    NotStarted,
+    Running(Child),
+    Closed,
+}
+
+/// Dropping a session kills its process, which makes the agent stop the worker.
+pub(super) struct Session {
+    process: Arc<Mutex<Process>>,
+    requests: Sender<Request>,
+    packets: Sender<Packet>,
+    renewals: Arc<Mutex<Renewals>>,
+}
+
+impl Session {
+    pub fn start(
+        job: &Arc<Job>,
+        host: &Host,
+        predecessor: Option<Predecessor>,
+        listener: Listener,
+    ) -> Result<Self> {
+        let ((requests, pending), (packets, incoming)) = (unbounded(), bounded(PACKETS_IN_FLIGHT));
+        let process = Arc::new(Mutex::new(Process::NotStarted));
+        let renewals = Arc::new(Mutex::new(Renewals::new()));
+        let mut link = Link {
+            job: Arc::clone(job),
+            host: host.clone(),
+            predecessor,
+            process: Arc::clone(&process),
+            renewals: Arc::clone(&renewals),
+            messages: crossbeam_channel::never(),
+            has_logged_in: host.is_local(),
+            listener,
+        };
+        spawn("ssh stdout", move || {
+            if let Err(error) = link.run(pending, incoming) {
+                let advice = link.host.advice().filter(|_| !link.has_logged_in);
+                (link.listener)(Notice::Failed(link.explain(error).with_advice(advice)));
+            }
+        })?;
+        Ok(Self {
+            process,
+            requests,
+            packets,
+            renewals,
+        })
+    }
+
+    /// Never blocks.
+    pub fn send(&self, request: Request) {
+        let _ = self.requests.send(request);
+    }
+
+    /// The ID of `ssh`, or of the local agent.
+    pub fn pid(&self) -> Option<Pid> {
+        match &*lock(&self.process) {
+            Process::Running(child) => Some(Pid::from_child(child)),
+            Process::NotStarted | Process::Closed => None,
+        }
+    }
+
+    /// Renews the host's lease no more, and returns when that was last done.
+    pub fn end_renewals(&self) -> Instant {
+        lock(&self.renewals).close()
+    }
+
+    /// Closes the session's stdin instead of killing its process, which then exits after the worker.
+    pub fn detach(self) -> Option<Child> {
+        match std::mem::replace(&mut *lock(&self.process), Process::Closed) {
+            Process::Running(child) => Some(child),
+            Process::NotStarted | Process::Closed => None,
+        }
+    }
+
+    /// The way to the agent's end of the tunnel.
+    pub fn emitter(&self) -> Emit {
+        let packets = self.packets.clone();
+        Arc::new(move |packet| packets.send(packet).map_err(io::Error::other))
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        if let Process::Running(mut child) =
+            std::mem::replace(&mut *lock(&self.process), Process::Closed)
+        {
+            // The group includes a `ProxyCommand`, or the local agent's worker.
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+            let _ = child.wait();
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns when the session has ended.
+fn write_requests(
+    stdin: &mut ChildStdin,
+    requests: &Receiver<Request>,
+    packets: &Receiver<Packet>,
+    renewals: &Mutex<Renewals>,
+) -> Result<()> {
+    let (ticks, mut was_blocked) = (tick(PING_INTERVAL), false);
+    loop {
+        select! {
+            recv(requests) -> request => request?.write(stdin)?,
+            recv(packets) -> packet => Request::Tunnel(packet?).write(stdin)?,
+            recv(ticks) -> _ => {
+                let renewal = lock(renewals).renew();
+                renewal.unwrap_or(Request::Ping).write(stdin)?;
+                // Any frame takes a moment, so one sample is no sign of a stall.
+                let is_blocked = lock(renewals).is_delivering();
+                if std::mem::replace(&mut was_blocked, is_blocked) && is_blocked {
+                    Request::Stalled.write(stdin)?;
+                }
+            }
+        }
+    }
+}
+
+/// The thread that starts a session's process, and reads its stdout.
+struct Link {
+    job: Arc<Job>,
+    host: Host,
+    predecessor: Option<Predecessor>,
+    process: Arc<Mutex<Process>>,
+    renewals: Arc<Mutex<Renewals>>,
+    /// The lines on stderr, which come from ssh and from login scripts.
+    messages: Receiver<String>,
+    /// `bootstrap.sh` has started.
+    has_logged_in: bool,
+    listener: Listener,
+}
+
+impl Link {
+    /// Returns after the last frame. An error is a [`Failure`], or one for [`Self::explain`].
+    fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
+        let (mut stdin, mut stdout) = self.start_agent()?;
+        let messages: Vec<_> = self.messages.try_iter().collect();
+        // ssh may log in all the same, but would forward no port to such a host.
+        if let Some(failure) = ssh::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
+            return Err(failure.into());
+        }
+        let mut assignment =
+            serde_json::to_vec(&self.job.assignment(&self.host, self.predecessor.take()))?;
+        assignment.push(b'\n');
+        stdin.write_all(&assignment)?;
+        // Renewals need their own thread: the others block while stdout is full.
+        let renewals = Arc::clone(&self.renewals);
+        spawn("ssh stdin", move || {
+            let _ = write_requests(&mut stdin, &requests, &packets, &renewals);
+        })?;
+        loop {
+            let frame = Frame::read(&mut stdout)?;
+            let is_last = frame.is_last();
+            if matches!(frame, Frame::Ping | Frame::Heartbeat { .. }) {
+                // The session has outlived these messages, so they do not explain its end.
+                self.messages.try_iter().for_each(drop);
+            }
+            lock(&self.renewals).on_frame(&frame);
+            (self.listener)(Notice::Frame(frame));
+            lock(&self.renewals).on_delivered();
+            if is_last {
+                return Ok(());
+            }
+        }
+    }
+
+    fn start_agent(&mut self) -> Result<(ChildStdin, BufReader<ChildStdout>)> {
+        let job = Arc::clone(&self.job);
+        let Some(installer) = job.installer.as_ref().filter(|_| !self.host.is_local()) else {
+            let (stdin, mut stdout) = self.spawn(Role::Agent.command()?)?;
+            while read_line(&mut stdout)? != READY {}
+            return Ok((stdin, stdout));
+        };
+        let config = SshConfig::of(&self.host.name);
+        let mut pass: Option<Pass> = None;
+        if config.has_proxy {
+            pass = Some(job.proxy_logins.enter(|| (self.listener)(Notice::Waiting)));
+        }
+        let timeout = job.connect_timeout(config.connect_timeout);
+        (self.listener)(Notice::Connecting(
+            config.connect_timeout.unwrap_or_default(),
+        ));
+        let (mut stdin, mut stdout) = self.spawn(ssh::command(&self.host.name, timeout))?;
+        installer.start_agent(&mut stdin, &mut stdout, &self.listener, || {
+            self.has_logged_in = true;
+            pass = None;
+        })?;
+        Ok((stdin, stdout))
+    }
+
+    fn spawn(&mut self, mut command: Command) -> Result<(ChildStdin, BufReader<ChildStdout>)> {
+        // In the terminal's process group, Ctrl+C would close the connection.
+        command.process_group(0).env_remove("AMQP_URL");
+        command.env_remove(work_queue::cli::CONCEALED);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let program = command.get_program().to_string_lossy().into_owned();
+        let mut process = lock(&self.process);
+        ensure!(
+            matches!(*process, Process::NotStarted),
+            "the session is closed"
+        );
+        let mut child = command
+            .spawn()
+            .with_context(|| format!("cannot run `{program}`"))?;
+        let pipes = child
+            .stdin
+            .take()
+            .zip(child.stdout.take())
+            .zip(child.stderr.take());
+        *process = Process::Running(child);
+        let ((stdin, stdout), stderr) = pipes.context("a pipe is missing")?;
+        let (messages, incoming) = unbounded();
+        self.messages = incoming;
+        spawn("ssh stderr", move || {
+            let mut stderr = BufReader::new(stderr);
+            while let Ok(line) = read_line(&mut stderr) {
+                let _ = messages.send(line);
+            }
+        })?;
+        Ok((stdin, BufReader::new(stdout)))
+    }
+
+    /// Explains a closed connection with the last line on stderr.
+    fn explain(&self, error: anyhow::Error) -> Failure {
+        let error = match error.downcast() {
+            Ok(failure) => return failure,
+            Err(error) => error,
+        };
+        let kind = error.downcast_ref().map(io::Error::kind);
+        if !matches!(
+            kind,
+            Some(io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe)
+        ) {
+            return Failure::transient(format!("{error:#}"));
+        }
+        let deadline = Instant::now() + STDERR_TIMEOUT;
+        let lines = std::iter::from_fn(|| self.messages.recv_deadline(deadline).ok());
+        let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
+        if let Some(failure) = ssh::refusal(&lines, &self.host.name) {
+            return failure;
+        }
+        let text = lines.last().map_or("the connection was closed", |line| {
+            line.trim_end_matches('.')
+        });
+        if !self.has_logged_in && self.exit_code().is_some_and(|code| code != SSH_ERROR) {
+            return Failure::transient(format!("{text}; {LOGIN_HINT}"));
+        }
+        Failure::transient(text.to_owned())
+    }
+
+    /// The exit code of a process that has exited. It is not reaped, so that its group can still be killed.
+    fn exit_code(&self) -> Option<i32> {
+        let Process::Running(child) = &*lock(&self.process) else {
+            return None;
+        };
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(Pid::from_child(child)), options)
+            .ok()??
+            .exit_status()
+    }
+}

@@ -1,0 +1,174 @@
+//! What follows when a host's worker exits, is lost, or does not start.
+
+use super::{
+    Action, Change, EXIT_TIMEOUT, Exit, Failure, GivenUp, MIN_BACKOFF, Phase, REQUEUE_TIME, Reason,
+    Supervisor, TICK, Trouble,
+};
+use crate::ssh::protocol::{PING_INTERVAL, Request};
+use std::mem;
+use std::time::Duration;
+use work_queue::base::{ExitCode, rounded};
+
+impl Supervisor {
+    pub(super) fn on_exit(&mut self, index: usize, exit: Exit, reason: Reason) {
+        self.disconnect(index);
+        if !exit.is_normal(reason) {
+            let unexplained = || format!("the worker exited with {}", exit.code.0);
+            self.act(
+                index,
+                Action::Warn(exit.error.clone().unwrap_or_else(unexplained)),
+            );
+            self.hosts[index].trouble = Some(Trouble {
+                code: Some(exit.code),
+                requeued_at: self.now,
+                has_retry: false,
+            });
+            return;
+        }
+        if let Some(until) = self.held_until(index).filter(|_| reason == Reason::NoTasks) {
+            return self.restart_at(index, until);
+        }
+        self.was_asked_to_stop |= reason == Reason::Requested;
+        self.hosts[index].trouble = None;
+        self.hosts[index].has_left_idle = reason == Reason::NoTasks;
+        if reason != Reason::NoTasks {
+            self.retired_at = self.now;
+        }
+        if reason != Reason::MaxTasks {
+            for host in &mut self.hosts {
+                host.trouble
+                    .take_if(|trouble| trouble.requeued_at <= self.now);
+            }
+        }
+        let is_verdict = self.settings.until_done && exit.code.0 <= ExitCode::FAILURE.0;
+        if is_verdict && self.finished_at.is_none() {
+            self.finished_at = Some(self.now);
+            self.result = None;
+            self.skip_idle_hosts();
+        }
+        let is_worse = self
+            .result
+            .as_ref()
+            .is_none_or(|result| exit.code.0 > result.code.0);
+        if is_worse && (is_verdict || self.finished_at.is_none()) {
+            self.result = Some(exit);
+        }
+    }
+
+    /// Until when a lost worker keeps tasks that only the worker on host `index` is left to wait for.
+    fn held_until(&self, index: usize) -> Option<Duration> {
+        let troubles =
+            self.hosts.iter().enumerate().filter_map(|(other, host)| {
+                host.trouble.filter(|it| other == index || !it.has_retry)
+            });
+        let until = troubles.map(|trouble| trouble.requeued_at).max()?;
+        let may_wait = !self.settings.until_done && !self.was_signalled();
+        (may_wait && until > self.now).then_some(until)
+    }
+
+    /// Starts a worker again that has exited for lack of tasks, when those of a lost host are requeued.
+    pub(super) fn restart_at(&mut self, index: usize, requeued_at: Duration) {
+        let host = &mut self.hosts[index];
+        (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
+        host.trouble = Some(Trouble {
+            code: None,
+            requeued_at,
+            has_retry: true,
+        });
+    }
+
+    pub(super) fn on_broken_session(&mut self, index: usize, failure: &Failure) {
+        let was_running = self.hosts[index].phase == Phase::Running;
+        if was_running {
+            self.given_up = self.given_up.max(GivenUp::Unknown);
+            self.act(index, Action::Abandon);
+        }
+        // With `--until-done`, the other workers wait for the tasks by themselves.
+        let requeue_time = if self.settings.until_done {
+            MIN_BACKOFF
+        } else {
+            REQUEUE_TIME
+        };
+        self.on_failure(index, failure, requeue_time);
+        if was_running && !self.is_finished() {
+            self.await_lease(index);
+        }
+    }
+
+    /// The host may not know that its session has ended, so its tasks stay its own for the rest of its lease.
+    fn await_lease(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        // The last renewal may follow the last frame by a ping's interval, and `heard_at` is rounded down.
+        let renewed_at = host.heard_at + PING_INTERVAL + TICK;
+        let requeued_at = self.now.max(renewed_at + self.link.lease) + REQUEUE_TIME;
+        host.absence.on_lost(requeued_at);
+        if let Some(trouble) = host.trouble.as_mut().filter(|_| !self.settings.until_done) {
+            trouble.requeued_at = requeued_at;
+        }
+        if host.absence.is_suspended() {
+            let text = "its suspended commands keep their locks until its link returns, for an hour at most";
+            self.act(index, Action::Warn(text.to_owned()));
+        } else if self.link.is_tunnelled {
+            let text = format!(
+                "its commands may still run, so its tasks wait for up to {}",
+                rounded(requeued_at.saturating_sub(self.now))
+            );
+            self.act(index, Action::Note(text));
+        }
+    }
+
+    /// If the host had a worker, its tasks are in the queue again after `requeue_time`.
+    pub(super) fn on_failure(&mut self, index: usize, failure: &Failure, requeue_time: Duration) {
+        let is_ending = self.was_signalled() || self.finished_at.is_some();
+        let was_running = self.hosts[index].phase == Phase::Running;
+        self.disconnect(index);
+        let host = &mut self.hosts[index];
+        host.was_lost |= was_running;
+        host.is_silent = false;
+        if was_running {
+            host.trouble = Some(Trouble {
+                code: None,
+                requeued_at: self.now + requeue_time,
+                has_retry: true,
+            });
+        } else if let Some(trouble) = &mut host.trouble {
+            trouble.has_retry = false;
+        }
+        if !is_ending && (host.was_lost || failure.may_pass) {
+            // A worker that started sooner might find the queue empty, and exit.
+            let earliest = if was_running {
+                requeue_time
+            } else {
+                Duration::ZERO
+            };
+            let until = self.now + earliest.max(host.backoff.step());
+            host.phase = Phase::Waiting { until };
+        }
+        if !mem::replace(&mut host.is_named, true) {
+            let (change, text) = match (was_running, is_ending) {
+                (true, false) => (
+                    Change::Lost,
+                    format!("lost: {failure}; its tasks are requeued; trying again"),
+                ),
+                (true, true) => (Change::Lost, format!("lost: {failure}")),
+                (false, _) => (Change::Refused, format!("not started: {failure}")),
+            };
+            self.act(index, Action::Announce(change, text));
+        }
+    }
+
+    /// Stops a worker that outlasts the finished job. It has joined too late to learn of the end, or hangs.
+    pub(super) fn dismiss_if_late(&mut self, index: usize) {
+        let Some(finished_at) = self.finished_at else {
+            return;
+        };
+        let host = &mut self.hosts[index];
+        let due = finished_at.max(host.printed_at) + EXIT_TIMEOUT + self.settings.closing_time;
+        if self.now > due && !mem::replace(&mut host.is_dismissed, true) {
+            self.act(index, Action::Send(Request::Stop));
+        } else if self.now > due + EXIT_TIMEOUT {
+            let reason = "its worker does not exit".to_owned();
+            self.on_broken_session(index, &Failure::transient(reason));
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! Decides when a silent host is lost. Its commands are suspended, not dead, so that is worth doing only when
+//! another worker would otherwise be idle.
+
+use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
+use crate::ssh::protocol::MAX_SUSPENSION;
+use std::time::Duration;
+use work_queue::amqp::connector::RetryFor;
+use work_queue::base::rounded;
+
+/// After this long the user is told.
+const NOTICE_TIME: Duration = Duration::from_secs(6);
+
+/// How long a host may take to be heard once TCP has resent its data.
+const RETURN_TIME: Duration = Duration::from_secs(5);
+
+/// How often the free workers are counted while a host is overdue.
+const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
+
+/// After an outage, TCP resends at the latest after as long again, but at least this often on Linux.
+const MAX_RETRANSMISSION_TIME: Duration = Duration::from_secs(120);
+
+/// What applies to all silent hosts.
+#[derive(Default)]
+pub(super) struct Takeover {
+    /// Until then, no host is given up for a free worker.
+    not_before: Duration,
+    is_counting: bool,
+}
+
+impl Supervisor {
+    /// Applies the rules for a host that has a worker, while the job is not ending.
+    pub(super) fn check_silence(&mut self, index: usize) {
+        let silence = self.silence(index);
+        if silence > NOTICE_TIME && !std::mem::replace(&mut self.hosts[index].is_silent, true) {
+            let text = format!("silent for {}; {}", rounded(NOTICE_TIME), self.outlook());
+            self.act(index, Action::Announce(Change::Silent, text));
+        }
+        if silence
+            > self
+                .link
+                .lease
+                .max(NOTICE_TIME.min(self.link.silence_timeout))
+        {
+            self.on_suspension(index);
+        }
+        // The others were heard to stop during this silence, so nobody will be free, and our link is not at fault.
+        let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
+        let limit = match self.settings.retry_for {
+            _ if is_left_over => self.link.silence_timeout,
+            RetryFor::AtMost(limit) if !self.hears_any_host() => {
+                limit.max(self.link.silence_timeout)
+            }
+            _ => MAX_SUSPENSION,
+        };
+        if silence > limit.min(MAX_SUSPENSION) {
+            self.give_up(index);
+        } else if self.is_overdue(index) && !self.takeover.is_counting {
+            if let Some(idle) = self.hosts.iter().position(|host| host.has_left_idle) {
+                self.hand_over(index, idle);
+            } else {
+                self.takeover.is_counting = true;
+                self.act(index, Action::CountFree);
+            }
+        }
+    }
+
+    /// Gives up one overdue host for each `free` worker. If the workers cannot be asked, any host that is
+    /// heard may be free.
+    pub fn on_free_workers(&mut self, free: Option<usize>) {
+        let free = free.unwrap_or(if self.hears_any_host() { usize::MAX } else { 0 });
+        let overdue = (0..self.hosts.len()).filter(|index| self.is_overdue(*index));
+        let lost: Vec<usize> = overdue.take(free).collect();
+        // The free workers must have got the lost tasks before they are counted again.
+        let pause = if lost.is_empty() {
+            SURVEY_INTERVAL
+        } else {
+            REQUEUE_TIME + SURVEY_INTERVAL
+        };
+        for index in lost {
+            self.give_up(index);
+        }
+        self.takeover.is_counting = false;
+        self.takeover.not_before = self.takeover.not_before.max(self.now + pause);
+    }
+
+    /// Gives the other hosts time to follow one that is back after `outage`, which may have been theirs too.
+    pub(super) fn on_return(&mut self, outage: Duration) {
+        let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + RETURN_TIME;
+        self.takeover.not_before = self.takeover.not_before.max(until);
+    }
+
+    /// Records any sign of life.
+    pub(super) fn on_heard(&mut self, index: usize) {
+        let silence = self.silence(index);
+        let host = &mut self.hosts[index];
+        host.heard_at = self.now;
+        if host.phase == Phase::Running {
+            host.absence.end();
+        }
+        if std::mem::take(&mut host.is_silent) {
+            self.on_return(silence);
+            let text = format!("back after {}", rounded(silence));
+            self.act(index, Action::Announce(Change::Returned, text));
+        }
+    }
+
+    /// Starts a worker again that has exited for lack of tasks.
+    fn hand_over(&mut self, silent: usize, idle: usize) {
+        self.give_up(silent);
+        self.restart_at(idle, self.now + REQUEUE_TIME);
+    }
+
+    fn give_up(&mut self, index: usize) {
+        let reason = format!("no response for {}", rounded(self.silence(index)));
+        self.on_broken_session(index, &Failure::transient(reason));
+    }
+
+    fn silence(&self, index: usize) -> Duration {
+        self.now.saturating_sub(self.hosts[index].heard_at)
+    }
+
+    fn is_overdue(&self, index: usize) -> bool {
+        self.hosts[index].phase == Phase::Running
+            && self.silence(index) > self.link.silence_timeout
+            && self.now >= self.takeover.not_before
+    }
+
+    fn hears_any_host(&self) -> bool {
+        self.hosts
+            .iter()
+            .any(|host| host.phase == Phase::Running && !host.is_silent)
+    }
+
+    /// What will become of a silent host's tasks.
+    fn outlook(&self) -> String {
+        let (lease, timeout) = (rounded(self.link.lease), rounded(self.link.silence_timeout));
+        let takeover = if self.link.is_tunnelled {
+            format!("go to a free worker after {timeout}")
+        } else {
+            "are requeued if it cannot reach the broker either".to_owned()
+        };
+        format!("its tasks are suspended after {lease}, and {takeover}")
+    }
+}

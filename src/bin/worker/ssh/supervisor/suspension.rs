@@ -1,0 +1,146 @@
+//! Tells the user what a silent host does to the others: its suspended commands keep their locks, and its
+//! worker is a consumer that does not reply.
+
+use super::{Action, Phase, Supervisor};
+use crate::ssh::protocol::{MAX_SUSPENSION, PING_INTERVAL};
+use std::mem;
+use std::time::Duration;
+use work_queue::base::counted;
+
+/// Failures that follow each other more closely share one reminder.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A host that has missed this many heartbeats explains a missing reply.
+const MISSED_HEARTBEATS: u32 = 3;
+
+/// How long a report of a consumer that does not reply waits for a host to turn out silent.
+const ATTRIBUTION_TIME: Duration = Duration::from_secs(3);
+
+/// How long after a lost host's tasks are requeued another worker may still report its consumer.
+const REPORT_DELAY: Duration = Duration::from_secs(15);
+
+/// A worker's warning about a consumer that does not reply.
+pub(super) struct ConsumerReport {
+    host: usize,
+    text: String,
+    received_at: Duration,
+}
+
+/// What one host's absence means for the others.
+#[derive(Default)]
+pub(super) struct Absence {
+    suspended_at: Option<Duration>,
+    reminded_at: Option<Duration>,
+    /// The attempts that have failed elsewhere during all its suspensions.
+    failures: u64,
+    /// Until when the broker counts the consumer of its lost worker.
+    consumes_until: Option<Duration>,
+    /// When it was last named as a consumer that does not reply. That happens once for each silence.
+    named_at: Option<Duration>,
+}
+
+impl Absence {
+    pub fn is_suspended(&self) -> bool {
+        self.suspended_at.is_some()
+    }
+
+    pub fn on_lost(&mut self, requeued_at: Duration) {
+        self.consumes_until = Some(requeued_at);
+    }
+
+    /// The commands run again, or are gone.
+    pub fn end(&mut self) {
+        self.suspended_at = None;
+    }
+}
+
+impl Supervisor {
+    pub(super) fn on_suspension(&mut self, index: usize) {
+        if !self.hosts[index].absence.is_suspended() {
+            self.hosts[index].absence.suspended_at = Some(self.now);
+            let text = "its commands are suspended now, and keep any locks that they hold";
+            self.act(index, Action::Warn(text.to_owned()));
+        }
+    }
+
+    /// Notes that an attempt has failed on some host.
+    pub fn on_task_failed(&mut self) {
+        let now = self.now;
+        for index in 0..self.hosts.len() {
+            let absence = &mut self.hosts[index].absence;
+            if absence
+                .suspended_at
+                .is_none_or(|at| now > at + MAX_SUSPENSION)
+            {
+                continue;
+            }
+            absence.failures += 1;
+            if absence
+                .reminded_at
+                .is_none_or(|at| now >= at + REMINDER_INTERVAL)
+            {
+                absence.reminded_at = Some(now);
+                let text = "its suspended commands may hold a lock that the failed task needs";
+                self.act(index, Action::Warn(text.to_owned()));
+            }
+        }
+    }
+
+    /// Takes the warning of the worker on host `index` about a consumer that does not reply.
+    pub fn on_silent_consumer(&mut self, index: usize, text: String) {
+        self.consumer_reports.push(ConsumerReport {
+            host: index,
+            text,
+            received_at: self.now,
+        });
+    }
+
+    /// Replaces those warnings with the name of a silent host, or passes them on if there is none.
+    pub(super) fn check_consumer_reports(&mut self) {
+        if self.consumer_reports.is_empty() || self.name_silent_consumers() {
+            return self.consumer_reports.clear();
+        }
+        for report in mem::take(&mut self.consumer_reports) {
+            if self.now < report.received_at + ATTRIBUTION_TIME {
+                self.consumer_reports.push(report);
+            } else {
+                self.act(report.host, Action::Relay(report.text));
+            }
+        }
+    }
+
+    /// Names the hosts whose worker is a consumer that does not reply. Returns whether there are any.
+    fn name_silent_consumers(&mut self) -> bool {
+        let mut is_explained = false;
+        for index in 0..self.hosts.len() {
+            let host = &mut self.hosts[index];
+            let is_silent = host.phase == Phase::Running
+                && self.now > host.heard_at + PING_INTERVAL * MISSED_HEARTBEATS;
+            let consumes_until = host.absence.consumes_until;
+            if !is_silent && consumes_until.is_none_or(|until| self.now > until + REPORT_DELAY) {
+                continue;
+            }
+            is_explained = true;
+            let named_at = host.absence.named_at;
+            if named_at.is_none_or(|at| is_silent && at < host.heard_at) {
+                host.absence.named_at = Some(self.now);
+                let text = "its worker does not reply, so the job waits for its tasks";
+                self.act(index, Action::Note(text.to_owned()));
+            }
+        }
+        is_explained
+    }
+
+    /// Repeats the reminder at the end of the job, where the failures are listed.
+    pub(super) fn recall_suspensions(&mut self) {
+        for index in 0..self.hosts.len() {
+            if let failures @ 1.. = mem::take(&mut self.hosts[index].absence.failures) {
+                let text = format!(
+                    "{} failed while its commands were suspended and may have held locks",
+                    counted(failures, "attempt")
+                );
+                self.act(index, Action::Warn(text));
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Writes the command of a task as a user would type it.
+
+use super::expand::Arguments;
+use super::values::Input;
+use std::ffi::OsString;
+use work_queue::base::quoted;
+
+pub struct CommandDisplay {
+    /// `None` for a line, whose shell is not shown.
+    pub program: Option<OsString>,
+    pub arguments: Arguments,
+}
+
+impl CommandDisplay {
+    /// Whether the command has the body or a part of it.
+    pub fn contains_body(&self) -> bool {
+        self.arguments.contain_body()
+    }
+
+    /// The command for `input`, or the reason why a placeholder cannot be filled.
+    pub fn line(&self, input: Input<'_>) -> Result<Vec<u8>, String> {
+        let program = self.program.iter();
+        let program = program.map(|name| quoted(name.as_encoded_bytes()).into_bytes());
+        let arguments = Some(self.arguments.display(input)?).filter(|it| !it.is_empty());
+        Ok(program.chain(arguments).collect::<Vec<_>>().join(&b' '))
+    }
+}

@@ -1,0 +1,233 @@
+//! Follows a line's commands, operators, comments and here-documents.
+//!
+//! This is no parser: it accepts much that the shell will refuse. It only has to know the quoting at each
+//! placeholder, and which words form a command.
+
+use super::findings::{Evaluator, Findings, Word};
+use super::hole::Quoting;
+use super::{MARK, usage};
+
+/// How deep substitutions and quotes may nest. Each level takes stack.
+const MAX_DEPTH: usize = 32;
+
+/// Why a line cannot be followed.
+pub(super) type Scan<T = ()> = Result<T, &'static str>;
+
+pub(super) struct Scanner<'a> {
+    pub rest: &'a [u8],
+    pub found: &'a mut Findings,
+}
+
+/// What ends a list of commands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    OfText,
+    Parenthesis,
+}
+
+/// A construct within which `)` does not end a substitution.
+#[derive(PartialEq, Eq)]
+enum Open {
+    Parenthesis,
+    Case,
+}
+
+/// A here-document whose text starts on the next line.
+struct HereDocument {
+    delimiter: Vec<u8>,
+    is_quoted: bool,
+    strips_tabs: bool,
+    is_script: bool,
+}
+
+/// In a loop or a function, a value may be used earlier in the line than it is assigned. Each further pass
+/// follows one such step back.
+const PASSES: usize = 4;
+
+/// Scans `text`, in which [`MARK`] stands for each placeholder.
+pub(super) fn scan(text: &[u8], are_inputs: Vec<bool>) -> Scan<Findings> {
+    let mut found = Findings::new(are_inputs);
+    for pass in 1..=PASSES {
+        Scanner::new(text, &mut found).commands(End::OfText)?;
+        if pass < PASSES {
+            found = found.next_pass();
+        }
+    }
+    if found.holes.len() != found.are_inputs.len() {
+        return Err("it contains a NUL byte");
+    }
+    Ok(found)
+}
+
+impl<'a> Scanner<'a> {
+    pub fn new(text: &'a [u8], found: &'a mut Findings) -> Self {
+        Self { rest: text, found }
+    }
+
+    pub fn next(&mut self) -> Option<u8> {
+        let (byte, rest) = self.rest.split_first()?;
+        self.rest = rest;
+        Some(*byte)
+    }
+
+    /// Skips `prefix` if the text continues with it.
+    pub fn eat(&mut self, prefix: &str) -> bool {
+        let rest = self.rest.strip_prefix(prefix.as_bytes());
+        self.rest = rest.unwrap_or(self.rest);
+        rest.is_some()
+    }
+
+    pub fn take_while(&mut self, test: impl Fn(u8) -> bool) -> &'a [u8] {
+        let length = self.rest.iter().take_while(|byte| test(**byte)).count();
+        let taken;
+        (taken, self.rest) = self.rest.split_at(length);
+        taken
+    }
+
+    /// Scans a construct within another.
+    pub fn nested(&mut self, scan: impl FnOnce(&mut Self) -> Scan) -> Scan {
+        if self.found.depth == MAX_DEPTH {
+            return Err("it has more than 32 levels of substitutions");
+        }
+        self.found.depth += 1;
+        scan(self)?;
+        self.found.depth -= 1;
+        Ok(())
+    }
+
+    /// Scans commands up to and including their `end`.
+    pub fn commands(&mut self, end: End) -> Scan {
+        let (mut open, mut documents) = (Vec::new(), Vec::new());
+        loop {
+            let words = self.command(&mut open, &mut documents)?;
+            usage::examine(&words, self.found);
+            let is_pipe = self.rest.starts_with(b"|") && !self.rest.starts_with(b"||");
+            let prints_input = usage::prints_input(&words);
+            self.found.is_input_piped = is_pipe && prints_input;
+            // A substitution may be the `<(…)` that a loop reads.
+            self.found.has_input_on_stdin |= prints_input && (is_pipe || end == End::Parenthesis);
+            let function = usage::defined_function(&words, self.rest);
+            self.found.functions.extend(function.map(<[u8]>::to_vec));
+            match self.next() {
+                None if end == End::OfText => return Ok(()),
+                None => return Err("a `$(` is not closed"),
+                Some(b'\n') => {
+                    for document in documents.drain(..) {
+                        self.here_document(&document)?;
+                    }
+                }
+                Some(b'(') if !self.found.is_in_test && self.eat("(") => {
+                    self.double_parentheses()?;
+                }
+                Some(b'(') => open.push(Open::Parenthesis),
+                Some(b')') => match open.last() {
+                    Some(Open::Parenthesis) => drop(open.pop()),
+                    None if end == End::Parenthesis => return Ok(()),
+                    Some(Open::Case) | None => {}
+                },
+                Some(_) => {}
+            }
+        }
+    }
+
+    /// Scans up to the next operator or newline, and returns the words without the redirections.
+    fn command(
+        &mut self,
+        open: &mut Vec<Open>,
+        documents: &mut Vec<HereDocument>,
+    ) -> Scan<Vec<Word>> {
+        let mut words = Vec::new();
+        loop {
+            self.skip_blanks();
+            match self.rest {
+                [b'#', ..] => self.comment(),
+                [b'<' | b'>', b'(', ..] => words.push(self.word()?),
+                [b'<' | b'>', ..] | [b'0'..=b'9' | b'&', b'<' | b'>', ..] => {
+                    documents.extend(self.redirection(&words)?);
+                }
+                [] | [b'\n' | b';' | b'&' | b'|' | b'(' | b')', ..] => return Ok(words),
+                _ => {
+                    let word = self.word()?;
+                    if words.iter().all(usage::is_keyword) {
+                        match &word.text[..] {
+                            b"case" => open.push(Open::Case),
+                            b"esac" if open.last() == Some(&Open::Case) => drop(open.pop()),
+                            _ => {}
+                        }
+                    }
+                    words.push(word);
+                }
+            }
+        }
+    }
+
+    fn skip_blanks(&mut self) {
+        while self.eat(" ") || self.eat("\t") || self.eat("\\\n") {}
+    }
+
+    fn comment(&mut self) {
+        for byte in self.take_while(|byte| byte != b'\n') {
+            if *byte == MARK {
+                self.placeholder(&mut Word::default(), Quoting::Comment);
+            }
+        }
+    }
+
+    /// Scans a redirection of the command that starts with `words`.
+    fn redirection(&mut self, words: &[Word]) -> Scan<Option<HereDocument>> {
+        self.take_while(|byte| byte.is_ascii_digit() || byte == b'&');
+        let is_string = self.eat("<<<");
+        let is_document = !is_string && self.eat("<<");
+        let strips_tabs = is_document && self.eat("-");
+        let duplicates = self.take_while(|byte| b"<>&|".contains(&byte)) == b">&";
+        self.skip_blanks();
+        let start = self.rest;
+        let target = self.word()?;
+        let typed = &start[..start.len() - self.rest.len()];
+        if duplicates && target.has_input() {
+            return Err("bash expands the name after `>&` twice; write `> FILE 2>&1`");
+        }
+        let is_script = usage::reads_script(words);
+        self.found.has_input_on_stdin |= is_string && target.has_input();
+        if is_string && is_script && target.has_input() {
+            self.found.evaluator.get_or_insert(Evaluator::Shell);
+        }
+        if is_document && typed.iter().any(|byte| [MARK, b'$', b'`'].contains(byte)) {
+            return Err("the delimiter of a here-document must be plain text");
+        }
+        Ok(is_document.then(|| HereDocument {
+            delimiter: target.text,
+            is_quoted: typed.iter().any(|byte| br#"'"\"#.contains(byte)),
+            strips_tabs,
+            is_script,
+        }))
+    }
+
+    fn here_document(&mut self, document: &HereDocument) -> Scan {
+        let start = self.rest;
+        let mut text = &start[..0];
+        while !self.rest.is_empty() {
+            self.take_while(|byte| document.strips_tabs && byte == b'\t');
+            let line = self.take_while(|byte| byte != b'\n');
+            self.next();
+            if line == document.delimiter {
+                break;
+            }
+            text = &start[..start.len() - self.rest.len()];
+        }
+        if document.is_quoted && text.contains(&MARK) {
+            return Err(
+                "a here-document with a quoted delimiter cannot hold a placeholder; remove the quotes",
+            );
+        }
+        let mut word = Word::default();
+        if !document.is_quoted {
+            Scanner::new(text, self.found).expanded_text(&mut word, Quoting::Text)?;
+        }
+        self.found.has_input_on_stdin |= word.has_input();
+        if document.is_script && word.has_input() {
+            self.found.evaluator.get_or_insert(Evaluator::Shell);
+        }
+        Ok(())
+    }
+}

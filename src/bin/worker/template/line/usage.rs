@@ -1,0 +1,262 @@
+//! Examines what a command does with the values in its words.
+
+use super::MARK;
+use super::findings::{Evaluator, Findings, Word, is_name};
+use super::hole::Place;
+use crate::template::Syntax;
+use crate::template::shell::{is_shell, runs_task_anywhere};
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+
+/// The words that a command may follow.
+const KEYWORDS: &str = "! { if then elif else while until do time -p command builtin exec";
+
+/// The operators of `[[ … ]]` that evaluate their operands.
+const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
+
+/// The parameters that `set` fills, and among which `shift` moves values.
+const POSITIONAL: &[u8] = b"123456789@";
+
+/// Adds to `found` what follows from one simple command.
+pub(super) fn examine(words: &[Word], found: &mut Findings) {
+    let (prefix, command) = split_prefix(words);
+    for word in prefix {
+        assign(word, found);
+    }
+    examine_test(command, found);
+    let Some((program, arguments)) = command.split_first() else {
+        return;
+    };
+    let has_option = |option| arguments.iter().any(|word| is_one_of(word, option));
+    let names_variable = |word: &Word| name_part(word).contains(&MARK);
+    let evaluator = match &program.text[..] {
+        b"eval" | b"trap" => arguments
+            .iter()
+            .any(Word::has_input)
+            .then_some(Evaluator::Eval),
+        b"for" | b"select" => {
+            if let Some((name, values)) = arguments.split_first() {
+                for value in values {
+                    remember(&name.text, value, found);
+                }
+            }
+            None
+        }
+        b"set" => {
+            for value in arguments {
+                for name in POSITIONAL {
+                    remember(&[*name], value, found);
+                }
+            }
+            None
+        }
+        b"let" => {
+            for word in arguments {
+                word.require_numbers(found);
+            }
+            None
+        }
+        b"declare" | b"typeset" | b"local" | b"readonly" | b"export" | b"unset" => {
+            for word in arguments {
+                if has_option("-i -ri -ir") {
+                    word.require_numbers(found);
+                }
+                assign(word, found);
+            }
+            arguments
+                .iter()
+                .any(names_variable)
+                .then_some(Evaluator::Name)
+        }
+        b"read" => examine_read(arguments, "-d -i -n -N -p -t -u", found),
+        b"mapfile" | b"readarray" => examine_read(arguments, "-d -n -O -s -u", found),
+        b"printf" | b"test" | b"[" | b"[[" => {
+            let pairs = arguments.windows(2);
+            let mut names = pairs.filter(|it| it[0].text == b"-v").map(|it| &it[1]);
+            if program.text == b"printf" && arguments.iter().any(Word::has_input) {
+                names.clone().for_each(|name| found.suspect(&name.text));
+            }
+            names.any(Word::has_input).then_some(Evaluator::Name)
+        }
+        _ => {
+            let is_piped = found.is_input_piped && (reads_script(words) || builds_script(command));
+            let is_script = has_in_script(command, &[MARK]) || hands_input_to_shell(command);
+            (is_piped || is_script).then_some(Evaluator::Shell)
+        }
+    };
+    found.evaluator = found.evaluator.or(evaluator);
+    follow_parameters(program, arguments, found);
+    let options = arguments.iter().take_while(|word| word.text != b"--");
+    let options = options.filter(|_| !is_one_of(program, "for case [ [["));
+    for index in options.filter_map(|word| word.leading) {
+        found.holes[index].place = Place::PossibleOption;
+    }
+    if let Some(index) = program.leading {
+        found.holes[index].place = Place::Program;
+    }
+}
+
+pub(super) fn is_keyword(word: &Word) -> bool {
+    is_one_of(word, KEYWORDS)
+}
+
+/// Whether the command is a shell that reads its script from stdin.
+pub(super) fn reads_script(words: &[Word]) -> bool {
+    let is_option = |word: &Word| word.text.starts_with(b"-");
+    let command = split_prefix(words).1.split_first();
+    command.is_some_and(|(program, rest)| match rest.first() {
+        Some(file) if is_one_of(program, "source .") => file.text == b"/dev/stdin",
+        _ => is_shell(&program.text) && rest.iter().all(is_option),
+    })
+}
+
+/// Follows an input into the parameters of a function, and through `shift`.
+fn follow_parameters(program: &Word, arguments: &[Word], found: &mut Findings) {
+    if found.functions.contains(&program.text) {
+        for (at, _) in arguments.iter().enumerate().filter(|it| it.1.has_input()) {
+            found.suspect((at + 1).to_string().as_bytes());
+            found.suspect(b"@");
+        }
+    }
+    let has_input = found.variables.get(&b"@"[..]).is_some_and(Word::has_input);
+    if program.text == b"shift" && has_input {
+        for name in POSITIONAL {
+            found.suspect(&[*name]);
+        }
+    }
+}
+
+/// Examines the arguments of `read` or `mapfile`, of which `valued` are the options that take a value.
+fn examine_read(arguments: &[Word], valued: &str, found: &mut Findings) -> Option<Evaluator> {
+    let is_value = |at: usize| at > 0 && is_one_of(&arguments[at - 1], valued);
+    let names = arguments.iter().enumerate().filter(|it| !is_value(it.0));
+    let mut names = names.map(|(_, word)| &word.text[..]);
+    if found.has_input_on_stdin {
+        let defaults: [&[u8]; 2] = [b"REPLY", b"MAPFILE"];
+        names
+            .clone()
+            .chain(defaults)
+            .for_each(|name| found.suspect(name));
+    }
+    names
+        .any(|name| name.contains(&MARK))
+        .then_some(Evaluator::Name)
+}
+
+/// The function whose definition starts with `words`, which `rest` follows.
+pub(super) fn defined_function<'a>(words: &'a [Word], rest: &[u8]) -> Option<&'a [u8]> {
+    let name = match words {
+        [keyword, name, ..] if keyword.text == b"function" => name,
+        [.., name] if rest.starts_with(b"(") => name,
+        _ => return None,
+    };
+    Some(&name.text)
+}
+
+/// Whether the command is an `xargs` that makes its stdin a part of a shell's script.
+fn builds_script(command: &[Word]) -> bool {
+    if command.first().is_none_or(|word| word.text != b"xargs") {
+        return false;
+    }
+    let replaced = command.windows(2).find_map(|pair| match &pair[0].text[..] {
+        b"-I" => Some(&pair[1].text[..]),
+        option => option.strip_prefix(b"-I"),
+    });
+    match (replaced, command) {
+        (Some(text @ [_, ..]), _) => has_in_script(command, text),
+        (_, [.., shell, option]) => is_shell(&shell.text) && option.text == b"-c",
+        _ => false,
+    }
+}
+
+/// Whether the command writes a value to its stdout.
+pub(super) fn prints_input(words: &[Word]) -> bool {
+    let command = split_prefix(words).1.split_first();
+    command.is_some_and(|(program, rest)| {
+        is_one_of(program, "echo printf") && rest.iter().any(Word::has_input)
+    })
+}
+
+/// Splits off the keywords and assignments before the program, and drops a leading `function NAME`.
+fn split_prefix(words: &[Word]) -> (&[Word], &[Word]) {
+    let words = match words {
+        [keyword, _, body @ ..] if keyword.text == b"function" => body,
+        _ => words,
+    };
+    let is_prefix = |word: &&Word| is_keyword(word) || assigned_name(word).is_some();
+    words.split_at(words.iter().take_while(is_prefix).count())
+}
+
+fn is_one_of(word: &Word, names: &str) -> bool {
+    names.split(' ').any(|name| name.as_bytes() == word.text)
+}
+
+/// What precedes the first `=`.
+fn name_part(word: &Word) -> &[u8] {
+    let mut parts = word.text.split(|byte| *byte == b'=');
+    parts.next().unwrap_or_default()
+}
+
+/// The variable of `name=…`, `name+=…` or `name[…]=…`.
+fn assigned_name(word: &Word) -> Option<&[u8]> {
+    let part = name_part(word);
+    let (name, rest) = part.split_at(part.iter().take_while(|it| is_name(**it)).count());
+    let is_assignment = part.len() < word.text.len() && matches!(rest, [] | [b'+'] | [b'[', ..]);
+    (is_assignment && !name.is_empty()).then_some(name)
+}
+
+/// Records an assignment, because its value may be evaluated later.
+fn assign(word: &Word, found: &mut Findings) {
+    let Some(name) = assigned_name(word) else {
+        return;
+    };
+    // The subscript of an array is arithmetic. Its holes cannot be told from those of the value.
+    let (target, value) = word.text.split_at(name_part(word).len());
+    if target.contains(&MARK) && value.contains(&MARK) {
+        found.has_input_in_arithmetic = true;
+    } else if target.contains(&MARK) {
+        word.require_numbers(found);
+    }
+    remember(name, word, found);
+}
+
+/// An assignment may be conditional, so the earlier value is not forgotten.
+fn remember(name: &[u8], word: &Word, found: &mut Findings) {
+    let value = found.variables.entry(name.to_vec()).or_default();
+    value.holes.extend(&word.holes);
+    value.text.extend(word.has_input().then_some(MARK));
+}
+
+/// Follows `[[ … ]]`, which spans several commands if it has `&&`, `||` or parentheses.
+fn examine_test(command: &[Word], found: &mut Findings) {
+    found.is_in_test |= command.first().is_some_and(|word| word.text == b"[[");
+    for words in command.windows(3) {
+        if found.is_in_test && is_one_of(&words[1], COMPARISONS) {
+            words[0].require_numbers(found);
+            words[2].require_numbers(found);
+        }
+    }
+    found.is_in_test &= !command.iter().any(|word| word.text == b"]]");
+}
+
+/// Whether the script of an inner shell contains `text`.
+fn has_in_script(command: &[Word], text: &[u8]) -> bool {
+    let words = command.iter().map(|it| OsString::from_vec(it.text.clone()));
+    let syntax = Syntax::Custom(String::from_utf8_lossy(text).into_owned());
+    runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
+}
+
+/// Whether a program passes a line with a value to a shell of its own, as in `flock FILE -c 'wc {}'`.
+fn hands_input_to_shell(command: &[Word]) -> bool {
+    let is_program = |word: &&Word| is_one_of(word, "flock su runuser");
+    let mut words = command.iter().skip_while(|word| !is_program(word)).skip(1);
+    let before = words
+        .by_ref()
+        .take_while(|word| !is_one_of(word, "-c --command"));
+    let is_operand = |word: &&Word| {
+        let is_number = word.text.iter().all(u8::is_ascii_digit);
+        !word.text.starts_with(b"-") && !is_number && !is_shell(&word.text)
+    };
+    // After a second operand, the option is that of another program, as in `flock FILE wc -c {}`.
+    before.filter(is_operand).count() < 2 && words.next().is_some_and(Word::has_input)
+}

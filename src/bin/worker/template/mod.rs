@@ -1,0 +1,31 @@
+//! Placeholders in a command's arguments.
+//!
+//! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
+//! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
+//! `tag` fills the tag of an output. `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
+
+mod display;
+mod expand;
+mod fields;
+mod hints;
+mod line;
+mod parse;
+mod path;
+mod shell;
+mod tag;
+mod unfilled;
+mod values;
+
+pub use display::CommandDisplay;
+pub use expand::Arguments;
+pub use hints::literal_placeholder_hints;
+pub use hints::log_dir_hint;
+pub use line::{Evaluation, Line};
+pub use parse::Syntax;
+pub use shell::{ScriptMistake, is_shell, script_mistake};
+pub use tag::TagTemplate;
+pub use unfilled::{Invocation, Suspects, Unfilled};
+pub use values::Input;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,114 @@
+//! Recognises arguments that were meant as placeholders, in a command that did not get its task.
+//!
+//! A match may stop the worker, so braces that other languages explain do not count.
+
+use super::fields::Fields;
+use super::hints::braced_texts;
+use super::parse::{Syntax, column_number};
+use super::path::split_modifier;
+use super::shell::{ScriptMistake, script_mistake};
+use memchr::memmem;
+use std::ffi::OsString;
+
+/// A command as the user has written it.
+pub struct Invocation<'a> {
+    pub program: &'a OsString,
+    pub arguments: &'a [OsString],
+    pub syntax: &'a Syntax,
+    pub allows_body_as_code: bool,
+}
+
+/// The text of a placeholder that the worker passed literally.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unfilled {
+    pub placeholder: String,
+    /// The option that would fill it, unless the worker would refuse the command with that option.
+    pub option: Option<&'static str>,
+}
+
+/// The texts in braces that `--fields` or `--colsep` would fill.
+#[derive(Default)]
+pub struct Suspects {
+    names: Vec<String>,
+    column: Option<String>,
+    fields_option: Option<&'static str>,
+    column_option: Option<&'static str>,
+}
+
+impl Suspects {
+    /// There are none if a placeholder or a variable such as `$TASK_ID` gives the command its task,
+    /// if the user has said how to treat braces, or if `{0}` or `{{` reveals a format string.
+    pub fn find(command: &Invocation) -> Self {
+        let syntax = command.syntax;
+        let arguments = || command.arguments.iter().map(|word| word.as_encoded_bytes());
+        let contain =
+            |text: &str| arguments().any(|word| memmem::find(word, text.as_bytes()).is_some());
+        if !matches!(syntax, Syntax::Standard | Syntax::Columns { .. })
+            || arguments().any(|word| syntax.has_placeholder(word))
+            || arguments().any(has_task_variable)
+            || ["{0}", "{{"].into_iter().any(contain)
+        {
+            return Self::default();
+        }
+        let fields_option = match syntax {
+            Syntax::Standard => "--fields",
+            _ => "--fields instead of --colsep",
+        };
+        let columns = Syntax::Columns {
+            separator: String::new(),
+        };
+        let mut suspects = Self {
+            fields_option: is_accepted(command, &Syntax::Fields).then_some(fields_option),
+            column_option: is_accepted(command, &columns).then_some("--colsep STR"),
+            ..Self::default()
+        };
+        for (before, text) in arguments().flat_map(braced_texts) {
+            if is_foreign(before, text) {
+                continue;
+            }
+            suspects.names.push(text.to_owned());
+            // Within a word, a higher number is more likely a repeat count, as in `a{2}`.
+            let number = column_number(split_modifier(text).0);
+            if number.is_some_and(|number| number == 1 || before.is_empty()) {
+                suspects.column.get_or_insert_with(|| text.to_owned());
+            }
+        }
+        suspects
+    }
+
+    /// The first suspect that names a field of `body`, or else a column.
+    pub fn unfilled(&self, body: &[u8]) -> Option<Unfilled> {
+        let is_field =
+            |name: &&String| Fields::parse(body).is_ok_and(|fields| fields.contains(name));
+        let (text, option) = match self.names.iter().find(is_field) {
+            Some(name) => (name, self.fields_option),
+            None => (self.column.as_ref()?, self.column_option),
+        };
+        Some(Unfilled {
+            placeholder: format!("{{{text}}}"),
+            option,
+        })
+    }
+}
+
+/// Whether the worker would run `command` with the placeholders of `syntax`.
+fn is_accepted(command: &Invocation, syntax: &Syntax) -> bool {
+    let words = [std::slice::from_ref(command.program), command.arguments].concat();
+    script_mistake(&words, syntax)
+        .is_none_or(|mistake| mistake == ScriptMistake::RunsTask && command.allows_body_as_code)
+}
+
+/// Whether a name in `argument` begins with `TASK_`.
+fn has_task_variable(argument: &[u8]) -> bool {
+    let mut names = argument.split(|byte| !byte.is_ascii_alphanumeric() && *byte != b'_');
+    names.any(|name| name.starts_with(b"TASK_"))
+}
+
+/// Whether the braces belong to Git (`HEAD@{1}`), curl (`%{url}`) or Ruby (`#{name}`).
+fn is_foreign(before: &[u8], text: &str) -> bool {
+    match before.last() {
+        Some(b'@') => text.starts_with(|c: char| c.is_ascii_digit()),
+        Some(b'%' | b'#') => true,
+        _ => false,
+    }
+}
