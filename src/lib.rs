@@ -11,8 +11,8 @@
 //! those below it.
 //!
 //! - [`new_task`]: reads tasks, publishes them, and prints their results. `worker run` sends with it too.
-//! - [`history`]: writes and reads the record of a job, which `--history` turns on.
-//! - [`control`]: the requests, replies and stored records between the subcommands and the workers.
+//! - [`history`]: writes the record of a job, which `--history` turns on.
+//! - [`control`]: the stored cancellations and pauses.
 //! - [`publisher`]: gets messages confirmed, for senders, workers and subcommands. `publisher::core` makes the
 //!   decisions, without I/O; `publisher::driver` carries them out.
 //! - [`cli`]: the options that both commands share, their help, and the process's entry point.

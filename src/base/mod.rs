@@ -7,14 +7,11 @@ mod file;
 #[cfg(test)]
 pub(crate) mod fuzz;
 mod init;
-mod job_control;
-pub mod ownership;
 mod password;
 pub mod private_broker;
 pub mod refusal;
 mod signals;
 pub mod system;
-mod table;
 mod text;
 mod threads;
 mod time;
@@ -23,10 +20,8 @@ pub use endpoint::{AuthMechanism, Endpoint, Scheme, UrlOptions, split_urls, with
 pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use file::{read_bounded, replace_file, state_home, try_lock, working_directory};
 pub use init::{is_pid_1, supervise};
-pub use job_control::{on_suspend, stop_process};
 pub use password::Password;
 pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, request_stop, signal_flag};
-pub use table::Table;
 pub use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{

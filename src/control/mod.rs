@@ -1,20 +1,7 @@
-//! Observing and steering the workers of a queue, over AMQP alone.
+//! What steers the workers of a queue, as far as a sender reads it too.
 //!
-//! - [`Client`] broadcasts a [`Request`] to the running workers and collects each [`Reply`].
-//! - [`stream`] stores what must also reach workers that start later: cancellations and pauses.
+//! - [`stream`] stores what must reach workers that start later: cancellations and pauses.
+//! - [`envelope`] encodes its records, and the requests to running workers.
 
-mod broadcast;
-mod client;
-mod headcount;
-mod message;
-mod status;
+pub mod envelope;
 pub mod stream;
-mod timeouts;
-
-pub use client::{Client, Survey};
-pub use headcount::LostNode;
-pub use message::{MAX_TARGETS, Reply, Request, Target, TerminatedTask};
-pub use status::{
-    ConnectionReport, FailedAttempt, InterruptionReport, RunningTask, WorkerState, WorkerStatus,
-};
-pub use timeouts::{Awaited, Distance};

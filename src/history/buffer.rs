@@ -16,7 +16,7 @@ struct Chunk {
     lines: Vec<u8>,
 }
 
-pub(super) struct Buffer {
+pub struct Buffer {
     header: Header,
     chunks: Vec<Chunk>,
     bytes: usize,

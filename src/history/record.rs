@@ -11,7 +11,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::time::{SystemTime, UNIX_EPOCH};
 use uuid::Uuid;
 
-pub(super) const VERSION: u32 = 1;
+pub const VERSION: u32 = 1;
 
 /// How many bytes of a body a record holds.
 const BODY_BYTES: usize = 256;
@@ -24,7 +24,7 @@ const MAX_NAME_BYTES: usize = 255;
 const MAX_NUMBER: u64 = 1 << 44;
 
 /// The low bits of a generated task ID, which are its batch ID.
-pub(super) const BATCH_BITS: u32 = 48;
+pub const BATCH_BITS: u32 = 48;
 
 /// The high bits of a generated task ID, which are its time in milliseconds.
 const TIME_BITS: u32 = 48;
@@ -152,7 +152,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Header {
     /// Returns `None` for a line that is malformed, too large or of another version.
-    pub(super) fn decode(line: &[u8]) -> Option<Self> {
+    pub fn decode(line: &[u8]) -> Option<Self> {
         let header: Self = decode(line)?;
         let counts = header.batch.iter();
         let counts = counts.flat_map(|batch| [batch.published, batch.confirmed]);
@@ -189,7 +189,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns `None` for a line that is malformed or too large.
-    pub(super) fn decode(line: &'a [u8]) -> Option<Self> {
+    pub fn decode(line: &'a [u8]) -> Option<Self> {
         let attempt: Self = decode(line)?;
         (attempt.start_ms.max(attempt.duration_ms()) <= MAX_NUMBER).then_some(attempt)
     }
@@ -243,7 +243,7 @@ impl<'a> Attempt<'a> {
     }
 }
 
-pub(super) fn batch_of(task_number: u128) -> u64 {
+pub fn batch_of(task_number: u128) -> u64 {
     u64::try_from(task_number % (1 << BATCH_BITS)).unwrap_or_default()
 }
 
@@ -324,7 +324,7 @@ fn decode<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Option<T> {
 }
 
 /// Appends a header or an attempt to a message.
-pub(super) fn push_line(message: &mut Vec<u8>, record: &impl Serialize) {
+pub fn push_line(message: &mut Vec<u8>, record: &impl Serialize) {
     // Serializing plain structs to memory cannot fail.
     let _ = serde_json::to_writer(&mut *message, record);
     message.push(b'\n');

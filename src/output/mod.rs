@@ -5,7 +5,6 @@ mod color;
 pub mod marked;
 pub mod progress;
 mod report;
-pub mod sink;
 mod stdout;
 mod tagged;
 mod totals;

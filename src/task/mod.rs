@@ -6,7 +6,6 @@ mod group;
 pub mod headers;
 mod message;
 mod position;
-pub mod stderr;
 mod template;
 mod trace;
 mod user_header;

@@ -6,9 +6,9 @@
 
 use crate::run::job::ledger::{Entry, Ledger, Order, Step, format};
 use crate::sim::random::Random;
+use crate::sink::Ending;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Cursor;
-use work_queue::output::sink::Ending;
 
 const SEEDS: u64 = 3000;
 

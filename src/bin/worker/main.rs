@@ -16,7 +16,12 @@
 //! - [`admin`]: the subcommands, such as `status`, `wait`, `pause` and `dead`.
 //! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`.
 //!   `completion::core` makes the decisions, without I/O; `completion::driver` carries them out.
-//! - [`observe`]: takes snapshots of a job's queues, workers and senders.
+//! - [`observe`]: takes snapshots of a job's queues, workers and senders, and reads its history.
+//! - [`requests`]: the requests to running workers, and their replies.
+//! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
+//! - [`stderr`]: finds the line of a command's stderr that explains a failure.
+//! - [`job_control`]: handles Ctrl+Z.
+//! - [`table`]: a small value for each of many numbers.
 
 mod admin;
 mod broker;
@@ -24,10 +29,15 @@ mod completion;
 mod consumer;
 mod entry;
 mod helper;
+mod job_control;
 mod login;
 mod observe;
+mod requests;
 mod run;
+mod sink;
 mod ssh;
+mod stderr;
+mod table;
 mod template;
 
 #[cfg(test)]

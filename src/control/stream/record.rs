@@ -7,7 +7,7 @@
 //! therefore counts only if it came through the stream's own exchange.
 
 use crate::amqp::{Delivery, Properties};
-use crate::control::message;
+use crate::control::envelope;
 use crate::queues::Cancelled;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -69,7 +69,7 @@ impl Record {
     pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
         let properties = Properties::persistent().with_timestamp(self.at);
         let batch = |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
-        let json = |json: Json| vec![(batch(JSON_MARKER), message::encode(json))];
+        let json = |json: Json| vec![(batch(JSON_MARKER), envelope::encode(json))];
         let mut messages = match &self.change {
             Change::Cancel(Cancelled::Ids(ids)) => ids
                 .chunks(IDS_PER_MESSAGE)
@@ -99,9 +99,9 @@ impl Record {
                 Change::Cancel(Cancelled::Ids(ids.map(str::to_owned).collect()))
             }
             Some(JSON_MARKER) if delivery.exchange != stream => return None,
-            Some(JSON_MARKER) => match message::decode(&delivery.body, MAX_JSON_BYTES)? {
+            Some(JSON_MARKER) => match envelope::decode(&delivery.body, MAX_JSON_BYTES)? {
                 Json::Pause { mut host } => {
-                    message::truncate(&mut host);
+                    envelope::truncate(&mut host);
                     Change::Pause { host }
                 }
                 Json::CancelBody { body_base64 } => {

@@ -3,10 +3,10 @@
 use super::Run;
 use super::plan::Plan;
 use crate::consumer::core::{Action, Input, PeerSurvey};
+use crate::requests::WorkerStatus;
 use crate::sim::actors::{ProcessState, WorkerActor};
 use crate::sim::sabotage::Sabotage;
 use std::time::Duration;
-use work_queue::control::WorkerStatus;
 
 impl Run {
     /// Schedules the replies to all pending peer checks and permit requests.

@@ -2,12 +2,12 @@
 
 use super::Run;
 use super::plan::Plan;
+use crate::requests::{Request, Target};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::steering::Steering;
 use crate::sim::world::{ActorId, CONTROL_LATENCY, ControlEvent};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Record};
-use work_queue::control::{Request, Target};
 use work_queue::queues::Cancelled;
 
 /// How often a listener asks whether the stream exists.

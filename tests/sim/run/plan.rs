@@ -2,6 +2,7 @@
 
 use super::{HEARTBEAT_TIMEOUT, Run};
 use crate::consumer::core::Input;
+use crate::requests::Request;
 use crate::sim::actors::{Host, ProcessState, WorkerActor};
 use crate::sim::broker::Power;
 use crate::sim::broker::method::ConnectionId;
@@ -9,7 +10,6 @@ use crate::sim::fault::{ActorEffect, Fault, Repair, WORK, repair_all};
 use crate::sim::scenario::ScheduleKind;
 use crate::sim::world::{ActorId, InFlight};
 use std::time::Duration;
-use work_queue::control::Request;
 
 /// A scheduled step of a run.
 pub enum Plan {

@@ -5,6 +5,7 @@
 
 use super::{ActorEvent, Port, World};
 use crate::consumer::fleet::core::{Notice, ReplyAddress};
+use crate::requests::{Request, WorkerStatus};
 use crate::sim::broker::Time;
 use crate::sim::broker::method::ConnectionId;
 use crate::sim::fault::WORK;
@@ -12,7 +13,6 @@ use crate::sim::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use work_queue::control::stream::{Change, Pause, Record};
-use work_queue::control::{Request, WorkerStatus};
 use work_queue::queues::{Auxiliary, Cancelled};
 
 /// An event of the control plane for an actor.

@@ -4,13 +4,13 @@ mod id_list;
 
 use super::config::Config;
 use super::recording::{record, unconfirmed, worker_name};
+use crate::requests::Survey;
 use id_list::IdList;
 use serde_json::json;
 use std::io;
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::base::{Fault, Kind, counted, escape, interruptible};
-use work_queue::control::Survey;
 use work_queue::control::stream::Change;
 use work_queue::output::Report;
 use work_queue::queues::Cancelled;

@@ -1,6 +1,6 @@
 //! Names the workers that cannot read pauses and cancellations.
 
-use work_queue::control::WorkerStatus;
+use crate::requests::WorkerStatus;
 
 /// How many workers are named; the rest are counted.
 const MAX_NAMES: usize = 3;

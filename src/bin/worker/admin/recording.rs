@@ -2,11 +2,11 @@
 
 use super::config::Config;
 use super::not_obeying;
+use crate::requests::{Client, Request, Survey, WorkerStatus};
 use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, Limit, escape};
 use work_queue::control::stream::{Appended, Change, append};
-use work_queue::control::{Client, Request, Survey, WorkerStatus};
 use work_queue::output::Report;
 use work_queue::queues::{IndexWriter, OptionalQueue};
 

@@ -2,11 +2,11 @@
 
 use super::config::Config;
 use super::recording::{REPLY_TIMEOUT, record, unconfirmed, worker_name};
+use crate::requests::{Client, MAX_TARGETS, Request, Survey, Target, WorkerStatus};
 use serde_json::{Value, json};
 use std::num::NonZeroU16;
 use work_queue::base::{Fault, Kind, counted};
 use work_queue::control::stream::Change;
-use work_queue::control::{Client, MAX_TARGETS, Request, Survey, Target, WorkerStatus};
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, inspect};
 

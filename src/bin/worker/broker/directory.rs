@@ -1,6 +1,7 @@
 //! The broker's directory, and the lock on it.
 
 use super::machine::Location;
+use super::ownership::check_state_owner;
 use super::state::{STATE_FILE, State, cannot_use, load};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, DirBuilder, File, Permissions};
@@ -9,7 +10,6 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt 
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
-use work_queue::base::ownership::check_state_owner;
 use work_queue::base::{Fault, replace_file, try_lock};
 use work_queue::output::Report;
 

@@ -4,11 +4,11 @@ use super::installation::Installation;
 use super::node::OUTPUT_FILE;
 use super::resources::{lack_of_memory, lack_of_space};
 use super::state::load;
+use crate::stderr::error_line;
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::Path;
 use work_queue::base::redact;
-use work_queue::task::stderr::error_line;
 
 /// An Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;

@@ -16,6 +16,7 @@ mod idle_stop;
 mod installation;
 mod machine;
 mod node;
+pub mod ownership;
 mod queues;
 mod resources;
 mod state;

@@ -2,6 +2,7 @@
 
 use super::address::Address;
 use super::installation::Installation;
+use super::ownership::foreign_owner;
 use super::resources::{OTHER_DISK, free_bytes, megabytes};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -11,7 +12,6 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::path::Path;
-use work_queue::base::ownership::foreign_owner;
 use work_queue::base::{Fault, Kind};
 
 /// A directory without this file holds no broker.

@@ -5,11 +5,12 @@ use crate::observe::{
     HOLD_NOTICE, JobQueues, MARKER_PREFIX, Observer, PauseState, Plan, Poller, QueueStats,
     Snapshot, Workers,
 };
+use crate::requests::{Request, WorkerState};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::Connector;
 use work_queue::amqp::{Connection, Properties};
 use work_queue::base::{Fault, concurrently};
-use work_queue::control::{Request, WorkerState, stream};
+use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName};
 
 /// What differs between `worker wait` and a worker's watcher, apart from the core's role.

@@ -3,9 +3,9 @@
 //! Each process keeps a [`ConnectionLog`], and `core::outages` weighs the reports of all.
 
 use crate::observe::HOLD_TIME;
+use crate::requests::{ConnectionReport, InterruptionReport};
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
-use work_queue::control::{ConnectionReport, InterruptionReport};
 
 /// A time without a connection, or several that began with an outage.
 #[derive(Clone, Copy, Debug)]

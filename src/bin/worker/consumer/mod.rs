@@ -40,6 +40,7 @@ mod slots;
 mod startup;
 mod watcher;
 
+use crate::sink::OutcomeSink;
 use crate::ssh;
 use crate::ssh::Uplink;
 use crate::template::Input;
@@ -51,7 +52,6 @@ use std::env;
 use std::io::{self, Write as _};
 use work_queue::base::{ExitCode, Fault, Kind, quoted};
 use work_queue::output::marked::Tag;
-use work_queue::output::sink::OutcomeSink;
 use work_queue::output::{Report, stdout_fault};
 
 /// Why the workers of a `worker run` have exited.

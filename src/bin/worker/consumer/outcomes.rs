@@ -5,11 +5,11 @@ mod describe;
 use super::core::{ExitStatus, Input, Job, TaskEvent};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
+use crate::sink::{Ending, Halt, Notice, OutcomeSink, Progress, Receipt, TaskOutcome};
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;
 use work_queue::output::SpillBuffer;
-use work_queue::output::sink::{Ending, Halt, Notice, OutcomeSink, Progress, Receipt, TaskOutcome};
 
 /// What a command has left, until the core has judged it.
 #[derive(Default)]

@@ -2,10 +2,10 @@
 
 use super::core::{Input, PeerSurvey};
 use super::inbox::Outbox;
+use crate::requests::{Client, Request};
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, run_with_timeout, spawn};
-use work_queue::control::{Client, Request};
 use work_queue::queues::QueueName;
 
 /// How long to wait for consumers that do not reply.

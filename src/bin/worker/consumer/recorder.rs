@@ -3,11 +3,11 @@
 use super::config::Config;
 use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome as RunOutcome, TaskEvent};
 use super::inbox::Outbox;
+use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, milliseconds};
 use work_queue::history::{Attempt, Origin, Outcome, Writer, now_ms};
-use work_queue::task::stderr::{last_bytes, shorten, visible_lines};
 
 /// How many bytes from the end of stderr a record holds after a failure, and otherwise.
 const FAILURE_STDERR_BYTES: usize = 1024;

@@ -8,17 +8,15 @@ use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
 use super::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
+use crate::job_control::{on_suspend, stop_process};
+use crate::sink::OutcomeSink;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
 use std::path::Path;
 use std::sync::Arc;
 use work_queue::amqp::connector::RetryFor;
-use work_queue::base::{
-    ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, on_suspend, spawn,
-    stop_process,
-};
+use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal, spawn};
 use work_queue::output::Report;
-use work_queue::output::sink::OutcomeSink;
 
 /// Runs tasks until the worker stops.
 pub fn run(

@@ -6,12 +6,12 @@ use super::plan::{Plan, Workers};
 use super::presence::{Presence, Scope};
 use super::readers::readers;
 use super::snapshot::Snapshot;
+use crate::requests::WorkerStatus;
 use std::collections::BTreeSet;
 use std::mem::{replace, take};
 use std::time::Duration;
 use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{Fault, Kind};
-use work_queue::control::WorkerStatus;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly, verify_zeros};
 
 /// The most dead-letter queues that are counted.

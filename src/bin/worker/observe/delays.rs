@@ -4,11 +4,11 @@ use super::delay_index::DelayIndex;
 use super::delay_queues::DelayQueues;
 use super::hold::hold_time;
 use super::presence::Scope;
+use crate::requests::WorkerStatus;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, milliseconds};
-use work_queue::control::WorkerStatus;
 use work_queue::queues::{Destination, GUESSED_DELAYS, QueueName, inspect_all};
 
 /// How often a repeated search guesses delays. Each wrong guess leaves a line in the broker's log.

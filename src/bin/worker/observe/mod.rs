@@ -7,6 +7,7 @@ mod counter;
 mod delay_index;
 mod delay_queues;
 mod delays;
+pub mod history;
 mod hold;
 mod leftovers;
 mod observation;

@@ -1,7 +1,7 @@
 //! The facts in a snapshot that decide whether a job is finished.
 
+use crate::requests::{LostNode, WorkerStatus};
 use std::time::Instant;
-use work_queue::control::{LostNode, WorkerStatus};
 
 /// What was seen of a queue. The fields are read in their order, which is that of a failing task.
 #[derive(Clone, Copy, Debug, Default)]

@@ -1,16 +1,16 @@
 //! Takes snapshots of a queue and its workers.
 
 use super::counter::{Counter, JobQueues};
+use super::history::{RecentSenders, SENDER_TIMEOUT, recent_senders};
 use super::pause::PauseReader;
 use super::plan::{Plan, Workers};
 use super::presence::Scope;
 use super::snapshot::{PauseState, Senders, Snapshot};
+use crate::requests::{Client, Request, Survey, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, Kind, concurrently};
-use work_queue::control::{Client, Request, Survey, WorkerStatus};
-use work_queue::history::{RecentSenders, SENDER_TIMEOUT, recent_senders};
 use work_queue::queues::QueueName;
 
 /// A consumer near the broker counts as silent this long after the last reply of any other.

@@ -1,9 +1,10 @@
 //! Reads whether the queue is paused.
 
 use super::snapshot::PauseState;
+use crate::requests::{WorkerState, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
-use work_queue::control::{WorkerState, WorkerStatus, stream};
+use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// How long the pause state is cached, because reading it replays all cancellations.

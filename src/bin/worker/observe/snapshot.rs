@@ -4,11 +4,11 @@ use super::count::Count;
 use super::delay_queues::DelayQueues;
 use super::hold::describe_hold;
 use super::observation::Observation;
+use crate::requests::{LostNode, Survey, WorkerState, WorkerStatus};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use work_queue::amqp::Declared;
 use work_queue::base::{Fault, Kind, counted};
 use work_queue::control::stream::Pause;
-use work_queue::control::{LostNode, Survey, WorkerState, WorkerStatus};
 use work_queue::queues::{Auxiliary, QueueName};
 
 /// Whether `worker pause` is in force.

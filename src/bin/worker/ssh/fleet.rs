@@ -1,10 +1,10 @@
 //! The launcher's requests to the queue's workers, through the broker. They run on a thread, since the broker
 //! may be as unreachable as the hosts.
 
+use crate::requests::{Client, Request, Survey, WorkerState, WorkerStatus};
 use std::time::Duration;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::spawn;
-use work_queue::control::{Client, Request, Survey, WorkerState, WorkerStatus};
 use work_queue::queues::QueueName;
 
 /// How long a worker may take to reply. One that is slower is found by a later survey.

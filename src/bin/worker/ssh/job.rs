@@ -7,6 +7,7 @@ use super::install::Installer;
 use super::protocol::{Assignment, MAX_SUSPENSION, Predecessor};
 use super::supervisor::Settings;
 use crate::login::try_login;
+use crate::sink::JobSettings;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
@@ -24,7 +25,6 @@ use work_queue::base::{
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
 use work_queue::output::marked::MARK_VARIABLE;
-use work_queue::output::sink::JobSettings;
 
 /// The options that do not reach a worker as they were given.
 const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";

@@ -15,6 +15,7 @@ use super::renewal::revoke_on_suspend;
 use super::session::Session;
 use super::supervisor::{Action, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
 use super::tunnel::Tunnel;
+use crate::sink::{self, OutcomeSink};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
@@ -27,7 +28,6 @@ use work_queue::base::{
     ExitCode, Fault, Kind, SignalEscalation, WhenInterrupted, on_signal, spawn,
 };
 use work_queue::output::Report;
-use work_queue::output::sink::{self, OutcomeSink};
 
 enum Input {
     Signal(Request),

@@ -2,12 +2,12 @@
 
 use super::protocol::Request;
 use super::uplink::Message;
+use crate::sink::{Notice, OutcomeSink, Receipt, Waker};
 use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
-use work_queue::output::sink::{Notice, OutcomeSink, Receipt, Waker};
 
 /// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
 /// message to every host.

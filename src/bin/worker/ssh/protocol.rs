@@ -4,12 +4,12 @@
 //! sends [`Request`]s, and the agent [`Frame`]s. Each is a tag, the payload's length, and the payload. Neither
 //! arguments nor passwords pass through a shell.
 
+use crate::sink::Notice;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::time::Duration;
-use work_queue::output::sink::Notice;
 
 /// Ends the output of login scripts and of `bootstrap.sh`.
 pub(super) const READY: &str = "work-queue: ready";

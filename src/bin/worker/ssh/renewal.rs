@@ -3,10 +3,11 @@
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
+use crate::job_control::{on_suspend, stop_process};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
-use work_queue::base::{Fault, on_suspend, stop_process};
+use work_queue::base::Fault;
 
 /// Ctrl+Z concerns all sessions, and must work while the launcher's loop is blocked.
 static IS_SUSPENDING: AtomicBool = AtomicBool::new(false);

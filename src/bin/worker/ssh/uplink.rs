@@ -2,6 +2,7 @@
 //! notices arrive from the agent through a pipe, as JSON lines.
 
 use super::job::Hosted;
+use crate::sink::{JobSettings, Live, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -12,9 +13,6 @@ use std::ops::Range;
 use std::os::fd::RawFd;
 use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::{NOTICES_VARIABLE, Tag};
-use work_queue::output::sink::{
-    JobSettings, Live, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
-};
 use work_queue::output::{Report, SpillBuffer, Verbosity};
 
 /// What precedes a piece of a task's stdout.

@@ -1,8 +1,8 @@
 //! The tag before each line of a task's output, for `worker run --tag`.
 
 use super::{Arguments, Input, Syntax};
+use crate::sink::Tag;
 use std::ffi::CString;
-use work_queue::output::sink::Tag;
 use work_queue::task::line;
 
 pub struct TagTemplate(Option<Arguments>);

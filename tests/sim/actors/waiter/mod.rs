@@ -5,8 +5,9 @@ mod counting;
 mod survey;
 
 use crate::completion::core::{self, Answer, Completion, Question, Step};
-use crate::observe::HOLD_REASON;
-use crate::observe::{Disruption, Scope, Senders, Snapshot, Workers};
+use crate::observe::{Disruption, HOLD_REASON, Scope, Senders, Snapshot, Workers};
+use crate::requests;
+use crate::requests::Survey;
 use crate::sim::broker::method::{ConnectionId, Reply};
 use crate::sim::broker::{FalseZeros, Time};
 use crate::sim::fault::WORK;
@@ -16,7 +17,6 @@ use counting::Counting;
 use std::time::Duration;
 use survey::Surveying;
 use work_queue::base::{Fault, milliseconds};
-use work_queue::control::{self, Survey};
 
 /// The causes of false zeros, and how long each lasts at most.
 const FALSE_ZEROS: [(FalseZeros, Duration); 2] = [
@@ -196,7 +196,7 @@ impl Waiter {
                 marker,
                 timeout,
             } => {
-                let request = control::Request::Watch {
+                let request = requests::Request::Watch {
                     watcher,
                     workers,
                     marker,
@@ -207,7 +207,7 @@ impl Waiter {
             Question::Observe(plan) => {
                 match plan.workers {
                     Workers::Surveyed(timeout) => {
-                        let request = control::Request::Status;
+                        let request = requests::Request::Status;
                         self.surveying.start(world, request, Some(timeout));
                     }
                     Workers::Omitted => self.draw_false_zeros(world),
@@ -282,7 +282,7 @@ impl Waiter {
                 let is_hasty = world.sabotage == Some(Sabotage::FinishesWithoutSettling);
                 if is_hasty && plan.scope == Scope::Guessed && !self.has_seen_tasks {
                     if let Some(watcher) = self.watcher {
-                        let verdict = control::Request::Finished {
+                        let verdict = requests::Request::Finished {
                             watcher,
                             dead: None,
                         };

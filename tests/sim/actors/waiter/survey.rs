@@ -1,10 +1,10 @@
 //! Sends a request to the workers and collects their replies, with the real timeouts.
 
+use crate::requests::{Awaited, Distance, Reply, Request, Survey};
 use crate::sim::broker::Time;
 use crate::sim::fault::WORK;
 use crate::sim::world::{ActorEvent, ControlEvent, Port, World};
 use std::time::Duration;
-use work_queue::control::{Awaited, Distance, Reply, Request, Survey};
 
 /// How often the client counts again near the broker, while replies are missing.
 const RECOUNT_INTERVAL: Duration = Duration::from_millis(200);

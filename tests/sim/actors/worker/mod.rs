@@ -13,6 +13,7 @@ use crate::consumer::core::{
     PublishOutcome, Worker, watcher_id,
 };
 use crate::consumer::fleet::core::{Fleet, Notice};
+use crate::requests::Distance;
 use crate::sim::fleet::FleetPlan;
 use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
@@ -23,7 +24,6 @@ use std::time::Duration;
 use steering::Obligations;
 use threads::Threads;
 use work_queue::base::milliseconds;
-use work_queue::control::Distance;
 use work_queue::publisher::core::Sent;
 use work_queue::queues::QueueType;
 

@@ -4,13 +4,13 @@ use super::WorkerActor;
 use super::settings::policy;
 use crate::consumer::core::Input;
 use crate::consumer::fleet::core::{Action, Command, Notice, Outbound, StreamEvent};
+use crate::requests::WorkerStatus;
 use crate::sim::broker::Time;
 use crate::sim::ledger::{Ledger, key};
 use crate::sim::sabotage::Sabotage;
 use crate::sim::world::{ControlEvent, DispatchEvent, World};
 use std::time::Duration;
 use work_queue::base::milliseconds;
-use work_queue::control::WorkerStatus;
 use work_queue::task::Task;
 
 /// The manual lets a worker continue without the stream after this time, at the earliest.

@@ -3,9 +3,9 @@
 use super::batch::batch_id;
 use super::since::{Since, since};
 use crate::admin::{Action, Filter, Period};
+use crate::observe::history::Scope;
 use clap::{Args, Subcommand};
 use std::ffi::OsString;
-use work_queue::history::Scope;
 
 #[derive(Args, Clone, Debug)]
 pub struct PeriodArgs {

@@ -6,11 +6,11 @@ use crate::admin::{
     Action, CancelSyntax, CancelTarget, Consent, OnUnknown, Refresh, Selection, Steering,
     Terminator,
 };
+use crate::requests::Target;
 use clap::{Args, Subcommand, ValueHint};
 use std::ffi::OsString;
 use std::num::NonZeroU16;
 use work_queue::cli::positive;
-use work_queue::control::Target;
 use work_queue::task::ShortString;
 
 #[derive(Clone, Debug, Subcommand)]

@@ -1,6 +1,6 @@
 //! Why a task failed, in a form that is equal for tasks that failed alike.
 
-use work_queue::task::stderr::error_line;
+use crate::stderr::error_line;
 use work_queue::task::{Task, headers};
 
 /// Stands for text that varies from task to task.

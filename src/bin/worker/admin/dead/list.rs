@@ -6,10 +6,10 @@ use super::session::Session;
 use crate::admin::config::Config;
 use crate::admin::status::columns::without_middle;
 use crate::admin::status::terminal_size;
+use crate::stderr::visible_lines;
 use serde_json::json;
 use work_queue::base::{Fault, counted, escape};
 use work_queue::output::Report;
-use work_queue::task::stderr::visible_lines;
 use work_queue::task::{Task, headers};
 
 /// How many lines of stderr a terminal shows for each of several letters.

@@ -1,7 +1,7 @@
 //! Compares the history with the queue, to find the tasks that are in neither.
 
+use crate::observe::history::{Gap, Ledger, Totals};
 use crate::observe::{Count, Snapshot};
-use work_queue::history::{Gap, Ledger, Totals};
 
 pub struct Balance {
     pub totals: Totals,

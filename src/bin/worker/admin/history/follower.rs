@@ -1,11 +1,11 @@
 //! The done tasks and the failures for `worker status`, from a history that it reads bit by bit.
 
 use super::balance::Balance;
+use crate::observe::history::{Gap, LatestFailures, Reader, Scope};
 use crate::observe::{Count, Snapshot};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
-use work_queue::history::{Gap, LatestFailures, Reader, Scope};
 use work_queue::queues::QueueName;
 
 /// How often a missing history is looked for. Each look leaves a line in the broker's log.

@@ -5,17 +5,18 @@ use super::{Period, read};
 use crate::admin::config::Config;
 use crate::admin::status::columns::{self, Column, compact};
 use crate::admin::status::{task_label, terminal_size};
+use crate::observe::history::Gap;
+use crate::requests::WorkerStatus;
+use crate::stderr::visible_lines;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::time::Duration;
 use work_queue::base::{Fault, Kind, counted, escape, interruptible};
-use work_queue::control::WorkerStatus;
-use work_queue::history::{Attempt, Gap, Header, Outcome, RecordedBody, now_ms};
+use work_queue::history::{Attempt, Header, Outcome, RecordedBody, now_ms};
 use work_queue::output::{Report, stdout_fault};
 use work_queue::task::line;
-use work_queue::task::stderr::visible_lines;
 
 /// A terminal lists this many of the tasks that match, the latest ones.
 const MAX_LISTED: usize = 15;

@@ -25,14 +25,15 @@ use super::stats_poller::StatsPoller;
 use crate::completion::core::Outages;
 use crate::completion::display_snapshot;
 use crate::observe::Observer;
+use crate::observe::history::{Gap, Reader, Scope};
+use crate::requests::WorkerStatus;
 use balance::Balance;
 use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind};
-use work_queue::control::WorkerStatus;
-use work_queue::history::{Attempt, Gap, Header, Reader, Scope};
+use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
 /// How long to wait for the records that running workers have not written yet, and how often to look.

@@ -3,6 +3,7 @@
 use super::list::{Filter, Selector};
 use super::{read, time};
 use crate::admin::config::Config;
+use crate::stderr::error_line;
 use csv::{QuoteStyle, StringRecord, WriterBuilder};
 use humantime::format_rfc3339_millis;
 use std::collections::HashMap;
@@ -10,7 +11,6 @@ use std::io;
 use work_queue::base::{Fault, escape};
 use work_queue::history::{Attempt, Header};
 use work_queue::output::{Report, stdout_fault};
-use work_queue::task::stderr::error_line;
 
 const COLUMNS: [&str; 15] = [
     "body",

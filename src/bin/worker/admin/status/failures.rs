@@ -5,9 +5,9 @@ use super::columns::{compact, without_middle};
 use super::task_table::task_label;
 use super::view::View;
 use crate::observe::Count;
+use crate::requests::FailedAttempt;
 use std::time::Duration;
 use work_queue::base::escape;
-use work_queue::control::FailedAttempt;
 
 /// The number of failed attempts, and two lines for each of the latest `max_errors`. There are no
 /// lines while nothing is known to have failed.

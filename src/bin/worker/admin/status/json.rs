@@ -2,8 +2,8 @@
 
 use super::view::View;
 use crate::admin::not_obeying;
+use crate::requests::{FailedAttempt, RunningTask, WorkerStatus};
 use serde_json::json;
-use work_queue::control::{FailedAttempt, RunningTask, WorkerStatus};
 use work_queue::output::Fields;
 
 pub fn fields(view: &View) -> Fields {

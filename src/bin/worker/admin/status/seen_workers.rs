@@ -1,11 +1,12 @@
 //! What a live view remembers about workers that no longer reply.
 
 use crate::admin::history::Recorded;
+use crate::observe::history::LatestFailures;
 use crate::observe::{Count, Snapshot};
+use crate::requests::{FailedAttempt, WorkerState, WorkerStatus};
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;
-use work_queue::control::{FailedAttempt, WorkerState, WorkerStatus};
-use work_queue::history::{LatestFailures, now_ms};
+use work_queue::history::now_ms;
 
 /// A worker's latest reply.
 pub struct LastReply {

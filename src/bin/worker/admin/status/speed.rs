@@ -1,7 +1,7 @@
 //! Finds the workers that are much slower than the rest.
 
 use crate::observe::Snapshot;
-use work_queue::control::{WorkerState, WorkerStatus};
+use crate::requests::{WorkerState, WorkerStatus};
 
 /// A worker is slow at this share of the median speed.
 const SLOW_SHARE: f64 = 0.6;

@@ -4,11 +4,11 @@ use super::columns::{self, Column, compact};
 use super::layout::Layout;
 use super::view::View;
 use super::worker_table::address;
+use crate::requests::RunningTask;
 use console::measure_text_width;
 use serde_json::Value;
 use std::time::Duration;
 use work_queue::base::escape;
-use work_queue::control::RunningTask;
 
 /// The oldest tasks, in at most `max_rows` rows. The task comes first: its ID is shown only where
 /// nothing has to be cut for it, and otherwise below the row if the terminal can scroll.

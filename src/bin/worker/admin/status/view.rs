@@ -2,9 +2,9 @@
 
 use super::seen_workers::SeenWorkers;
 use crate::observe::Snapshot;
+use crate::requests::{RunningTask, WorkerStatus};
 use std::cmp::Reverse;
 use std::time::Duration;
-use work_queue::control::{RunningTask, WorkerStatus};
 use work_queue::queues::QueueName;
 
 pub struct View<'a> {

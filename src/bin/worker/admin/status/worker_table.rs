@@ -4,10 +4,10 @@ use super::columns::{self, Column, TABLE_OVERHEAD, compact};
 use super::layout::Layout;
 use super::speed::TypicalSpeed;
 use super::view::View;
+use crate::requests::{WorkerState, WorkerStatus};
 use anstyle::Style;
 use std::collections::BTreeMap;
 use work_queue::base::escape;
-use work_queue::control::{WorkerState, WorkerStatus};
 
 /// How many different errors of faulty workers the live view spells out, and in how many lines each.
 const MAX_ERRORS: usize = 2;

@@ -2,9 +2,9 @@
 
 use super::OnUnknown;
 use crate::observe::{Plan, Snapshot};
+use crate::requests::{Request, WorkerStatus};
 use std::time::{Duration, Instant};
 use work_queue::base::Fault;
-use work_queue::control::{Request, WorkerStatus};
 
 /// On whose behalf the job is observed.
 #[derive(Clone, Debug)]

@@ -42,6 +42,7 @@ pub use settling::OnUnknown;
 pub use warnings::ENDLESS_SENDER_HINT;
 
 use crate::observe::{Disruption, Observation, Plan, REPLY_TIMEOUT, Scope, Snapshot, Workers};
+use crate::requests::Request;
 use pace::{
     BACKLOG_SURVEY_INTERVAL, BUSY_REPLY_TIME_PER_WORKER, BUSY_REPLY_TIMEOUT, HOLD_NOTICE_INTERVAL,
     Latest, RECOUNT_LEAD, is_due, poll_interval,
@@ -54,7 +55,6 @@ use std::time::{Duration, Instant};
 use visibility::Visibility;
 use warnings::Warnings;
 use work_queue::base::{Fault, Kind};
-use work_queue::control::Request;
 use work_queue::queues::QueueName;
 
 /// What the pending question is for.

@@ -11,11 +11,11 @@
 
 use crate::completion::held_delays::ConnectionLog;
 use crate::observe::{DelayQueues, Snapshot};
+use crate::requests::{ConnectionReport, WorkerStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
-use work_queue::control::{ConnectionReport, WorkerStatus};
 
 /// A count is "just before" a worker's interruption if they are at most this far apart.
 const MAX_COUNT_AGE: Duration = Duration::from_secs(5);

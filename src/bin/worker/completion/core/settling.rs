@@ -8,12 +8,12 @@
 //! counts (`amqp/count.rs`).
 
 use crate::observe::Observation;
+use crate::observe::history::SENDER_TIMEOUT;
+use crate::requests::LostNode;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 use work_queue::amqp::ELECTION_TIME;
-use work_queue::control::LostNode;
-use work_queue::history::SENDER_TIMEOUT;
 
 /// How long a queue must stay idle, unless an election could hide tasks.
 const SETTLE_TIME: Duration = Duration::from_millis(500);

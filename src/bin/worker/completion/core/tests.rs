@@ -1,8 +1,8 @@
 use super::*;
 use crate::observe::Senders;
+use crate::requests::WorkerStatus;
 use work_queue::amqp::Declared;
 use work_queue::base::Kind;
-use work_queue::control::WorkerStatus;
 
 /// A driver whose questions take no time.
 struct Script {
@@ -140,7 +140,10 @@ fn an_unreadable_history_delays_the_verdict_only_so_long() {
     let warning = "cannot see whether new_task is still sending: no";
     assert_eq!(script.round(), ["survey", warning]);
     assert!((0..45).any(|_| script.round() == ["search", "end"]));
-    assert_eq!(script.now - started, work_queue::history::SENDER_TIMEOUT);
+    assert_eq!(
+        script.now - started,
+        crate::observe::history::SENDER_TIMEOUT
+    );
 }
 
 #[test]

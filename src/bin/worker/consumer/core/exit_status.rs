@@ -1,9 +1,9 @@
 //! How an attempt ended, or why it could not start.
 
+use crate::stderr::error_line;
 use humantime::format_duration;
 use std::time::Duration;
 use work_queue::base::{Fault, escape};
-use work_queue::task::stderr::error_line;
 
 /// How many bytes of the status and of stderr a summary quotes.
 const SUMMARY_PREVIEW: usize = 200;

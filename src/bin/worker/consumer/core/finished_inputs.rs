@@ -2,9 +2,9 @@
 
 use super::tasks::Held;
 use super::{TaskEvent, Worker};
+use crate::table::Table;
 use std::ops::Range;
 use std::time::Duration;
-use work_queue::base::Table;
 use work_queue::task::Task;
 
 /// A copy of what the run's ledger calls finished, and of what this worker is about to tell it.

@@ -2,7 +2,7 @@
 
 use super::tasks::Stage;
 use super::{Action, Event, StopReason, TaskEvent, Worker};
-use work_queue::output::sink::Halt;
+use crate::sink::Halt;
 
 impl Worker {
     pub(super) fn on_halt(&mut self, halt: Halt) {

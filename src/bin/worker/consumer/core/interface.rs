@@ -3,14 +3,14 @@
 use super::exit_status::{CannotRun, ExitStatus, Outcome};
 use super::job::Job;
 use super::policy::Disposition;
+use crate::requests::{Distance, TerminatedTask, WorkerStatus};
+use crate::sink::Halt;
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use work_queue::amqp::AckToken;
 use work_queue::base::Fault;
-use work_queue::control::{Distance, TerminatedTask, WorkerStatus};
-use work_queue::output::sink::Halt;
 use work_queue::publisher::core::Message;
 use work_queue::queues::Cancellation;
 use work_queue::task::Task;

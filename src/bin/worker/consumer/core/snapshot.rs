@@ -4,10 +4,10 @@ use super::admission::Blocker;
 use super::consumer::Phase;
 use super::tasks::{Held, IN_SLOT, SETTLING, STARTABLE, Stage, WAITING};
 use super::{ConsumeOn, HoldCause, Worker};
+use crate::requests::{RunningTask, WorkerState, WorkerStatus};
 use std::cmp::Reverse;
 use std::time::Instant;
 use work_queue::base::milliseconds;
-use work_queue::control::{RunningTask, WorkerState, WorkerStatus};
 use work_queue::task::{Task, headers};
 
 /// How many bytes of a running task's body a status contains.

@@ -7,10 +7,10 @@ use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
+use crate::requests::TerminatedTask;
 use std::ops::ControlFlow;
 use std::time::Duration;
 use work_queue::base::Fault;
-use work_queue::control::TerminatedTask;
 use work_queue::queues::Cancellation;
 use work_queue::task::headers;
 

@@ -9,13 +9,13 @@ use crate::consumer::fleet::core::Notice;
 use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
 use crate::observe::hold_time;
+use crate::requests::Distance;
 use crossbeam_channel::{after, never, select};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
 use work_queue::amqp::connector::Connecting;
 use work_queue::amqp::{Channel, Connection, ConsumerEvent, Delivery};
 use work_queue::base::{Backoff, Fault, concurrently};
-use work_queue::control::Distance;
 use work_queue::queues::Index;
 
 /// How many deliveries are handled before the loop attends to anything else.

@@ -6,6 +6,7 @@ use crate::consumer::core::{Ack, PeerSurvey};
 use crate::consumer::executor::Executor;
 use crate::consumer::fleet::core::Notice;
 use crate::consumer::slots::{Slots, Suspension};
+use crate::requests::{Request, WorkerState, WorkerStatus};
 use rustix::process::{Signal, getpid, kill_process};
 use signal_hook::consts::SIGURG;
 use std::sync::Arc;
@@ -13,7 +14,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use std::{process, thread};
 use work_queue::base::{Fault, Kind, spawn};
-use work_queue::control::{Request, WorkerState, WorkerStatus};
 use work_queue::output::marked::Tag;
 
 /// How often a dismissed worker checks whether its commands are suspended.

@@ -37,6 +37,7 @@ use super::recorder::Recorder;
 use super::reporter::{self, Reporter};
 use super::slots::Slots;
 use super::watcher::Watcher;
+use crate::sink::OutcomeSink;
 use crossbeam_channel::Receiver;
 use observe::Statistics;
 use std::num::NonZeroU16;
@@ -45,7 +46,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use work_queue::base::{ExitCode, Fault};
 use work_queue::output::Report;
-use work_queue::output::sink::OutcomeSink;
 use work_queue::queues::QueueType;
 
 pub struct EventLoop<'a> {

@@ -8,14 +8,15 @@ use crate::consumer::fleet::core::Notice;
 use crate::consumer::monitoring::Snapshot;
 use crate::consumer::reporter::Progress;
 use crate::consumer::run_output::RunOutput;
+use crate::observe::history::LatestFailures;
+use crate::requests::{FailedAttempt, WorkerStatus};
+use crate::stderr::describe_failure;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, milliseconds};
-use work_queue::control::{FailedAttempt, WorkerStatus};
-use work_queue::history::{LatestFailures, body_start, now_ms};
+use work_queue::history::{body_start, now_ms};
 use work_queue::output::progress::TICK;
 use work_queue::task::headers;
-use work_queue::task::stderr::describe_failure;
 
 /// How often the queue length on the terminal is updated. One request costs the broker about 0.1 ms.
 const QUEUE_LENGTH_INTERVAL: Duration = Duration::from_secs(1);

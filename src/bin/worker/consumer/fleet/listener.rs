@@ -7,13 +7,14 @@ use super::Notify;
 use super::core::{Duty, Notice, ReplyAddress, StreamEvent};
 use super::duties::Schedule;
 use super::topology::Topology;
+use crate::requests::Request;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::Connector;
 use work_queue::amqp::{Channel, Connection, ConsumerEvent, Consuming, DIRECT_REPLY_TO, Delivery};
 use work_queue::base::{Fault, Kind, spawn};
-use work_queue::control::{Request, stream};
+use work_queue::control::stream;
 use work_queue::queues::{Auxiliary, QueueName, QueueType};
 
 /// How often the listener polls for the stream and checks its idle consumers.

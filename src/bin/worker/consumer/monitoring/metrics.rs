@@ -3,13 +3,13 @@
 use super::Snapshot;
 use crate::consumer::core::{ExitStatus, TaskEvent};
 use crate::consumer::counters::Counters;
+use crate::requests::WorkerState;
 use prometheus::{
     Gauge, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, Opts, Registry, Result,
     TextEncoder,
 };
 use std::collections::HashMap;
 use std::time::{Duration, UNIX_EPOCH};
-use work_queue::control::WorkerState;
 use work_queue::task::{Task, headers};
 
 /// The histogram buckets in seconds, from 10 ms to 2 h.

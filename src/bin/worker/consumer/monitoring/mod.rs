@@ -9,6 +9,7 @@ mod systemd;
 
 use super::core::TaskEvent;
 use super::counters::Counters;
+use crate::requests::WorkerState;
 pub use http::{ListenAddress, OPEN_FILES};
 use http::{Request, Response, SocketFile};
 use metrics::Metrics;
@@ -17,7 +18,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use systemd::Notifier;
 use work_queue::base::{Fault, Kind, counted, spawn};
-use work_queue::control::WorkerState;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 use work_queue::task::Task;

@@ -1,13 +1,13 @@
 //! Reports the worker's state to a service manager, as described in `sd_notify(3)`.
 
 use super::Snapshot;
+use crate::requests::WorkerState;
 use std::env;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
-use work_queue::control::WorkerState;
 
 /// The longest time between two notifications.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);

@@ -1,9 +1,9 @@
 //! Describes the end of an attempt in the terms of a sink.
 
 use crate::consumer::core::{Disposition, ExitStatus, Job, TaskEvent};
+use crate::sink::{Attempt, Ending, Failure};
+use crate::stderr::describe_failure;
 use std::time::{Duration, UNIX_EPOCH};
-use work_queue::output::sink::{Attempt, Ending, Failure};
-use work_queue::task::stderr::describe_failure;
 use work_queue::task::{TaskBody, headers, line};
 
 /// How the task has ended, unless another attempt follows `event`.

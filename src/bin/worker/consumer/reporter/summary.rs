@@ -3,9 +3,9 @@
 use super::{Progress, Settings};
 use crate::consumer::core::StopReason;
 use crate::consumer::counters::Counters;
+use crate::requests::WorkerState;
 use serde_json::json;
 use work_queue::base::rounded;
-use work_queue::control::WorkerState;
 use work_queue::output::{Fields, Totals};
 
 /// The line below the progress bars.

@@ -6,6 +6,7 @@ use super::lookup::find_program;
 use super::process::spawn::{Stdio, spawn};
 use super::shell::Shell;
 use crate::consumer::core::{CannotRun, ExitStatus, Job};
+use crate::sink::Tag;
 use crate::template::{Arguments, Input, Suspects, TagTemplate, Unfilled, log_dir_hint};
 use rustix::io::Errno;
 use rustix::process::Pid;
@@ -17,7 +18,6 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, io};
 use work_queue::base::{Fault, Kind, escape};
-use work_queue::output::sink::Tag;
 
 /// A command whose program exists and is executable.
 pub struct TaskCommand {

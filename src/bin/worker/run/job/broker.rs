@@ -1,13 +1,13 @@
 //! The broker of a call: how to reach it, and where its jobs are recorded.
 
 use super::store::{Store, file_name};
+use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
 use crate::run::line::scope::{Scope, find, within};
 use crate::{admin, broker as private};
 use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connector, RetryFor};
-use work_queue::base::ownership::check_state_owner;
 use work_queue::base::{
     Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
 };

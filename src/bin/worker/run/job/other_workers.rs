@@ -3,10 +3,11 @@
 use super::ledger::{Entry, Ledger};
 use super::record::Record;
 use crate::admin;
+use crate::sink::Ending;
+use crate::table::Table;
 use std::collections::HashMap;
-use work_queue::base::{Fault, Kind, Table};
+use work_queue::base::{Fault, Kind};
 use work_queue::history::Outcome;
-use work_queue::output::sink::Ending;
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 

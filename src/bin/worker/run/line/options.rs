@@ -1,9 +1,9 @@
 //! The options that a run carries out itself, or hands to its workers as settings. A job records them.
 
+use crate::sink::{JobSettings, Live, Tag};
 use clap::{Args, Command};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{Halt, HaltMode};
-use work_queue::output::sink::{JobSettings, Live, Tag};
 
 #[derive(Args, Debug)]
 pub struct RunOptions {

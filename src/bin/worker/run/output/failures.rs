@@ -1,8 +1,8 @@
 //! What the end of a session says about the inputs that have failed in it.
 
+use crate::sink::Failure;
 use std::collections::HashMap;
 use work_queue::base::counted;
-use work_queue::output::sink::Failure;
 
 /// So many inputs fit on a screen with their causes.
 const MAX_LISTED: usize = 3;

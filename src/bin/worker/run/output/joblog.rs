@@ -2,6 +2,7 @@
 
 use crate::consumer::CommandArgs;
 use crate::run::job::record::{Record, Word};
+use crate::sink::Attempt;
 use crate::template::{CommandDisplay, Input};
 use std::fs::OpenOptions;
 use std::io;
@@ -10,7 +11,6 @@ use work_queue::base::{Fault, Kind, escape};
 use work_queue::cli::without_password;
 use work_queue::new_task::joblog::{self, LogMode, Row};
 use work_queue::output::Report;
-use work_queue::output::sink::Attempt;
 use work_queue::task::TaskBody;
 
 pub struct JobLog {

@@ -1,8 +1,8 @@
 //! `--halt`: decides from a session's outcomes when no further task may start. No I/O.
 
+use crate::sink::{Ending, Halt};
 use work_queue::base::ExitCode;
 use work_queue::new_task::{self, HaltMode, ResultCounts};
-use work_queue::output::sink::{Ending, Halt};
 
 #[derive(Default)]
 pub struct Halting {

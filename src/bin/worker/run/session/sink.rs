@@ -8,6 +8,7 @@ use crate::run::line::options::RunOptions;
 use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
 use crate::run::output::stdout;
+use crate::sink::{Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::HashMap;
 use std::io;
@@ -15,9 +16,6 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, WhenInterrupted, sleep_until};
-use work_queue::output::sink::{
-    Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker,
-};
 use work_queue::output::{Report, SpillBuffer, Verbosity, stdout_fault};
 
 /// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.

@@ -10,6 +10,7 @@ mod upstream;
 use super::clock::SessionClock;
 use super::protocol::{Assignment, Frame, PING_INTERVAL, Packet, READY, Request};
 use super::tunnel::Tunnel;
+use crate::sink::Notice;
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use lease::{Decision, Lease};
@@ -27,7 +28,6 @@ use std::{process, thread};
 use upstream::Upstream;
 use work_queue::base::spawn;
 use work_queue::cli::disable_process_inspection;
-use work_queue::output::sink::Notice;
 
 /// A worker counts signals as one unless they are 100 ms apart.
 const SIGNAL_GAP: Duration = Duration::from_millis(250);

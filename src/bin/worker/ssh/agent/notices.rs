@@ -1,5 +1,6 @@
 //! Passes the notices of a `worker run` on to its worker, through a pipe that the worker inherits.
 
+use crate::sink::Notice;
 use anyhow::Result;
 use crossbeam_channel::{Sender, unbounded};
 use rustix::io::{FdFlags, fcntl_setfd};
@@ -9,7 +10,6 @@ use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::process::Command;
 use work_queue::base::spawn;
 use work_queue::output::marked::NOTICES_VARIABLE;
-use work_queue::output::sink::Notice;
 
 /// Returns the worker's end, which must stay open until `command` has started, and the sender of notices.
 /// Dropping the sender closes the pipe. A thread writes, because a frozen worker must not block the agent.

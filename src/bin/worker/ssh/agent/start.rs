@@ -2,6 +2,7 @@
 
 use super::notices;
 use crate::helper::Role;
+use crate::sink::Notice;
 use crate::ssh::job::is_setting;
 use crate::ssh::protocol::Assignment;
 use anyhow::{Context as _, Result};
@@ -14,7 +15,6 @@ use std::process::{Child, Stdio};
 use std::{env, fs};
 use url::Url;
 use work_queue::base::{Endpoint, Scheme};
-use work_queue::output::sink::Notice;
 
 pub(super) struct Started {
     pub worker: Child,

@@ -2,9 +2,9 @@ use super::*;
 use crate::admin::status::seen_workers::SeenWorkers;
 use crate::fuzz;
 use crate::observe::Snapshot;
+use crate::requests::{FailedAttempt, RunningTask, WorkerState, WorkerStatus};
 use proptest::prelude::*;
 use std::time::Instant;
-use work_queue::control::{FailedAttempt, RunningTask, WorkerState, WorkerStatus};
 
 const ID: &str = "019b5507-3c1e-7000-8000-29fb9ab6ea20";
 

@@ -1,7 +1,7 @@
 use super::*;
+use crate::requests::InterruptionReport;
 use std::sync::OnceLock;
 use work_queue::amqp::Declared;
-use work_queue::control::InterruptionReport;
 
 fn at(second: u64) -> Instant {
     static START: OnceLock<Instant> = OnceLock::new();

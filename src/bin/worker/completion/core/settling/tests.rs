@@ -1,5 +1,5 @@
 use super::*;
-use work_queue::control::WorkerStatus;
+use crate::requests::WorkerStatus;
 
 /// An observer whose observations take 100 ms each.
 struct Script {

@@ -5,10 +5,10 @@
 //! longer than a service needs to start, is as good as missing.
 
 use crate::consumer::core::{ExitStatus, Outcome, messages};
+use crate::stderr::error_line;
 use std::collections::BTreeSet;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::task::Task;
-use work_queue::task::stderr::error_line;
 
 /// If the first this many tasks all exit as if a program were missing, the host is at fault.
 const THRESHOLD: usize = 3;

@@ -5,10 +5,10 @@
 
 use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
 use crate::consumer::core::PeerSurvey;
+use crate::requests::{RunningTask, WorkerState, WorkerStatus};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use work_queue::control::{RunningTask, WorkerState, WorkerStatus};
 
 /// How long the result of a survey is used at least.
 const MIN_LIFETIME: Duration = Duration::from_millis(500);

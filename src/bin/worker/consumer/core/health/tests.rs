@@ -1,6 +1,6 @@
 use super::*;
 use crate::consumer::core::testing::{moment, settings, task};
-use work_queue::control::WorkerStatus;
+use crate::requests::WorkerStatus;
 
 fn health(breaker: BreakerMode) -> HostHealth {
     HostHealth::new(&Settings {

@@ -2,7 +2,7 @@
 
 use super::super::testing::task;
 use super::*;
-use work_queue::control::{WorkerState, WorkerStatus};
+use crate::requests::{WorkerState, WorkerStatus};
 use work_queue::task::headers;
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -3,7 +3,7 @@
 use super::super::testing::{task, task_with_reply_to};
 use super::breaker::{peer, survey};
 use super::*;
-use work_queue::control::{RunningTask, WorkerState, WorkerStatus};
+use crate::requests::{RunningTask, WorkerState, WorkerStatus};
 use work_queue::queues::ResultsName;
 use work_queue::task::headers::{self, Place};
 

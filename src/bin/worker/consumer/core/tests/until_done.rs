@@ -2,7 +2,7 @@
 
 use super::super::testing::task;
 use super::*;
-use work_queue::control::Distance;
+use crate::requests::Distance;
 
 /// With this ID, a worker lets half of the spread pass before it watches.
 const ID: u64 = (1 << 40) + (1 << 19);

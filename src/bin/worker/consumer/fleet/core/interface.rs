@@ -1,10 +1,10 @@
 //! The core's interface: [`Notice`]s go in, [`Action`]s come out.
 
 use crate::consumer::core::{Event, Input};
+use crate::requests::{Reply, Request, TerminatedTask, WorkerStatus};
 use std::collections::BTreeSet;
 use work_queue::base::Fault;
 use work_queue::control::stream::{Pause, Record};
-use work_queue::control::{Reply, Request, TerminatedTask, WorkerStatus};
 
 /// Something that the fleet's threads or the worker report.
 #[derive(Clone, Debug)]

@@ -22,6 +22,7 @@ pub use interface::{
 pub(super) use stream::is_permanent;
 
 use crate::consumer::core::Input;
+use crate::requests::Request;
 use receipts::Receipts;
 use scarcity::Scarcity;
 use std::collections::VecDeque;
@@ -29,7 +30,6 @@ use std::time::{Duration, Instant};
 use stream::Stream;
 use visibility::Visibility;
 use work_queue::base::{Fault, Limit};
-use work_queue::control::Request;
 use work_queue::queues::Declare;
 
 /// How often the workers of a queue announce that a breaker has closed, at most.

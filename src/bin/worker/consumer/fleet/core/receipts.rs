@@ -1,8 +1,8 @@
 //! Remembers recent records and the tasks they terminated, for replies to refresh requests.
 
 use super::interface::{Outcome, ReplyAddress};
+use crate::requests::TerminatedTask;
 use std::collections::VecDeque;
-use work_queue::control::TerminatedTask;
 
 /// The capacity of each list. The oldest entries are dropped first.
 const CAPACITY: usize = 128;

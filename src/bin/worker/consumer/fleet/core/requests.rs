@@ -5,8 +5,8 @@ use super::stream_state::StreamState;
 use super::{Action, Fleet, Outbound, PendingReply, ReplyAddress, Settings};
 use crate::completion::core::SMALL_FLEET;
 use crate::consumer::core::{HoldCause, Input};
+use crate::requests::{Reply, Request, Target, WorkerStatus};
 use work_queue::base::Limit;
-use work_queue::control::{Reply, Request, Target, WorkerStatus};
 
 impl Fleet {
     pub(super) fn on_request(&mut self, request: Request, reply_to: Option<ReplyAddress>) {

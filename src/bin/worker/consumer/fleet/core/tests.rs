@@ -1,7 +1,7 @@
 use super::*;
+use crate::requests::TerminatedTask;
 use std::time::Duration;
 use work_queue::base::{Kind, Reply as BrokerReply};
-use work_queue::control::TerminatedTask;
 use work_queue::control::stream::{Change, Pause, Record};
 use work_queue::queues::Cancelled;
 

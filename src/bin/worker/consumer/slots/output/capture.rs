@@ -8,11 +8,11 @@ use crate::consumer::inbox::Outbox;
 use crate::consumer::run_output::{CommandOutput, OutputStream, RunOutput};
 use crate::consumer::slots::command::input;
 use crate::consumer::slots::process::control::Control;
+use crate::stderr::{last_bytes, shorten};
 use crate::template::TagTemplate;
 use std::borrow::Cow;
 use std::io;
 use work_queue::output::Tagger;
-use work_queue::task::stderr::{last_bytes, shorten};
 
 /// How many bytes from the end of stderr a result or dead letter holds.
 const KEPT: usize = 2 * 1024;

@@ -4,10 +4,10 @@ use super::log::LogDir;
 use crate::consumer::run_output::OutputStream;
 use crate::consumer::slots::command::TaskCommand;
 use crate::consumer::slots::config::Protocol;
+use crate::sink::{JobSettings, Live};
 use crate::template::TagTemplate;
 use std::sync::atomic::{AtomicBool, Ordering};
 use work_queue::output::Report;
-use work_queue::output::sink::{JobSettings, Live};
 use work_queue::queues::ReplyPolicy;
 use work_queue::task::Task;
 

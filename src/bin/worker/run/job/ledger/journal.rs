@@ -2,6 +2,7 @@
 
 use super::syncer::Syncer;
 use super::{Entry, Ledger, format, legacy};
+use crate::table::Table;
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
@@ -9,7 +10,6 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
-use work_queue::base::Table;
 use work_queue::output::SpillBuffer;
 
 const FILE: &str = "ledger";

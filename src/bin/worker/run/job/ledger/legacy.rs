@@ -9,11 +9,11 @@
 
 use super::format::read_text;
 use super::{Entry, MAX_RANGE};
+use crate::sink::Ending;
+use crate::table::Table;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::Path;
-use work_queue::base::Table;
-use work_queue::output::sink::Ending;
 use work_queue::task::position_of_id;
 
 const SUCCESSES: &str = "succeeded";

@@ -15,9 +15,9 @@ mod syncer;
 
 pub use journal::{Journal, Room};
 
+use crate::sink::Ending;
+use crate::table::Table;
 use std::ops::Range;
-use work_queue::base::Table;
-use work_queue::output::sink::Ending;
 
 /// The tasks that others have added get positions from here on, in the order of their outcomes.
 const FIRST_ADDED: u64 = 1 << 48;

@@ -3,11 +3,11 @@
 //! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges
 //! the task once the sink has recorded it.
 
-use super::SpillBuffer;
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
+use work_queue::output::SpillBuffer;
 
 /// Wakes the thread that reads [`Notice`]s. It must not block.
 pub type Waker = Box<dyn Fn() + Send>;

@@ -1,13 +1,13 @@
 //! Reads the history into a ledger. Reading removes nothing from a stream.
 
 use super::ledger::Ledger;
-use super::record::{Attempt, Header};
 use super::scope::Scope;
-use crate::amqp::Connection;
-use crate::base::Fault;
-use crate::control::stream::read_from;
-use crate::queues::{Auxiliary, QueueName, inspect_briefly};
 use std::ops::ControlFlow;
+use work_queue::amqp::Connection;
+use work_queue::base::Fault;
+use work_queue::control::stream::read_from;
+use work_queue::history::{Attempt, Header};
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// A reader that follows the stream starts anew at this many tasks, far more than the stream holds.
 const MAX_TASKS: usize = 3_000_000;

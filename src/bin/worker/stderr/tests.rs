@@ -1,5 +1,5 @@
 use super::*;
-use crate::base::fuzz;
+use crate::fuzz;
 use proptest::prelude::*;
 
 /// The stderr of real programs. A line `=== PROGRAM: ERROR` precedes each, with the expected result.

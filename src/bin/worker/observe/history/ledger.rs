@@ -5,13 +5,13 @@ mod account;
 pub use account::Totals;
 
 use super::failures::LatestFailures;
-use super::record::{Attempt, Header, Outcome, batch_of};
 use super::scope::Scope;
-use crate::control::FailedAttempt;
-use crate::task::stderr::describe_failure;
+use crate::requests::FailedAttempt;
+use crate::stderr::describe_failure;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::ControlFlow;
+use work_queue::history::{Attempt, Header, Outcome, batch_of};
 
 /// What is known of one worker or sender.
 struct WriterState {

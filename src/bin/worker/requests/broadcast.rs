@@ -4,17 +4,17 @@ use super::headcount::{Headcount, LostNode, Replied, Routing};
 use super::message::{Reply, Request};
 use super::status::WorkerStatus;
 use super::timeouts::{Awaited, Distance};
-use crate::amqp::{
-    AckMode, Channel, Confirms, ConfirmsEvent, Connection, ConsumeOptions, Consuming,
-    DIRECT_REPLY_TO, Prefetch, Properties, PublishEvent,
-};
-use crate::base::{Fault, Kind, WhenInterrupted};
-use crate::queues::{Auxiliary, QueueName};
 use crossbeam_channel::never;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
+use work_queue::amqp::{
+    AckMode, Channel, Confirms, ConfirmsEvent, Connection, ConsumeOptions, Consuming,
+    DIRECT_REPLY_TO, Prefetch, Properties, PublishEvent,
+};
+use work_queue::base::{Fault, Kind, WhenInterrupted};
+use work_queue::queues::{Auxiliary, QueueName};
 
 /// After this long without a reply the request is repeated, for workers that have only just started.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(200);

@@ -5,11 +5,11 @@ use super::headcount::{Headcount, LostNode};
 use super::message::{Reply, Request};
 use super::status::WorkerStatus;
 use super::timeouts::Distance;
-use crate::amqp::connector::Connector;
-use crate::amqp::{Connection, OptionalConnection, Properties, check_name};
-use crate::base::{Fault, is_interrupted};
-use crate::queues::{Auxiliary, QueueName};
 use std::time::{Duration, Instant};
+use work_queue::amqp::connector::Connector;
+use work_queue::amqp::{Connection, OptionalConnection, Properties, check_name};
+use work_queue::base::{Fault, is_interrupted};
+use work_queue::queues::{Auxiliary, QueueName};
 
 /// How long an alarm is reported without asking again. Each attempt leaves a blocked connection on
 /// the broker until its heartbeat fails.

@@ -1,9 +1,8 @@
 use super::*;
-use crate::base::fuzz;
-use crate::history::buffer::Buffer;
-use crate::history::gap::Gap;
-use crate::history::record::{Batch, VERSION, push_line};
+use crate::fuzz;
+use crate::observe::history::gap::Gap;
 use proptest::prelude::*;
+use work_queue::history::{Batch, Buffer, VERSION, push_line};
 
 const BATCH: &str = "29fb9ab6ea20";
 const MINUTE: u64 = 60_000;

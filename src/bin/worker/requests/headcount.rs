@@ -1,10 +1,10 @@
 //! Works out from the broker's consumer counts how many replies are missing.
 
 use super::timeouts::Awaited;
-use crate::amqp::{Confirm, Connection, Declared};
-use crate::base::{Fault, counted};
-use crate::queues::{Auxiliary, QueueName, inspect_all};
 use std::fmt;
+use work_queue::amqp::{Confirm, Connection, Declared};
+use work_queue::base::{Fault, counted};
+use work_queue::queues::{Auxiliary, QueueName, inspect_all};
 
 /// What the broker has said, during one broadcast, about those who should reply.
 #[derive(Clone, Copy, Debug, Default)]

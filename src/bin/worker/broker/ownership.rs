@@ -1,13 +1,11 @@
 //! Keeps root out of another user's state, as under `sudo -E`, and explains what root has left there.
 
-use super::fault::{Fault, Kind};
-use super::file::state_home;
-use super::text::quoted;
 use rustix::process::geteuid;
 use std::env;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use work_queue::base::{Fault, Kind, quoted, state_home};
 
 /// Fails if root would create or change `path` within the state or the home of another user. Permissions
 /// keep out everyone else.

@@ -1,8 +1,8 @@
 //! The reasons why a history is incomplete.
 
-use super::cut_short::CutShort;
-use crate::base::counted;
 use std::fmt;
+use work_queue::base::counted;
+use work_queue::history::CutShort;
 
 /// A reason why the history is incomplete. Names are not escaped.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,16 +1,15 @@
-//! Requests and replies on the wire: JSON objects with a protocol version and a size limit.
+//! Requests and replies.
 //!
 //! Both are untrusted input. Unknown fields are ignored, so fields can be added within a version.
 
 use super::status::{FailedAttempt, WorkerStatus};
-use crate::base::{Limit, escape};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::num::NonZeroU16;
 use std::str::FromStr;
+use work_queue::base::{Limit, escape};
+use work_queue::control::envelope::{MAX_TEXT_BYTES, decode, encode, truncate};
 
-const PROTOCOL: u32 = 1;
 const MAX_REQUEST_BYTES: usize = 512 << 10;
 
 /// How many targets fit into a request.
@@ -18,9 +17,6 @@ pub const MAX_TARGETS: usize = 1000;
 
 /// Fits the largest bounded reply, even if JSON escapes every byte of its texts.
 const MAX_REPLY_BYTES: usize = 1 << 20;
-
-/// Texts in a reply are truncated to this size. A task ID always fits.
-const MAX_TEXT_BYTES: usize = 256;
 
 /// How many running tasks, and how many terminated ones, a reply lists.
 const MAX_LISTED_TASKS: usize = 128;
@@ -216,39 +212,6 @@ impl Reply {
         }
         self
     }
-}
-
-/// Shortens an overlong text and marks the cut with an ellipsis.
-pub(super) fn truncate(text: &mut String) {
-    if text.len() > MAX_TEXT_BYTES {
-        let room = MAX_TEXT_BYTES - '…'.len_utf8();
-        let end = (0..=room).rfind(|end| text.is_char_boundary(*end));
-        *text = format!("{}…", &text[..end.unwrap_or(0)]);
-    }
-}
-
-#[derive(Serialize, Deserialize)]
-struct Envelope<T> {
-    protocol: u32,
-    #[serde(flatten)]
-    message: T,
-}
-
-pub(super) fn encode(message: impl Serialize) -> Vec<u8> {
-    let envelope = Envelope {
-        protocol: PROTOCOL,
-        message,
-    };
-    // Serializing plain structs to memory cannot fail.
-    serde_json::to_vec(&envelope).unwrap_or_default()
-}
-
-pub(super) fn decode<T: DeserializeOwned>(body: &[u8], max_bytes: usize) -> Option<T> {
-    if body.len() > max_bytes {
-        return None;
-    }
-    let envelope: Envelope<T> = serde_json::from_slice(body).ok()?;
-    (envelope.protocol == PROTOCOL).then_some(envelope.message)
 }
 
 #[cfg(test)]

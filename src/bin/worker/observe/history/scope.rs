@@ -1,6 +1,6 @@
 //! The part of a history that a command is asked about.
 
-use super::record::Attempt;
+use work_queue::history::Attempt;
 
 /// All tasks, or those that meet each criterion that is given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,10 +1,9 @@
 //! Handles Ctrl+Z in a process whose children the terminal does not reach.
 
-use super::fault::{Fault, Kind};
-use super::threads::spawn;
 use signal_hook::consts::{SIGSTOP, SIGTSTP};
 use signal_hook::iterator::Signals;
 use std::sync::{Mutex, PoisonError};
+use work_queue::base::{Fault, Kind, spawn};
 
 type Handler = Box<dyn Fn() + Send>;
 

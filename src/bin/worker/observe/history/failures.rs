@@ -1,6 +1,6 @@
 //! The latest failed attempts, of one worker or of a whole history.
 
-use crate::control::FailedAttempt;
+use crate::requests::FailedAttempt;
 
 /// The latest failure of each of the last few tasks that failed, latest first. Each has its time in
 /// milliseconds since 1970.

@@ -1,11 +1,10 @@
 //! Compares the tasks in a ledger's scope with what was sent, and finds the gaps.
 
 use super::{Ledger, WriterState};
-use crate::control::WorkerStatus;
-use crate::history::cut_short::CutShort;
-use crate::history::gap::Gap;
-use crate::history::record::{Batch, Outcome, batch_of};
+use crate::observe::history::gap::Gap;
+use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
+use work_queue::history::{Batch, CutShort, Outcome, batch_of};
 
 /// Whatever began this long after the oldest message has lost nothing to trimming. That allows for
 /// the intervals of the writers, and for their clocks.

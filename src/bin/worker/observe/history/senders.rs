@@ -1,13 +1,13 @@
 //! Finds the senders that are still sending. Each writes a message every few seconds until its input
 //! ends, so only the end of the history must be read, and the broker's clock says what is recent.
 
-use super::record::Header;
-use crate::amqp::Connection;
-use crate::base::Fault;
-use crate::control::stream::read_recent;
-use crate::queues::{Auxiliary, QueueName, inspect_briefly};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use work_queue::amqp::Connection;
+use work_queue::base::Fault;
+use work_queue::control::stream::read_recent;
+use work_queue::history::Header;
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// A sender without a message for this long is taken for dead.
 pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
