@@ -28,6 +28,14 @@ pub trait CommandLine: Parser {
     /// The options that both binaries share.
     fn common(&self) -> &Common;
 
+    /// The `arguments` as clap is to read them. `parse` tries any others. Fails with a usage error.
+    fn disambiguate(
+        arguments: &[OsString],
+        _parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
+    ) -> Result<Vec<OsString>, String> {
+        Ok(arguments.to_vec())
+    }
+
     /// A usage error that clap's declarations cannot express.
     fn mistake(&self) -> Option<String>;
 

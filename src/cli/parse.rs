@@ -17,14 +17,18 @@ const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
 /// Returns the options, and a note if one is probably a mistake. Exits after help or a usage error.
 pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String>) {
     let mut command = command::<P>();
-    let parsed = command.try_get_matches_from_mut(arguments);
-    let parsed = parsed.and_then(|matches| {
-        let mut parsed = P::from_arg_matches(&matches)?;
-        parsed.keep_options(|| GivenOption::all(&matches, &command));
+    let try_parse = |words: &[OsString]| read::<P>(&mut command, words).map(|(parsed, _)| parsed);
+    let (arguments, mistake) = match P::disambiguate(arguments, try_parse) {
+        Ok(words) => (words, None),
+        Err(text) => (arguments.to_vec(), Some(text)),
+    };
+    let arguments = &arguments[..];
+    let parsed = read::<P>(&mut command, arguments);
+    let usage_error = |text| Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command);
+    let parsed = mistake.map_or(parsed, |text: String| Err(usage_error(text)));
+    let parsed = parsed.and_then(|(parsed, matches)| {
         match misplaced_option(&matches, &command).or_else(|| parsed.mistake()) {
-            Some(text) => {
-                Err(Error::raw(ErrorKind::ValueValidation, text + "\n").with_cmd(&command))
-            }
+            Some(text) => Err(usage_error(text)),
             None => Ok((parsed, month_note(&matches, &command))),
         }
     });
@@ -45,6 +49,16 @@ pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String
         }
         error.exit()
     })
+}
+
+fn read<P: CommandLine>(
+    command: &mut Command,
+    words: &[OsString],
+) -> Result<(P, ArgMatches), Error> {
+    let matches = command.try_get_matches_from_mut(words)?;
+    let mut parsed = P::from_arg_matches(&matches)?;
+    parsed.keep_options(|| GivenOption::all(&matches, command));
+    Ok((parsed, matches))
 }
 
 /// Names an option of the main command that precedes a subcommand, which would ignore it.

@@ -119,6 +119,7 @@ fn open<'a>(
         logged: printer.take_logged(),
         sent,
         needs_total: config.results.halt.is_percentage,
+        filter: None,
     })?;
     let parts = Components {
         pending: Pending::list(chunks, size, &files.source, &config.task),

@@ -2,7 +2,7 @@
 
 use super::NewTaskArgs;
 use super::config::{Config, Mode};
-use super::input::{GroupGuard, Pending, Selection, TaskList};
+use super::input::{Chunk, Filter, ListSource, Pending, Record, Selection, TaskList};
 use super::recorder::Recorder;
 use super::reporter::{Positions, Reporter};
 use super::results::Printer;
@@ -11,6 +11,8 @@ use crate::amqp::connector::Connector;
 use crate::base::{Fault, Kind, concurrently, counted};
 use crate::output::Report;
 use crate::queues::WorkQueue;
+use std::collections::VecDeque;
+use std::mem;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
@@ -20,9 +22,10 @@ const MAX_BACKLOG: u32 = 1_000_000;
 /// A list that is open, and not sent yet.
 pub struct List {
     config: Config,
-    pending: Pending,
-    group_guard: Option<GroupGuard>,
-    is_typed: bool,
+    source: ListSource,
+    list: TaskList,
+    /// The totals of what [`Self::read`] has returned.
+    read: Chunk,
 }
 
 impl List {
@@ -43,18 +46,35 @@ impl List {
             config.send.backlog_timeout = Duration::MAX;
             config.send.is_backlog_implied = true;
         }
-        let prompt = files.source.terminal_prompt();
-        if let Some(prompt) = &prompt {
-            report.note(prompt);
+        if let Some(prompt) = files.source.terminal_prompt() {
+            report.note(&prompt);
         }
-        let (size, group_guard) = (list.size(), list.group_guard());
-        let chunks = list.read_in_background(Selection::default())?;
         Ok(Self {
-            pending: Pending::list(chunks, size, &files.source, &config.task),
+            source: files.source.clone(),
             config,
-            group_guard,
-            is_typed: prompt.is_some(),
+            list,
+            read: Chunk::default(),
         })
+    }
+
+    /// Takes the next records off the list, and prints the warnings about them. Returns `None` at the end.
+    pub fn read(&mut self, report: &Report) -> Result<Option<VecDeque<Record>>, Fault> {
+        let Some(chunk) = self.list.read()? else {
+            return Ok(None);
+        };
+        self.read.absorb(chunk);
+        for text in mem::take(&mut self.read.corrections) {
+            report.warn(text);
+        }
+        for text in mem::take(&mut self.read.warnings) {
+            report.warn_always(&text);
+        }
+        Ok(Some(mem::take(&mut self.read.records)))
+    }
+
+    /// Whether [`Self::read`] has passed a record that is too large to send.
+    pub fn has_skipped_record(&self) -> bool {
+        self.read.too_large > 0
     }
 
     /// Warns about skipped empty lines, because the outputs are to line up with the list.
@@ -62,36 +82,42 @@ impl List {
         self.config.reporter.positions = Positions::Used;
     }
 
-    pub fn batch(&self) -> String {
-        self.pending.recorded_batch()
-    }
-
     /// Whether the list comes from a pipe or a terminal, and so may never end.
     pub fn may_stall(&self) -> bool {
-        self.pending.may_stall()
+        self.list.size().is_none()
     }
 
     pub fn is_typed(&self) -> bool {
-        self.is_typed
+        self.source.terminal_prompt().is_some()
     }
 
-    /// Returns the number of published tasks, and why they are not the whole list. If they are,
-    /// `on_complete` gets their number at once, while the history is still being written.
+    /// Sends the rest of the list as `batch`. `filter` is called at least once, and its numbers become the
+    /// positions in the task IDs.
+    ///
+    /// Returns the number of published tasks, and why they are not the whole list. If they are, `on_complete`
+    /// is called at once, while the history is still being written.
     pub fn send(
         mut self,
-        queue: WorkQueue,
+        (queue, batch): (WorkQueue, u64),
+        filter: Filter,
         connector: &Connector,
         report: &mut Report,
-        on_complete: impl FnOnce(u64) -> Result<(), Fault> + Send,
+        on_complete: impl FnOnce() -> Result<(), Fault> + Send,
     ) -> (u64, Result<(), Fault>) {
         (self.config.send.queue, self.config.reporter.queue) = (queue.clone(), queue);
+        self.config.task.batch = Some(batch);
         let config = &self.config;
-        let printer = match Printer::open(&config.printer, report) {
-            Ok(printer) => printer,
-            Err(fault) => return (0, Err(fault)),
+        let (size, group_guard) = (self.list.size(), self.list.group_guard());
+        let chunks = self.list.unread(self.read).read_in_background(Selection {
+            filter: Some(filter),
+            ..Selection::default()
+        });
+        let (chunks, printer) = match (chunks, Printer::open(&config.printer, report)) {
+            (Ok(chunks), Ok(printer)) => (chunks, printer),
+            (Err(fault), _) | (_, Err(fault)) => return (0, Err(fault)),
         };
         let mut parts = Components {
-            pending: self.pending,
+            pending: Pending::list(chunks, size, &self.source, &config.task),
             recorder: Recorder::default(),
             history: None,
             printer,
@@ -99,7 +125,7 @@ impl List {
         };
         let outcome = send::open_history(&config.send, connector, &mut parts)
             .and_then(|()| send::publish(&config.send, &config.results, connector, &mut parts));
-        drop(self.group_guard);
+        drop(group_guard);
         parts.warn_about_input();
         let counts = parts.recorder.counts();
         let refused = match counts.failed + parts.pending.too_large() {
@@ -111,7 +137,7 @@ impl List {
         };
         let fault = outcome.clone().err();
         let outcome = outcome.and(parts.pending.check()).and(refused);
-        let complete = || outcome.and_then(|()| on_complete(counts.confirmed));
+        let complete = || outcome.and_then(|()| on_complete());
         let (outcome, ()) =
             concurrently(complete, || send::close_history(&mut parts, fault.as_ref()));
         // A task may run before its confirm arrives.

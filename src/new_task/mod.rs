@@ -3,7 +3,7 @@
 //! - `args` parses the command line and converts it to the plain structs of `config`. It also has
 //!   the defaults, such as that of `--confirm-timeout`.
 //! - `single`, `bulk` and `collect` each run one mode and choose its exit code. `embedded` sends the
-//!   list of `worker run`, and `preview` only reads it.
+//!   list of `worker run`.
 //! - `send` connects the components to the event loop of [`crate::publisher`].
 //! - The components: `input` yields tasks, `recorder` and `history` store their outcomes, `results`
 //!   prints what workers return, and `reporter` renders messages.
@@ -22,7 +22,6 @@ mod input;
 pub mod joblog;
 mod metrics_file;
 mod option_files;
-mod preview;
 mod recorder;
 mod reporter;
 mod results;
@@ -35,8 +34,7 @@ pub use args::NewTaskArgs;
 pub use counts::ResultCounts;
 pub use embedded::List;
 pub use halt::{Halt, HaltMode};
-pub use input::{CombinedList, Link, ValueSource};
-pub use preview::preview;
+pub use input::{CombinedList, Filter, Link, Record, ValueSource};
 
 use crate::base::ExitCode;
 use crate::output::Report;

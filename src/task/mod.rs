@@ -15,7 +15,7 @@ pub use body::{TaskBody, without_body};
 pub use display::line;
 pub use message::Task;
 pub use position::{MAX_POSITION_OF_ID, position_of_id};
-pub use template::{TaskOptions, Template};
+pub use template::{MAX_BATCH, TaskOptions, Template, new_batch};
 pub use trace::{TRACE_CONTEXT, is_valid_trace_value, trace_headers};
 pub use user_header::{Header, SHORT_STRING_MAX, ShortString};
 pub use values::{join_values, split_values};

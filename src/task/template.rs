@@ -2,12 +2,16 @@
 
 use super::headers;
 use super::message::Task;
+use super::position::MAX_POSITION_OF_ID;
 use super::user_header::{Header, ShortString};
 use crate::amqp::Properties;
 use std::cell::Cell;
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::{Builder, Uuid};
+
+/// A batch ID has 48 bits.
+pub const MAX_BATCH: u64 = 0xffff_ffff_ffff;
 
 /// The user's settings for new tasks.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +30,14 @@ pub struct TaskOptions {
     pub group: Option<NonZeroU32>,
     /// The content type.
     pub content_type: Option<ShortString>,
+    /// The batch ID; `None` generates one.
+    pub batch: Option<u64>,
+}
+
+/// A random batch ID.
+pub fn new_batch() -> u64 {
+    // The low 48 bits of a UUID v7 are random.
+    Uuid::now_v7().as_u64_pair().1 & MAX_BATCH
 }
 
 /// Creates the tasks of one batch.
@@ -63,8 +75,7 @@ impl Template {
         Self {
             id: options.id.clone(),
             has_key: options.has_key && options.id.is_some(),
-            // The low 48 bits of a UUID v7 are random.
-            batch: Uuid::now_v7().as_u64_pair().1 & 0xffff_ffff_ffff,
+            batch: options.batch.unwrap_or_else(new_batch),
             count: Cell::new(0),
             properties,
         }
@@ -88,6 +99,12 @@ impl Template {
     /// The batch ID, as `worker cancel --batch` takes it.
     pub fn batch(&self) -> String {
         format!("{:012x}", self.batch)
+    }
+
+    /// Makes the next ID name this position, from 1.
+    pub fn skip_to(&self, position: u64) {
+        let count = position.saturating_sub(1) % MAX_POSITION_OF_ID;
+        self.count.set(u32::try_from(count).unwrap_or_default());
     }
 
     /// Creates a persistent task with an ID and a timestamp.

@@ -150,7 +150,7 @@ impl World {
         let entry = match step {
             Step::Discard => return Ok(()),
             Step::Print if self.print(input, ledger) => settled,
-            Step::Print | Step::Hold => Entry::Held(input, Ending::Done),
+            Step::Print | Step::Hold => Entry::Held(input, Some(Ending::Done)),
         };
         self.append(&entry, ledger)?;
         self.print_due(ledger)
@@ -198,6 +198,7 @@ impl World {
         let end = self.journal.len();
         match entry {
             Entry::Held(input, _) => drop(self.recorded.entry(*input).or_insert(end)),
+            Entry::NewList(_) | Entry::Listed(_) => {}
             Entry::Settled(inputs, _) => {
                 self.recorded.entry(inputs.start).or_insert(end);
                 if let Some((_, known_at)) = self

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::time::Duration;
 use work_queue::output::SpillBuffer;
+use work_queue::task::{MAX_BATCH, Task};
 
 /// Wakes the thread that reads [`Notice`]s. It must not block.
 pub type Waker = Box<dyn Fn() + Send>;
@@ -32,8 +33,7 @@ pub trait OutcomeSink {
 /// What a job asks of its workers.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct JobSettings {
-    /// The batch ID of the job's list.
-    pub batch: String,
+    pub batches: Batches,
     pub tag: Option<Tag>,
     pub live: Live,
     /// Such an outcome may halt the job, so no task starts until it is recorded.
@@ -47,6 +47,47 @@ impl JobSettings {
     pub fn may_halt(&self) -> bool {
         self.halts_on_success || self.halts_on_failure
     }
+}
+
+/// The batch IDs of a job's lists. They count up from that of the first, and only the latest list is valid.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct Batches {
+    latest: String,
+    earlier: u64,
+}
+
+impl Batches {
+    /// `later` lists have followed the one with the ID `first`.
+    pub fn new(first: &str, later: u64) -> Self {
+        let latest = batch_number(first).unwrap_or_default().wrapping_add(later);
+        Self {
+            latest: format!("{:012x}", latest & MAX_BATCH),
+            earlier: later,
+        }
+    }
+
+    pub fn latest(&self) -> &str {
+        &self.latest
+    }
+
+    pub fn latest_number(&self) -> u64 {
+        batch_number(&self.latest).unwrap_or_default()
+    }
+
+    /// Whether a later list has replaced the one with this ID.
+    pub fn is_replaced(&self, batch: &str) -> bool {
+        let age = |number| self.latest_number().wrapping_sub(number) & MAX_BATCH;
+        batch_number(batch).is_some_and(|number| (1..=self.earlier).contains(&age(number)))
+    }
+
+    /// Whether `task` is of a list that a later one has replaced.
+    pub fn is_stale(&self, task: &Task) -> bool {
+        self.earlier > 0 && task.batch().is_some_and(|batch| self.is_replaced(batch))
+    }
+}
+
+fn batch_number(batch: &str) -> Option<u64> {
+    u64::from_str_radix(batch, 16).ok()
 }
 
 /// What precedes each line of a task's output.

@@ -166,6 +166,7 @@ impl NewTaskArgs {
         let mut headers = self.headers.clone();
         headers.extend(trace_headers(&headers, |name| std::env::var(name).ok()));
         TaskOptions {
+            batch: None,
             priority: self.priority,
             // Tasks in a delay queue carry their own expiration.
             ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),

@@ -5,12 +5,13 @@ use super::csv::{self, CsvOptions, CsvReader};
 use super::file::{self, open_list_file, read_error};
 use super::groups::{GroupGuard, Groups};
 use super::lines::LineReader;
-use super::record::{Chunk, EmptyRecords, Reader};
+use super::record::{Chunk, EmptyRecords, Reader, Record};
 use crate::base::{Fault, Kind, escape, spawn};
 use crate::history::pipe_name;
 use crate::new_task::joblog::{LoggedTasks, list_mismatch};
 use crate::new_task::sent_log::SentBodies;
 use crossbeam_channel::{Receiver, Sender, bounded};
+use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, Cursor, IsTerminal as _, Read};
@@ -79,6 +80,9 @@ impl ListSource {
     }
 }
 
+/// Adds, removes or renumbers records before they are sent.
+pub type Filter = Box<dyn FnMut(&mut VecDeque<Record>) -> Result<(), Fault> + Send>;
+
 /// Which records of a list are sent.
 #[derive(Default)]
 pub struct Selection {
@@ -88,6 +92,7 @@ pub struct Selection {
     pub sent: Option<SentBodies>,
     /// Whether to count the selected records before sending any.
     pub needs_total: bool,
+    pub filter: Option<Filter>,
 }
 
 /// An open list.
@@ -118,7 +123,7 @@ impl TaskList {
         }
         Ok(Self {
             path,
-            reader,
+            reader: Box::new(reader.fuse()),
             size,
             records_read: 0,
             group_guard: Some(guard),
@@ -132,6 +137,18 @@ impl TaskList {
     /// The guard to hold while tasks are being sent.
     pub fn group_guard(&self) -> Option<GroupGuard> {
         self.group_guard.clone()
+    }
+
+    /// Reads the next chunk on this thread.
+    pub fn read(&mut self) -> Result<Option<Chunk>, Fault> {
+        let chunk = self.reader.next().transpose();
+        chunk.map_err(|error| read_error(&self.path, error))
+    }
+
+    /// Makes `chunk` the next one.
+    pub fn unread(mut self, chunk: Chunk) -> Self {
+        self.reader = Box::new(iter::once(Ok(chunk)).chain(self.reader));
+        self
     }
 
     /// Starts a thread that reads slightly ahead of the sender.
@@ -196,6 +213,9 @@ impl TaskList {
         }
         if let Some(sent) = &mut selection.sent {
             sent.skip_sent(&mut chunk);
+        }
+        if let Some(filter) = &mut selection.filter {
+            filter(&mut chunk.records).map_err(io::Error::other)?;
         }
         Ok(Some(chunk))
     }

@@ -17,6 +17,6 @@ pub use combined::{CombinedList, ValueSource};
 pub use csv::{CsvOptions, Quotes};
 pub use file::read_body;
 pub use groups::GroupGuard;
-pub use list::{ListSource, Selection, TaskList};
+pub use list::{Filter, ListSource, Selection, TaskList};
 pub use pending::{Pending, PendingTask};
 pub use record::{Chunk, EmptyRecords, Record};

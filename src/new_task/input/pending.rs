@@ -35,6 +35,8 @@ pub struct Pending {
     pipe: Option<String>,
     template: Template,
     generates_ids: bool,
+    /// The owner of the batch has numbered the records, and finds those numbers in the IDs.
+    keeps_numbers: bool,
     is_halted: bool,
     read_error: Option<Fault>,
 }
@@ -72,6 +74,7 @@ impl Pending {
             pipe: None,
             template: Template::new(options),
             generates_ids: options.id.is_none(),
+            keeps_numbers: options.batch.is_some(),
             is_halted: false,
             read_error: None,
         }
@@ -87,17 +90,7 @@ impl Pending {
     /// Takes an item from [`Pending::chunks`]. `None` means the input has ended.
     pub fn accept(&mut self, item: Option<Result<Chunk, Fault>>) {
         match item {
-            Some(Ok(chunk)) => {
-                self.received.records = chunk.records;
-                self.received.bytes += chunk.bytes;
-                self.received.too_large += chunk.too_large;
-                self.received.skipped += chunk.skipped;
-                self.received.empty += chunk.empty;
-                self.received.total = chunk.total;
-                self.received.held = chunk.held;
-                self.received.warnings.extend(chunk.warnings);
-                self.received.corrections.extend(chunk.corrections);
-            }
+            Some(Ok(chunk)) => self.received.absorb(chunk),
             Some(Err(fault)) => {
                 self.read_error = Some(fault);
                 self.chunks = None;
@@ -128,6 +121,9 @@ impl Pending {
 
     pub fn next_task(&mut self) -> Option<PendingTask> {
         let Record { number, body, end } = self.next_record()?;
+        if self.keeps_numbers {
+            self.template.skip_to(number);
+        }
         let mut task = self.template.task(body);
         task.properties = task.properties.with_correlation_id(number.to_string());
         Some(PendingTask { number, task, end })

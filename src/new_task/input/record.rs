@@ -49,6 +49,21 @@ pub struct Chunk {
     pub corrections: Vec<&'static str>,
 }
 
+impl Chunk {
+    /// Takes the records of the `next` chunk, and adds its totals.
+    pub fn absorb(&mut self, next: Self) {
+        self.records = next.records;
+        self.bytes += next.bytes;
+        self.too_large += next.too_large;
+        self.skipped += next.skipped;
+        self.empty += next.empty;
+        self.total = next.total;
+        self.held = next.held;
+        self.warnings.extend(next.warnings);
+        self.corrections.extend(next.corrections);
+    }
+}
+
 /// The error for a body that no broker accepts.
 pub fn too_large(subject: &str) -> Fault {
     let text = format!(

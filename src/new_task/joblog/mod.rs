@@ -7,7 +7,7 @@ pub use format::{Row, command};
 use super::bounded_line::{self, LineEnd, MAX_LINE, without_boms};
 use super::input::Chunk;
 use super::results::TaskResult;
-use crate::base::{BOM, Fault, Kind, strip_bom};
+use crate::base::{BOM, Fault, Kind, read_bounded, strip_bom};
 use crate::output::Report;
 use crate::task::{self, TaskBody};
 use format::{HEADER, format_line, format_row, parse_line};
@@ -89,6 +89,12 @@ impl LoggedTasks {
     fn hash(&self, command: &[u8]) -> u64 {
         self.hasher.hash_one(without_boms(command))
     }
+}
+
+/// Whether `path` is a file with more in it than the first line of a job log.
+pub fn has_content(path: &Path) -> bool {
+    let is_blank = || read_bounded(path, 1).is_ok_and(|text| HEADER.as_bytes().starts_with(&text));
+    path.is_file() && !is_blank()
 }
 
 /// The error for a log that belongs to another list.

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::amqp::{Connection, Declared};
 use work_queue::base::{
-    Fault, Kind, WhenInterrupted, interrupt_handle, is_interrupted, sleep_until, spawn,
+    Fault, Kind, WhenInterrupted, interrupt_handle, is_interrupted, refusal, sleep_until, spawn,
 };
 use work_queue::output::Report;
-use work_queue::queues::{QueueName, WorkQueue, inspect_briefly};
+use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly};
 
 /// The default of `--retry-for` in administrative commands, for which a person is usually waiting.
 pub const RETRY_FOR: RetryFor = RetryFor::AtMost(Duration::from_secs(10));
@@ -95,6 +95,13 @@ impl Config {
         let name = &self.queue.name;
         let found = inspect_briefly(connection, name.as_str())?;
         found.ok_or_else(|| Fault::new(Kind::Queue, format!("there is no queue `{name}`")))
+    }
+
+    /// Whether `fault`, which has outlasted the retries, says that only the history does not respond.
+    pub fn is_history_lost(&self, fault: &Fault) -> bool {
+        let history = Auxiliary::History.name(&self.queue.name);
+        let names_history = |reply| refusal::names_queue(reply, &history);
+        fault.is_transient() && fault.reply().is_some_and(names_history)
     }
 
     /// A channel that disconnects at the first INT, TERM or HUP.

@@ -34,9 +34,25 @@ pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fau
 }
 
 fn find(config: &Config, report: &Report) -> Result<(Vec<Found>, Connection), Fault> {
-    config.connect(report, |connection| {
-        Ok((find_queues(config, &connection, report)?, connection))
-    })
+    let find = |without: Option<&str>| {
+        config.connect(report, |connection| {
+            Ok((
+                find_queues(config, &connection, without, report)?,
+                connection,
+            ))
+        })
+    };
+    match find(None) {
+        // AMQP offers no way to delete such a stream.
+        Err(fault) if config.is_history_lost(&fault) => {
+            let history = Auxiliary::History.name(&config.queue.name);
+            report.warn_always(&format!(
+                "keeping stream `{history}`, which does not respond"
+            ));
+            find(Some(&history))
+        }
+        found => found,
+    }
 }
 
 fn delete_all(

@@ -15,6 +15,18 @@ spawn(fun() ->
     Mirror([])
 end).
 
+% Deletes the streams whose coordinator a kill has lost, so that they can be declared anew. With Mnesia, RabbitMQ writes the
+% coordinator's name to disk only some time after the first stream, and AMQP cannot delete such a stream.
+spawn(fun() ->
+    IsLost = fun(Stream) ->
+        ra_directory:uid_of(coordination, rabbit_stream_coordinator) =:= undefined orelse
+            rabbit_stream_coordinator:members(maps:get(name, amqqueue:get_type_state(Stream))) =:= {error, not_found}
+    end,
+    Queues = try ets:tab2list(rabbit_durable_queue) catch error:badarg -> [] end,
+    [rabbit_amqqueue:internal_delete(amqqueue:get_name(Queue), <<"worker">>)
+     || Queue <- Queues, amqqueue:get_type(Queue) =:= rabbit_stream_queue, IsLost(Queue)]
+end).
+
 % Stops an idle broker. The listeners' counters reveal connections that have come and gone between two checks.
 spawn(fun() ->
     Limit = fun() ->

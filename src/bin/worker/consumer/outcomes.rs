@@ -56,7 +56,7 @@ impl<'a> Outcomes<'a> {
 
     /// What the core must know before its first delivery.
     pub fn first_input(&self) -> Input {
-        Input::FinishedInputs(self.sink.settings().batch.clone(), self.sink.finished())
+        Input::FinishedInputs(self.sink.settings().batches.clone(), self.sink.finished())
     }
 
     pub fn may_halt(&self) -> bool {
@@ -75,7 +75,7 @@ impl<'a> Outcomes<'a> {
         self.inputs.push_back(match notice {
             Notice::Recorded(count) => return self.recorded = count,
             Notice::Finished(positions) => {
-                Input::FinishedInputs(self.sink.settings().batch.clone(), positions)
+                Input::FinishedInputs(self.sink.settings().batches.clone(), positions)
             }
             Notice::Complete => Input::Complete,
             Notice::Halt(halt) => Input::Halt(halt),
@@ -162,7 +162,7 @@ impl<'a> Outcomes<'a> {
     }
 
     fn position(&self, job: &Job) -> Option<u64> {
-        job.task.position_in(&self.sink.settings().batch)
+        job.task.position_in(self.sink.settings().batches.latest())
     }
 
     pub fn hold(&mut self, tokens: Vec<AckToken>) {

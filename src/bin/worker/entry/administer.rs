@@ -2,7 +2,7 @@
 
 use super::args::EntryArgs;
 use crate::admin::management::Address;
-use crate::admin::{self, Action, Config, Consent, Refresh};
+use crate::admin::{self, Action, Config, Refresh};
 use crate::run;
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::RetryFor;
@@ -27,21 +27,18 @@ pub(super) fn administer(
     if never_fails && !common.has_url() && may_mean_job() && lacks_broker(&config) {
         report.note(JOBS_NOTE);
     }
-    let deletes = matches!(action, Action::Delete(Consent::Given));
-    match admin::run(action, &config, report) {
-        Ok(code) => {
-            if deletes {
-                run::forget(common, report);
-            }
-            Ok(code)
-        }
+    let result = match action {
+        Action::Delete(consent) => run::delete_queue(&config, consent, common, report),
+        action => admin::run(action, &config, report),
+    };
+    match result {
         Err(fault) if (fault.is_outage() || fault.kind == Kind::Queue) && may_mean_job() => {
             let code = fault.exit_code();
             report.error(&fault.into());
             report.note(JOBS_NOTE);
             Ok(code)
         }
-        Err(fault) => Err(fault),
+        result => result,
     }
 }
 

@@ -102,6 +102,18 @@ impl CommandLine for EntryArgs {
         &self.worker.common
     }
 
+    fn disambiguate(
+        arguments: &[OsString],
+        mut parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
+    ) -> Result<Vec<OsString>, String> {
+        run::disambiguate(arguments, run::is_job, |words| {
+            match parse(words).map(|it| it.subcommand) {
+                Ok(Some(WorkerCommand::Run(args))) => Ok(args),
+                other => Err(other.is_err_and(|error| error.use_stderr())),
+            }
+        })
+    }
+
     fn mistake(&self) -> Option<String> {
         self.job_mistake().or_else(|| match &self.subcommand {
             Some(WorkerCommand::Run(args)) => args.mistake(),
@@ -133,7 +145,7 @@ impl CommandLine for EntryArgs {
             self.given.clone_from(&given);
         }
         match &mut self.subcommand {
-            Some(WorkerCommand::Run(args)) => args.keep_options(given),
+            Some(WorkerCommand::Run(args)) => args.keep_options(given, self.job.clone()),
             Some(WorkerCommand::Jobs(args)) => args.keep_options(given),
             _ => self.worker.keep_options(|| given),
         }
@@ -150,7 +162,7 @@ impl EntryArgs {
         self.job.as_ref()?;
         let text = match &self.subcommand {
             Some(WorkerCommand::Run(args)) if !args.resumes_unnamed_job() => {
-                "`run` takes --job only with a bare --resume; -q NAME names a new job, and -j N sets the slots"
+                "`run` takes --job only with a --resume that has no name; -q NAME names a new job, and -j N sets the slots"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
             None if self.admin_action().is_none() => {

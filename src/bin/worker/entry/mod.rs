@@ -7,7 +7,7 @@ mod helpers;
 pub use args::EntryArgs;
 pub use helpers::run_if_helper;
 
-use crate::admin::{Config, ProgressDisplay};
+use crate::admin::{Action, Config, ProgressDisplay};
 use crate::consumer::{self, WorkerArgs};
 use crate::{broker, run};
 use administer::administer;
@@ -29,12 +29,19 @@ pub fn run_if_new_task() -> Option<std::process::ExitCode> {
 
 /// Runs a subcommand, or a worker.
 pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
+    if let Some(WorkerCommand::Run(run)) = &args.subcommand {
+        return run::run(run, &args.worker.common, report);
+    }
+    if let (Some(name), Some(Action::Delete(consent))) = (&args.job, args.admin_action()) {
+        if run::delete_if_elsewhere(name, consent, &args.worker.common, report)? {
+            return Ok(ExitCode::DONE);
+        }
+    }
     let select = |name| run::select_job(name, &args.worker.common, &args.given, report);
     let selected = args.job.as_ref().map(select).transpose()?;
     let job = selected.as_ref().map(|common| common.work_queue().name);
     let common = selected.as_ref().unwrap_or(&args.worker.common);
     match (&args.subcommand, args.admin_action()) {
-        (Some(WorkerCommand::Run(args)), _) => run::run(args, job.as_ref(), common, report),
         (Some(WorkerCommand::Jobs(args)), _) => run::list_jobs(args, job.as_ref(), common, report),
         (Some(WorkerCommand::Broker(args)), _) => broker::run(args, report),
         (_, Some(action)) => Ok(administer(action, args, common, report)?),

@@ -10,6 +10,8 @@ use work_queue::queues::{QueueName, inspect_briefly, inspect_work_queue};
 pub struct Leftovers {
     /// The waiting tasks, and those in the delay queues of the index.
     pub tasks: u64,
+    /// These are among the tasks.
+    pub delayed: u64,
     pub dead: u64,
     /// The consumers, which may hold further tasks.
     pub consumers: u32,
@@ -26,6 +28,7 @@ impl Leftovers {
         let dead = inspect_briefly(connection, work.dead_letters().as_str())?;
         Ok(Some(Self {
             tasks: delays.tasks() + u64::from(counts.ready),
+            delayed: delays.tasks(),
             dead: dead.unwrap_or_default().ready.into(),
             consumers: counts.consumers,
         }))

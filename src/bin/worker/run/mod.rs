@@ -14,33 +14,31 @@ mod line;
 mod output;
 mod session;
 
+pub use job::delete::{delete_if_elsewhere, delete_queue};
 pub use job::list::list_jobs;
-pub use job::lookup::{has_jobs, select_job};
-pub use job::prune::forget;
+pub use job::lookup::{has_jobs, is_job, select_job};
 pub use line::args::{JobsArgs, RunArgs};
+pub use line::form::disambiguate;
 pub use line::spellings::tip;
 
+use line::form::Form;
 use line::spellings;
-use session::{resume, start};
+use session::{long_form, resume, start};
 use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
 use work_queue::cli::Common;
 use work_queue::output::Report;
-use work_queue::queues::QueueName;
 
-/// Starts or resumes a job. `job` is the one that `--job` has selected.
-pub fn run(
-    args: &RunArgs,
-    job: Option<&QueueName>,
-    common: &Common,
-    report: &mut Report,
-) -> anyhow::Result<ExitCode> {
+/// Starts or resumes a job.
+pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     // Until a job exists, a signal simply ends this process.
     keep_hangup_ignored();
+    output::destination::note_size();
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }
-    match &args.resume {
-        None => start::start(args, common, report),
-        Some(name) => resume::resume(args, name.as_ref().or(job), common, report),
+    match args.form() {
+        Form::New => start::start(args, common, report),
+        Form::Short => resume::resume(args, common, report),
+        Form::Long => long_form::run(args, common, report),
     }
 }

@@ -57,6 +57,7 @@ pub struct AdminFlags {
 impl AdminFlags {
     pub fn action(&self) -> Option<Action> {
         let selection = Selection {
+            batches: Vec::new(),
             ids: self.id.iter().cloned().collect(),
             ..Selection::default()
         };

@@ -228,6 +228,7 @@ impl AdminCommand {
             Self::Cancel(args) => Action::Cancel(args.into_target(), CancelSyntax::Subcommand),
             Self::Dead { command, selection } => {
                 let selection = Selection {
+                    batches: Vec::new(),
                     ids: selection.ids,
                     hosts: selection.hosts,
                     exit_codes: selection.exit_codes,

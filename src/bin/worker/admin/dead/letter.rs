@@ -30,6 +30,8 @@ pub struct Selection {
     pub ids: Vec<String>,
     pub hosts: Vec<String>,
     pub exit_codes: Vec<u8>,
+    /// Only `worker run` selects by batch.
+    pub batches: Vec<String>,
 }
 
 impl Selection {
@@ -37,6 +39,7 @@ impl Selection {
         allows(&self.ids, Some(task.id().to_owned()))
             && allows(&self.hosts, task.properties.header(headers::HOST))
             && allows(&self.exit_codes, exit_code(task))
+            && allows(&self.batches, task.batch().map(str::to_owned))
     }
 
     /// The criteria in words, or `None` if all letters are selected.

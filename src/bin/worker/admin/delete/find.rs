@@ -81,10 +81,11 @@ pub(super) fn is_own_exchange(
     Ok(Some(false))
 }
 
-/// The existing queues that belong to the work queue, with their counts.
+/// The existing queues that belong to the work queue, with their counts. Leaves out the queue `without`.
 pub(super) fn find_queues(
     config: &Config,
     connection: &Connection,
+    without: Option<&str>,
     report: &Report,
 ) -> Result<Vec<Found>, Fault> {
     let work = &config.queue.name;
@@ -92,7 +93,7 @@ pub(super) fn find_queues(
     let open = || OwnerCheck::open(config, &dead, report);
     // All counts come first, so that what arrives while dead letters are read is seen to be new.
     let (existing, mut check) = connection.overlap(
-        |connection| existing_candidates(config, connection),
+        |connection| existing_candidates(config, connection, without),
         |connection| {
             let opens_ahead = connection.hide_latency()
                 && matches!(inspect_briefly(connection, dead.as_str()), Ok(Some(_)));
@@ -131,13 +132,15 @@ pub(super) fn find_queues(
 fn existing_candidates(
     config: &Config,
     connection: &Connection,
+    without: Option<&str>,
 ) -> Result<Vec<(Candidate, Declared)>, Fault> {
     let (trusted, candidates) = connection.overlap(
         // Fails if the counts that follow would be false.
         |connection| inspect_work_queue(connection, &config.queue.name),
         |connection| candidates(config, connection),
     );
-    let candidates = trusted.and(candidates)?;
+    let mut candidates = trusted.and(candidates)?;
+    candidates.retain(|it| Some(&*it.name) != without);
     let counts = inspect_all(connection, candidates.iter().map(|it| &it.name));
     let mut existing = Vec::new();
     for (candidate, counts) in candidates.into_iter().zip(counts) {

@@ -2,6 +2,7 @@
 
 use super::tasks::Held;
 use super::{TaskEvent, Worker};
+use crate::sink::Batches;
 use crate::table::Table;
 use std::ops::Range;
 use std::time::Duration;
@@ -10,14 +11,14 @@ use work_queue::task::Task;
 /// A copy of what the run's ledger calls finished, and of what this worker is about to tell it.
 #[derive(Debug, Default)]
 pub(super) struct FinishedInputs {
-    /// The batch ID of the run's list; `None` in a plain worker.
-    batch: Option<String>,
+    /// `None` in a plain worker.
+    batches: Option<Batches>,
     positions: Table<bool>,
 }
 
 impl FinishedInputs {
-    pub fn extend(&mut self, batch: String, positions: Vec<Range<u64>>) {
-        self.batch = Some(batch);
+    pub fn extend(&mut self, batches: Batches, positions: Vec<Range<u64>>) {
+        self.batches = Some(batches);
         for position in positions.into_iter().flatten() {
             self.positions.set(position, true);
         }
@@ -30,12 +31,15 @@ impl FinishedInputs {
     }
 
     pub fn has(&self, task: &Task) -> bool {
-        self.position(task)
-            .is_some_and(|position| self.positions.get(position))
+        match self.position(task) {
+            Some(position) => self.positions.get(position),
+            // The run has sent the input again if its latest list has it.
+            None => self.batches.as_ref().is_some_and(|it| it.is_stale(task)),
+        }
     }
 
     fn position(&self, task: &Task) -> Option<u64> {
-        task.position_in(self.batch.as_deref()?)
+        task.position_in(self.batches.as_ref()?.latest())
     }
 }
 

@@ -4,7 +4,7 @@ use super::exit_status::{CannotRun, ExitStatus, Outcome};
 use super::job::Job;
 use super::policy::Disposition;
 use crate::requests::{Distance, TerminatedTask, WorkerStatus};
-use crate::sink::Halt;
+use crate::sink::{Batches, Halt};
 use std::num::NonZeroU16;
 use std::ops::Range;
 use std::sync::Arc;
@@ -89,7 +89,7 @@ pub enum Input {
         dead: Option<u64>,
     },
     /// The inputs at these positions of the batch with this ID must not run again. Only `worker run` says so.
-    FinishedInputs(String, Vec<Range<u64>>),
+    FinishedInputs(Batches, Vec<Range<u64>>),
     /// `worker run` has an outcome for every input.
     Complete,
     /// `worker run` allows no further start.

@@ -218,8 +218,8 @@ impl Worker {
             Input::JobFinished { watcher, dead } => {
                 self.exit.on_verdict(watcher, dead, self.situation());
             }
-            Input::FinishedInputs(batch, positions) => {
-                self.finished_inputs.extend(batch, positions);
+            Input::FinishedInputs(batches, positions) => {
+                self.finished_inputs.extend(batches, positions);
             }
             Input::Complete => self.exit.on_complete(),
             Input::Halt(halt) => self.on_halt(halt),

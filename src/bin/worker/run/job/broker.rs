@@ -1,6 +1,7 @@
 //! The broker of a call: how to reach it, and where its jobs are recorded.
 
-use super::store::{Store, file_name};
+use super::store::{Job, Store, file_name};
+use super::whole_line::whole_line;
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
 use crate::run::line::scope::{Scope, find, within};
@@ -61,20 +62,38 @@ impl Broker {
 
     /// Chooses the broker, and starts it if it is the private one.
     pub fn open(common: &Common, given: &[GivenOption], report: &Report) -> anyhow::Result<Self> {
-        let is_private = chooses_private(common, report);
-        let url = if is_private {
+        let url = if chooses_private(common, report) {
             private::running_url(report)?
         } else {
             common.url()
         };
+        Self::at(&url, common, given, report)
+    }
+
+    /// Chooses the broker for its store and its hints only, and starts nothing.
+    pub fn offline(
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        Self::at(&common.url(), common, given, report)
+    }
+
+    fn at(
+        url: &str,
+        common: &Common,
+        given: &[GivenOption],
+        report: &Report,
+    ) -> anyhow::Result<Self> {
+        let is_private = chooses_private(common, report);
         let mut options = within(given, &[Scope::Credentials, Scope::Call]);
         options.retain(|option| option.name != "url");
-        options.push(GivenOption::with_value("url", &url));
+        options.push(GivenOption::with_value("url", url));
         let retry_for = find(given, "retry-for");
         let mut shared = options.clone();
         shared.retain(|option| option.name != "retry-for");
         Ok(Self {
-            store: store(&url, report)?,
+            store: store(common, report)?,
             is_private,
             watch: None,
             options,
@@ -113,6 +132,25 @@ impl Broker {
             name.as_option("--resume"),
             self.access_options
         )
+    }
+
+    /// The line that finishes a job from its list, unless the job has no digests.
+    pub fn whole_line(&self, job: &Job) -> Option<String> {
+        whole_line(job, &self.access_options)
+    }
+
+    /// The refusal of a second call.
+    pub fn is_running(&self, job: &Job) -> Fault {
+        let (name, host) = (&job.name, &job.record.host);
+        if job.store() != self.store {
+            return Fault::new(
+                Kind::NotAccepted,
+                format!("job {name} is running on {host}"),
+            );
+        }
+        let text = format!("job {name} is running; to watch it:");
+        Fault::new(Kind::NotAccepted, text)
+            .with_commands(vec![self.job_hint("status --watch", name)])
     }
 
     /// The command that applies `subcommand` to the job `name`.
@@ -162,12 +200,22 @@ pub fn with_connection<T>(
     })
 }
 
-/// The records of the broker at `url`. Those of the private broker are in its directory, and go with it.
-pub fn store(url: &str, report: &Report) -> Result<Store, Fault> {
-    let path = if is_private(url, report) {
-        private::directory(report)?.join("jobs")
-    } else {
+/// The records of the chosen broker. Those of the private broker are in its directory, and go with it.
+pub fn store(common: &Common, report: &Report) -> Result<Store, Fault> {
+    store_of(
+        (!chooses_private(common, report))
+            .then(|| common.url())
+            .as_deref(),
+        report,
+    )
+}
+
+/// The records of the broker at `url`, or without one of the private broker.
+pub fn store_of(url: Option<&str>, report: &Report) -> Result<Store, Fault> {
+    let path = if let Some(url) = url.filter(|url| !is_private(url, report)) {
         state_home()?.join("jobs").join(store_name(url)?)
+    } else {
+        private::directory(report)?.join("jobs")
     };
     check_state_owner(&path)?;
     Ok(Store(path))

@@ -1,17 +1,20 @@
 //! Chooses the job that `--resume` continues.
 
 use super::broker::Broker;
-use super::record::{display, is_inside_task};
+use super::counts::INCOMPLETE;
+use super::lookup::{jobs_elsewhere, on_other_machine};
 use super::store::Job;
+use super::word::display;
 use crate::admin::columns::compact;
 use crate::broker as private;
 use crate::observe::{Leftovers, hold_time};
-use crate::run::output::summary::INCOMPLETE;
+use crate::run::line::form::as_command;
 use std::io::{self, IsTerminal as _};
 use std::thread;
 use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::base::{Fault, Kind, working_directory};
+use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
@@ -22,9 +25,55 @@ const WHERE_TO_LOOK: &str =
 
 pub struct Choice {
     pub job: Job,
-    pub leftovers: Leftovers,
+    /// `None` if the queue is gone.
+    pub leftovers: Option<Leftovers>,
     /// A newer job of the directory that has finished, so that the user may have forgotten this one.
     pub finished_since: Option<QueueName>,
+}
+
+/// Fails if the job cannot be on this `broker`, which need not run for that.
+pub fn check_store(
+    name: Option<&QueueName>,
+    broker: &Broker,
+    common: &Common,
+    report: &Report,
+) -> Result<(), Fault> {
+    let directory = working_directory();
+    let is_meant = |job: &Job| match name {
+        Some(name) => job.name == *name,
+        None => directory.as_ref().is_ok_and(|it| job.record.belongs_to(it)),
+    };
+    let own = match name {
+        Some(name) => broker.store.find(name)?,
+        None => broker.store.jobs().into_iter().find(is_meant),
+    };
+    let other = jobs_elsewhere(common, report)?.into_iter().find(is_meant);
+    match (own, other) {
+        (None, Some(job)) if job.is_running() => Err(broker.is_running(&job)),
+        (None, Some(job)) => Err(on_other_machine(&job, Kind::Queue)),
+        (None, None) => Err(no_job(name)),
+        (Some(own), Some(job))
+            if job.record.end.is_none() && job.record.started_ms > own.record.started_ms =>
+        {
+            let fault = on_other_machine(&job, Kind::Queue);
+            report.warn_always(&format!("the newer {fault} {}", fault.commands().concat()));
+            Ok(())
+        }
+        (Some(_), _) => Ok(()),
+    }
+}
+
+fn no_job(name: Option<&QueueName>) -> Fault {
+    let text = match name {
+        Some(name) => format!(
+            "there is no job `{name}`; {WHERE_TO_LOOK}; {}",
+            as_command(name.as_str())
+        ),
+        None => format!(
+            "no job was started in this directory; if it has moved, add the job's name and `--workdir .`; {WHERE_TO_LOOK}"
+        ),
+    };
+    Fault::new(Kind::Queue, text)
 }
 
 pub fn named(
@@ -33,12 +82,8 @@ pub fn named(
     connection: &mut Connection,
     report: &Report,
 ) -> Result<Choice, Fault> {
-    let missing = |text| Fault::new(Kind::Queue, text);
-    let job = broker.store.find(name)?;
-    let job = job.ok_or_else(|| missing(format!("there is no job `{name}`; {WHERE_TO_LOOK}")))?;
+    let job = broker.store.find(name)?.ok_or_else(|| no_job(Some(name)))?;
     let leftovers = count(&job, broker, connection, report)?;
-    let leftovers =
-        leftovers.ok_or_else(|| missing(format!("the queue of job `{name}` is gone")))?;
     Ok(Choice {
         job,
         leftovers,
@@ -53,21 +98,18 @@ pub fn latest(
     report: &Report,
 ) -> Result<Choice, Fault> {
     let directory = working_directory()?;
-    let (mut latest, mut finished_since, mut cut_short) = (None, None, Vec::new());
+    let (mut latest, mut finished_since, mut skipped) = (None, None, Vec::new());
     for job in broker.store.jobs() {
         let has_ended = job.record.end.is_some();
-        let is_foreign = job.record.is_nested && !is_inside_task();
-        if is_foreign || !job.record.runs_in(&directory) || (has_ended && finished_since.is_some())
-        {
+        if !job.record.belongs_to(&directory) || (has_ended && finished_since.is_some()) {
             continue;
         }
-        let Some(leftovers) = count(&job, broker, connection, report)? else {
-            continue;
-        };
-        if !has_ended && (!leftovers.is_empty() || job.read_ledger()?.totals().held > 0) {
-            for name in cut_short {
+        let leftovers = count(&job, broker, connection, report)?;
+        let has_tasks = leftovers.is_some_and(|it| !it.is_empty());
+        if !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0) {
+            for (name, reason) in skipped {
                 report.warn_always(&format!(
-                    "skipping the newer job {name}, which has no tasks left: {INCOMPLETE}"
+                    "skipping the newer job {name}, which has no tasks left: {reason}"
                 ));
             }
             return Ok(Choice {
@@ -77,8 +119,11 @@ pub fn latest(
             });
         }
         match job.record.sent {
+            _ if leftovers.is_none() && !has_ended => {
+                skipped.push((job.name.clone(), "its queue is gone"))
+            }
             Some(_) => finished_since = finished_since.or(Some(job.name.clone())),
-            None => cut_short.push(job.name.clone()),
+            None => skipped.push((job.name.clone(), INCOMPLETE)),
         }
         latest = latest.or(Some(Choice {
             job,
@@ -86,10 +131,7 @@ pub fn latest(
             finished_since: None,
         }));
     }
-    let text = format!(
-        "no job was started in this directory; if it has moved, add the job's name and `--workdir .`; {WHERE_TO_LOOK}"
-    );
-    latest.ok_or_else(|| Fault::new(Kind::Queue, text))
+    latest.ok_or_else(|| no_job(None))
 }
 
 /// Counts what a job has left, once the private broker can no longer hide a retry.

@@ -1,11 +1,15 @@
 //! The state and the counts of a job, from its ledger. No I/O.
 
 use super::ledger::Totals;
-use super::record::{End, Record, display};
+use super::record::{End, Record};
+use super::word::display;
 use crate::observe::Leftovers;
 use serde_json::json;
 use std::time::{Duration, UNIX_EPOCH};
+use work_queue::base::ExitCode;
 use work_queue::output::Fields;
+
+pub const INCOMPLETE: &str = "its list was not sent completely";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
@@ -18,6 +22,17 @@ pub enum State {
     /// Nothing is left to run, but not every task has succeeded.
     Failed,
     Done,
+}
+
+impl State {
+    /// The exit code of a run that has found the job in this state at its end.
+    pub fn exit_code(self) -> ExitCode {
+        match self {
+            Self::Done => ExitCode::DONE,
+            Self::Failed => ExitCode::FAILURE,
+            Self::Running | Self::Incomplete | Self::Unfinished => ExitCode::NOT_ACCEPTED,
+        }
+    }
 }
 
 /// Whether an input without an outcome may still get one.
@@ -38,6 +53,8 @@ pub struct Figures {
     pub dead: u64,
     /// Gone without having succeeded: cancelled, dropped or purged.
     pub discarded: u64,
+    /// These have not succeeded, and the latest list does not have them.
+    pub unlisted: u64,
 }
 
 impl Figures {
@@ -46,14 +63,16 @@ impl Figures {
     pub fn new(record: &Record, totals: Totals, leftovers: Leftovers, progress: Progress) -> Self {
         let Totals { inputs, added, .. } = totals;
         // Release 0.4.0 kept no outcomes of a job that had succeeded.
-        let done = record.sent.filter(|_| record.has_succeeded());
-        let done = done.unwrap_or(inputs.done);
-        let unfinished = record
+        let done = record
             .sent
-            .map_or(0, |sent| sent.saturating_sub(done + inputs.discarded));
+            .filter(|_| record.has_succeeded() && record.source.is_none());
+        let done = done.unwrap_or(inputs.done);
+        let unfinished = record.sent.map_or(0, |sent| {
+            sent.saturating_sub(done + inputs.discarded + inputs.unlisted)
+        });
         let has_ended = progress == Progress::Exhausted || record.end.is_some();
-        let has_other_tasks =
-            totals.is_shared || record.sent.is_none() || (unfinished == 0 && has_ended);
+        let has_no_copies = unfinished == 0 && has_ended && !record.queues.has_stale_tasks;
+        let has_other_tasks = totals.is_shared || record.sent.is_none() || has_no_copies;
         // Otherwise, whatever else the broker has are copies of the inputs.
         let (other_tasks, dead) = if has_other_tasks {
             (leftovers.tasks, leftovers.dead)
@@ -84,12 +103,15 @@ impl Figures {
             left,
             dead,
             discarded,
+            unlisted: inputs.unlisted,
         }
     }
 
     /// Whether inputs have neither an outcome nor a task in the broker, so that another worker may have run them.
     pub fn lacks_outcomes(record: &Record, totals: Totals, leftovers: Leftovers) -> bool {
-        let known = totals.inputs.done + totals.inputs.discarded + leftovers.tasks + leftovers.dead;
+        let inputs = totals.inputs;
+        let known =
+            inputs.done + inputs.discarded + inputs.unlisted + leftovers.tasks + leftovers.dead;
         record.end.is_none() && (totals.is_shared || record.sent.is_none_or(|sent| sent > known))
     }
 
@@ -107,6 +129,7 @@ impl Figures {
             "left": self.left,
             "dead": self.dead,
             "discarded": self.discarded,
+            "unlisted": self.unlisted,
         })
     }
 }

@@ -1,13 +1,16 @@
-//! `worker jobs --delete-older-than`: deletes old jobs, whatever their state.
+//! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
-use super::broker::{admin_config, with_connection};
+use super::broker::{admin_config, store_of, with_connection};
+use super::lookup::{Reach, find_job};
 use super::store::Job;
 use crate::admin::{self, Action, Consent};
 use crate::observe::Leftovers;
 use serde_json::json;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, counted};
+use work_queue::cli::Common;
 use work_queue::output::{Report, Verbosity};
+use work_queue::queues::QueueName;
 
 /// Deletes the `jobs`, which have just been listed. One that is in use does not keep the others.
 pub fn delete_jobs(
@@ -29,11 +32,7 @@ pub fn delete_jobs(
     for job in jobs {
         let name = &job.name;
         match delete(job, connector, report) {
-            Ok(()) => {
-                let fields = || json!({ "kind": "job", "name": name.as_str(), "messages": null });
-                report.event("deleted", || Some(format!("Deleted job {name}")), fields);
-                report.flush();
-            }
+            Ok(()) => emit(name, report),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }
@@ -48,8 +47,8 @@ pub fn delete_jobs(
 
 fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {
     let lock = job.lock()?;
-    // The name may belong to a new job by now.
-    let is_same = |now: Job| now.record.batch == job.record.batch;
+    // The name may belong to a new job by now, or the job may have a new list.
+    let is_same = |now: Job| now.record.started_ms == job.record.started_ms;
     let (Some(lock), true) = (lock, job.reload()?.is_some_and(is_same)) else {
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
@@ -58,12 +57,81 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     if job.record.has_succeeded()
         && with_connection(connector, report, count)?.is_some_and(has_tasks)
     {
-        let text = "its queue has tasks that were added later; `worker delete` deletes those too";
+        let text =
+            "its queue has tasks that may have been added later; `worker delete` deletes those too";
         return Err(Fault::new(Kind::Other, text));
     }
     let config = admin_config(connector, &job.name)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
-    admin::run(Action::Delete(Consent::Given), &config, &mut silent)?;
-    job.remove(lock);
+    match admin::run(Action::Delete(Consent::Given), &config, &mut silent) {
+        Err(fault) if !has_no_queue(&fault) => return Err(fault),
+        _ => job.remove(lock),
+    }
     Ok(())
+}
+
+/// `worker delete`, which also removes the record of the queue's job, if there is one.
+pub fn delete_queue(
+    config: &admin::Config,
+    consent: Consent,
+    common: &Common,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let result = admin::run(Action::Delete(consent), config, report);
+    let job = store_of(Some(&common.url()), report).and_then(|it| it.find(&config.queue.name));
+    match (&result, job) {
+        (Err(fault), Ok(Some(job))) if has_no_queue(fault) => delete_record(&job, consent, report)?,
+        (Ok(_), Ok(Some(job))) => {
+            if let Ok(Some(lock)) = job.try_lock() {
+                job.remove(lock);
+            }
+        }
+        _ => return result,
+    }
+    Ok(ExitCode::DONE)
+}
+
+/// Deletes the record of the job `name` if its broker is on another machine, and returns whether it is.
+pub fn delete_if_elsewhere(
+    name: &QueueName,
+    consent: Consent,
+    common: &Common,
+    report: &mut Report,
+) -> Result<bool, Fault> {
+    let Some((job, Reach::OtherMachine)) = find_job(name, common, report)? else {
+        return Ok(false);
+    };
+    delete_record(&job, consent, report)?;
+    report.note(&format!(
+        "its queues stay in the private broker of {}",
+        job.record.host
+    ));
+    Ok(true)
+}
+
+fn delete_record(job: &Job, consent: Consent, report: &mut Report) -> Result<(), Fault> {
+    let refusal = |text| Err(Fault::new(Kind::Other, text));
+    let name = &job.name;
+    match (consent, job.lock()?) {
+        (_, None) => return refusal(format!("cannot delete job {name}: it is running")),
+        (Consent::Missing, _) => {
+            return refusal(format!(
+                "nothing was deleted; to delete the ledger of job {name}, add --yes"
+            ));
+        }
+        (Consent::Given, Some(lock)) => job.remove(lock),
+    }
+    emit(name, report);
+    report.result()
+}
+
+/// Whether a deletion has found nothing, as opposed to being refused by the broker.
+fn has_no_queue(fault: &Fault) -> bool {
+    fault.kind == Kind::Queue && fault.reply().is_none()
+}
+
+fn emit(name: &QueueName, report: &mut Report) {
+    let fields = || json!({ "kind": "job", "name": name.as_str(), "messages": null });
+    report.event("deleted", || Some(format!("Deleted job {name}")), fields);
+    report.flush();
 }

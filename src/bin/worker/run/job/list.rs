@@ -3,10 +3,11 @@
 use super::broker::{Broker, admin_config, with_connection};
 use super::counts::{Figures, Progress, State};
 use super::delete::delete_jobs;
+use super::lookup::jobs_elsewhere;
 use super::other_workers::Others;
 use super::prune::{KEPT_JOBS, is_pruned};
-use super::record::display;
 use super::store::Job;
+use super::word::display;
 use crate::admin::columns::{self, Column, compact};
 use crate::admin::management::{Address, Management};
 use crate::admin::{self, Consent, terminal_size};
@@ -43,7 +44,7 @@ pub fn list_jobs(
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
     if !common.has_url() && private::saved_url(report).is_none() {
-        report.note(NO_JOBS);
+        note_other_jobs(0, common, report)?;
         return Ok(ExitCode::DONE);
     }
     let api = Address::given(args.management.clone())?;
@@ -82,9 +83,8 @@ pub fn list_jobs(
         };
         return Ok(delete_jobs(&jobs, consent, &connector, report)?);
     }
-    if jobs.is_empty() {
-        report.note(NO_JOBS);
-    } else if jobs
+    note_other_jobs(jobs.len(), common, report)?;
+    if jobs
         .iter()
         .any(|(_, it)| !matches!(it.state, State::Done | State::Running))
     {
@@ -101,6 +101,22 @@ pub fn list_jobs(
         Ok(_) => {}
     }
     Ok(ExitCode::DONE)
+}
+
+/// Names the jobs that the table lacks, or says that there are none at all.
+fn note_other_jobs(listed: usize, common: &Common, report: &Report) -> Result<(), Fault> {
+    let mut jobs = jobs_elsewhere(common, report)?;
+    jobs.retain(|job| job.record.keeps_ledger || job.record.end.is_none());
+    for Job { name, record, .. } in &jobs {
+        report.note(&format!(
+            "job {name} is in the private broker of {}",
+            record.host
+        ));
+    }
+    if listed + jobs.len() == 0 {
+        report.note(NO_JOBS);
+    }
+    Ok(())
 }
 
 fn queue_names(
@@ -122,7 +138,7 @@ fn queue_names(
     }
 }
 
-/// The `recorded` jobs whose queue exists, the oldest first.
+/// The `recorded` jobs that still exist, the oldest first.
 fn with_figures(
     recorded: Vec<Job>,
     connector: &Connector,
@@ -140,7 +156,7 @@ fn with_figures(
     Ok(jobs)
 }
 
-/// Returns `None` if the job's queue is gone.
+/// Returns `None` if nothing is left of the job.
 fn figures(
     job: &Job,
     connector: &Connector,
@@ -150,13 +166,7 @@ fn figures(
     // A run also holds the lock of an old job that it deletes.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-        // On another machine with the same home, `localhost` is another broker.
-        if !is_running && job.record.host == report.host() {
-            if let Some(lock) = job.try_lock()? {
-                job.remove(lock);
-            }
-        }
-        return Ok(None);
+        return figures_without_queue(job, is_running, report);
     };
     let mut ledger = job.read_ledger()?;
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
@@ -175,6 +185,34 @@ fn figures(
         leftovers,
         progress,
     )))
+}
+
+/// A ledger outlives its queue, unless its job has ended and no line will ask for it.
+fn figures_without_queue(
+    job: &Job,
+    is_running: bool,
+    report: &Report,
+) -> Result<Option<Figures>, Fault> {
+    let record = &job.record;
+    if record.end.is_some() && !record.keeps_ledger {
+        // On another machine with the same home, `localhost` is another broker.
+        if let Some(lock) = job.try_lock()?.filter(|_| record.host == report.host()) {
+            job.remove(lock);
+        }
+        return Ok(None);
+    }
+    let progress = if is_running {
+        Progress::Running
+    } else {
+        Progress::Stopped
+    };
+    let figures = Figures::new(
+        record,
+        job.read_ledger()?.totals(),
+        Leftovers::default(),
+        progress,
+    );
+    Ok(job.reload()?.map(|_| figures))
 }
 
 /// The queues that are neither a job's nor an auxiliary queue, as far as the user may count them.

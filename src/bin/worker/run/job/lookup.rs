@@ -1,8 +1,9 @@
-//! `--job`: finds a job among those of all brokers.
+//! Finds a job among those of all brokers, for `--job` and the long form of `--resume`.
 
-use super::broker::store;
-use super::record::is_inside_task;
+use super::broker::store_of;
+use super::record::Record;
 use super::store::{Job, Store};
+use super::whole_line::whole_line;
 use crate::broker as private;
 use std::fs;
 use work_queue::base::{Fault, Kind, private_broker, state_home, working_directory};
@@ -14,10 +15,12 @@ use work_queue::queues::QueueName;
 const LAST: &str = "last";
 
 /// How a call can reach the broker of a job.
-#[derive(Clone, Copy)]
-enum Reach {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
     GivenUrl,
     Private,
+    /// The job is in the private broker of another machine with this home.
+    OtherMachine,
     NeedsUrl,
 }
 
@@ -28,38 +31,144 @@ pub fn select_job(
     given: &[GivenOption],
     report: &Report,
 ) -> anyhow::Result<Common> {
+    let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
+    announce(name, &job, report);
+    let common = reach_job(&job, reach, common, given, report)?;
+    if reach == Reach::Private {
+        return Ok(common.for_queue(job.name, private::running_url(report)?));
+    }
+    Ok(common)
+}
+
+/// The job of `--job`.
+pub fn find_job(
+    name: &QueueName,
+    common: &Common,
+    report: &Report,
+) -> Result<Option<(Job, Reach)>, Fault> {
     let stores = stores(common, report)?;
-    let (job, reach) = match named(name, &stores)? {
-        Some(found) => found,
-        None if name.as_str() == LAST => latest(&stores, report)?,
-        None => {
-            let text = format!("there is no job `{name}`; `worker jobs` lists yours");
-            return Err(Fault::new(Kind::Queue, text).into());
-        }
+    match named(name, &stores)? {
+        None if is_last(name) => latest(&stores),
+        found => Ok(found),
+    }
+}
+
+pub fn is_last(name: &QueueName) -> bool {
+    name.as_str() == LAST
+}
+
+/// Names the `job` that `--job last` has found.
+pub fn announce(name: &QueueName, job: &Job, report: &Report) {
+    if job.name != *name {
+        report.note(&format!("the last job is {}", job.name));
+    }
+}
+
+pub fn no_job(name: &QueueName) -> Fault {
+    let text = if is_last(name) {
+        "no job was started in this directory".to_owned()
+    } else {
+        format!("there is no job `{name}`")
     };
-    let name = job.name;
+    Fault::new(Kind::Queue, text + "; `worker jobs` lists yours")
+}
+
+/// `common` with the queue and the broker of `job`. Starts nothing.
+pub fn reach_job(
+    job: &Job,
+    reach: Reach,
+    common: &Common,
+    given: &[GivenOption],
+    report: &Report,
+) -> Result<Common, Fault> {
+    let name = job.name.clone();
     let has_url_option = given.iter().any(|option| option.name == "url");
     let url = match reach {
         Reach::GivenUrl => common.url(),
         // `AMQP_URL` is only a default, whereas `--url` is meant for this call.
         Reach::Private if has_url_option && private::saved_url(report) != Some(common.url()) => {
             let text = format!("job {name} is on the private broker; leave out --url");
-            return Err(Fault::new(Kind::Config, text).into());
+            return Err(Fault::new(Kind::Config, text));
         }
-        Reach::Private => private::running_url(report)?,
+        Reach::Private => private::saved_url(report).unwrap_or_default(),
+        Reach::OtherMachine => return Err(on_other_machine(job, Kind::Config)),
         Reach::NeedsUrl => {
             let text =
                 format!("job {name} is on another broker; give its URL with --url or AMQP_URL");
-            return Err(Fault::new(Kind::Config, text).into());
+            return Err(Fault::new(Kind::Config, text));
         }
     };
     name.hint_as_job();
     Ok(common.for_queue(name, url))
 }
 
+/// The error for a job whose tasks are in the private broker of another machine.
+pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
+    let (name, host) = (&job.name, &job.record.host);
+    let text = format!("job {name} is in the private broker of {host}");
+    match whole_line(job, "").filter(|_| !job.record.has_succeeded()) {
+        Some(line) => {
+            Fault::new(kind, text + "; to continue it on this machine:").with_commands(vec![line])
+        }
+        None => Fault::new(kind, text),
+    }
+}
+
+/// The jobs in the private brokers of other machines, the latest first.
+pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Fault> {
+    let mut stores = stores(common, report)?;
+    stores.retain(|(_, reach)| *reach == Reach::OtherMachine);
+    let mut jobs: Vec<_> = stores.iter().flat_map(|(store, _)| store.jobs()).collect();
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
+    Ok(jobs)
+}
+
+/// The job that the long form of `--resume` continues on the broker with the store `home`: the job `name`, or
+/// else the latest with the line of `new`.
+pub fn job_of_line(
+    name: Option<&QueueName>,
+    new: &Record,
+    home: &Store,
+) -> Result<Option<Job>, Fault> {
+    let Some(name) = name else {
+        let jobs = all_stores().flat_map(|store| store.jobs());
+        let jobs = jobs.filter(|job| job.record.has_line_of(new));
+        return Ok(jobs.max_by_key(|job| job.record.started_ms));
+    };
+    // On another kind of broker, a job in another directory only has the same name.
+    let is_meant = |job: &Job| {
+        (is_private(home) && is_private(&job.store())) || job.record.runs_in(&new.directory())
+    };
+    let others = all_stores().filter_map(|store| store.find(name).ok()?);
+    let latest = || {
+        others
+            .filter(is_meant)
+            .max_by_key(|job| job.record.started_ms)
+    };
+    Ok(home.find(name)?.or_else(latest))
+}
+
+/// The jobs of this directory on all brokers, the latest first.
+pub fn jobs_here() -> Result<Vec<Job>, Fault> {
+    let directory = working_directory()?;
+    let mut jobs: Vec<_> = all_stores().flat_map(|store| store.jobs()).collect();
+    jobs.retain(|job| job.record.belongs_to(&directory));
+    jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
+    Ok(jobs)
+}
+
 /// Whether the user has a job on any broker.
 pub fn has_jobs() -> bool {
     all_stores().any(|store| !store.jobs().is_empty())
+}
+
+/// Whether a job on any broker has this name.
+pub fn is_job(name: &QueueName) -> bool {
+    all_stores().any(|store| !matches!(store.find(name), Ok(None)))
+}
+
+fn is_private(store: &Store) -> bool {
+    store.0.ends_with("jobs")
 }
 
 /// Each store once, in the order of preference.
@@ -69,14 +178,19 @@ fn stores(common: &Common, report: &Report) -> Result<Vec<(Store, Reach)>, Fault
     let given_url = given_url.filter(|url| Some(url) != private_url.as_ref());
     let mut stores = Vec::new();
     if let Some(url) = given_url {
-        stores.push((store(&url, report)?, Reach::GivenUrl));
+        stores.push((store_of(Some(&url), report)?, Reach::GivenUrl));
     }
-    if let Some(url) = private_url {
-        stores.push((store(&url, report)?, Reach::Private));
+    if private_url.is_some() {
+        stores.push((store_of(None, report)?, Reach::Private));
     }
     for other in all_stores() {
         if stores.iter().all(|(known, _)| known.0 != other.0) {
-            stores.push((other, Reach::NeedsUrl));
+            let reach = if is_private(&other) {
+                Reach::OtherMachine
+            } else {
+                Reach::NeedsUrl
+            };
+            stores.push((other, reach));
         }
     }
     Ok(stores)
@@ -99,16 +213,12 @@ fn named(name: &QueueName, stores: &[(Store, Reach)]) -> Result<Option<(Job, Rea
     Ok(None)
 }
 
-fn latest(stores: &[(Store, Reach)], report: &Report) -> Result<(Job, Reach), Fault> {
+fn latest(stores: &[(Store, Reach)]) -> Result<Option<(Job, Reach)>, Fault> {
     let directory = working_directory()?;
-    let is_own =
-        |job: &Job| job.record.runs_in(&directory) && (!job.record.is_nested || is_inside_task());
+    let is_own = |job: &Job| job.record.belongs_to(&directory);
     let latest = stores
         .iter()
         .filter_map(|(store, reach)| Some((store.jobs().into_iter().find(is_own)?, *reach)))
         .max_by_key(|(job, _)| job.record.started_ms);
-    let text = "no job was started in this directory; `worker jobs` lists yours";
-    let (job, reach) = latest.ok_or_else(|| Fault::new(Kind::Queue, text))?;
-    report.note(&format!("the last job is {}", job.name));
-    Ok((job, reach))
+    Ok(latest)
 }

@@ -1,6 +1,8 @@
 //! What is stored about a job.
 //!
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job.
+//! - A record has each `word` of the command, what that `needs`, and the `source` of the list, from which the
+//!   `whole_line` is written again. A `line_lock` keeps two calls from starting the same job.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. `relocation` follows a moved directory.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
@@ -8,12 +10,17 @@
 pub(super) mod broker;
 pub(super) mod choice;
 pub(super) mod counts;
-mod delete;
+pub(super) mod delete;
 pub mod ledger;
+pub(super) mod line_lock;
 pub(super) mod list;
 pub(super) mod lookup;
+pub(super) mod needs;
 pub(super) mod other_workers;
 pub(super) mod prune;
 pub(super) mod record;
 pub(super) mod relocation;
+pub(super) mod source;
 pub(super) mod store;
+pub(super) mod whole_line;
+pub(super) mod word;

@@ -6,8 +6,8 @@ use crate::admin;
 use crate::sink::Ending;
 use crate::table::Table;
 use std::collections::HashMap;
-use work_queue::base::{Fault, Kind};
-use work_queue::history::Outcome;
+use work_queue::base::{Fault, Kind, counted};
+use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
 use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 
@@ -19,7 +19,7 @@ pub struct Others {
 }
 
 impl Others {
-    /// A history that the broker lacks or refuses is empty.
+    /// Only the latest list counts. A history that the broker lacks, refuses or has lost is empty.
     pub fn read(record: &Record, config: &admin::Config, report: &Report) -> Result<Self, Fault> {
         let mut others = Self::default();
         // An ID does not tell the inputs of a longer list apart.
@@ -27,6 +27,7 @@ impl Others {
             return Ok(others);
         }
         let mut silent = report.for_thread(Verbosity::Quiet);
+        let batches = record.batches();
         let read = admin::attempts(config, &mut silent, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
@@ -35,21 +36,32 @@ impl Others {
             };
             let better =
                 |old: Option<Ending>| old.filter(|it| *it == Ending::Done).unwrap_or(ending);
-            if let Some(position) = position_of_id(&attempt.id, &record.batch) {
+            if let Some(position) = position_of_id(&attempt.id, batches.latest()) {
                 // If the ledger lacks an outcome of its own workers, it lacks the output too.
                 if header.run {
                     return;
                 }
                 let old = others.inputs.get(position);
                 others.inputs.set(position, Some(better(old)));
-            } else {
+            } else if !record.keeps_ledger || is_added_since(attempt, record) {
                 let old = others.added.get(&attempt.task_number()).copied();
                 others.added.insert(attempt.task_number(), better(old));
             }
         });
         match read {
+            Err(fault) if config.is_history_lost(&fault) => Ok(Self::default()),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => Err(fault),
             _ => Ok(others),
+        }
+    }
+
+    /// Says that so many successes were entered without their output.
+    pub fn warn_about_output(count: u64, report: &Report) {
+        if count > 0 {
+            report.warn_always(&format!(
+                "the output of {} is missing; another worker has printed it",
+                counted(count, "successful task")
+            ));
         }
     }
 
@@ -78,4 +90,12 @@ impl Others {
             }
         }
     }
+}
+
+/// Whether the task is none of the job's inputs, and has ended since the job got its latest list.
+fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
+    let is_input = attempt
+        .batch()
+        .is_some_and(|it| record.batches().is_replaced(&it));
+    !is_input && attempt.end_ms() >= record.started_ms
 }

@@ -1,11 +1,10 @@
-//! Deletes old jobs that have succeeded, and the records of jobs that the user has deleted.
+//! Deletes old jobs that have succeeded. Of a job that keeps its ledger, only the queues go.
 
-use super::broker::{admin_config, store};
+use super::broker::admin_config;
 use super::store::Job;
 use crate::admin;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::Fault;
-use work_queue::cli::Common;
 use work_queue::output::Report;
 
 /// So many of the latest jobs are kept, whatever their outcome.
@@ -16,7 +15,7 @@ pub const KEPT_JOBS: usize = 20;
 pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     let connector = connector.without_retries();
     let old = earlier.iter().skip(KEPT_JOBS - 1);
-    for job in old.filter(|job| job.record.has_succeeded()) {
+    for job in old.filter(|job| job.record.has_succeeded() && !job.record.queues.is_pruned) {
         if delete(job, &connector, report).is_err_and(|fault| fault.is_transient()) {
             return;
         }
@@ -27,28 +26,23 @@ fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), F
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };
-    // The name may belong to a new job by now.
-    let is_same = job
-        .reload()?
-        .is_some_and(|now| now.record.batch == job.record.batch);
-    if is_same && admin::delete_if_empty(&admin_config(connector, &job.name)?, report)? {
-        job.remove(lock);
+    // The name may belong to a new job by now, or the job may have a new list.
+    let is_same = |now: &Job| now.record.started_ms == job.record.started_ms;
+    let Some(mut job) = job.reload()?.filter(is_same) else {
+        return Ok(());
+    };
+    if !admin::delete_if_empty(&admin_config(connector, &job.name)?, report)? {
+        return Ok(());
     }
+    if job.record.keeps_ledger {
+        job.record.queues.is_pruned = true;
+        return job.save();
+    }
+    job.remove(lock);
     Ok(())
 }
 
 /// Whether another process has deleted `job` since it was read, or is doing so.
 pub fn is_pruned(job: &Job) -> bool {
     (job.record.has_succeeded() && job.is_running()) || matches!(job.reload(), Ok(None))
-}
-
-/// Removes the record of the job, if any, whose queue `worker delete` has just deleted.
-pub fn forget(common: &Common, report: &Report) {
-    let name = common.work_queue().name;
-    let job = store(&common.url(), report).and_then(|store| store.find(&name));
-    if let Ok(Some(job)) = job {
-        if let Ok(Some(lock)) = job.try_lock() {
-            job.remove(lock);
-        }
-    }
 }

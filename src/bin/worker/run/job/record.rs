@@ -1,22 +1,23 @@
 //! What is remembered about a job. Its ledger has the outcomes, and the broker the tasks.
 
+use super::needs::Needs;
+use super::source::Source;
+use super::word::Word;
 use crate::run::line::plan::Work;
+use crate::run::line::scope::{Scope, within};
+use crate::sink::Batches;
 use serde::{Deserialize, Serialize};
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use work_queue::base::quoted;
-use work_queue::cli::{GivenOption, without_password};
 use work_queue::history::now_ms;
 
-/// Stored data: later releases must still read it. It holds no URL and no environment.
+/// Stored data: later releases must still read it. It holds no URL, no input and no value of a variable.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Record {
     pub name: String,
-    /// When the job started, in milliseconds since 1970.
+    /// When the job started or got its latest list, in milliseconds since 1970.
     pub started_ms: u64,
-    /// The machine on which it started.
+    /// The machine on which that happened.
     pub host: String,
     pub directory: Word,
     pub command: Vec<Word>,
@@ -26,13 +27,37 @@ pub struct Record {
     /// The absolute path of `--joblog`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joblog: Option<Word>,
+    /// The batch ID of the first list, which also tells jobs of one name apart.
     pub batch: String,
-    /// The number of tasks, once the whole list has been sent.
+    /// The number of inputs in all lists, once the latest has been sent.
     pub sent: Option<u64>,
     /// A task of another job has started this one.
     #[serde(default)]
     pub is_nested: bool,
     pub end: Option<End>,
+    /// `None` in a job of release 0.5.0 or earlier, which has no digests.
+    pub source: Option<Source>,
+    #[serde(default)]
+    pub needs: Needs,
+    /// `--resume` with a command has started or continued the job, so its line will come again.
+    #[serde(default)]
+    pub keeps_ledger: bool,
+    #[serde(default)]
+    pub queues: Queues,
+}
+
+/// What brokers have of a job.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct Queues {
+    /// How many lists were sent after the first.
+    pub later_lists: u64,
+    /// The broker may still have tasks of an earlier list.
+    pub has_stale_tasks: bool,
+    /// The queues are deleted, and only the ledger is kept.
+    pub is_pruned: bool,
+    /// The stores that the job has left. Their brokers may still have its queues.
+    pub earlier_stores: Vec<Word>,
 }
 
 /// How a job has ended that has neither tasks nor dead letters left.
@@ -43,43 +68,13 @@ pub enum End {
     Failed,
 }
 
-/// A word of a command line, which need not be UTF-8.
-#[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
-#[serde(untagged)]
-pub enum Word {
-    Text(String),
-    Bytes(Vec<u8>),
-}
-
-impl Default for Word {
-    fn default() -> Self {
-        Self::Text(String::new())
-    }
-}
-
-impl From<OsString> for Word {
-    fn from(word: OsString) -> Self {
-        let text = word.into_string();
-        text.map_or_else(|word| Self::Bytes(word.into_vec()), Self::Text)
-    }
-}
-
-impl Word {
-    fn to_os_string(&self) -> OsString {
-        match self {
-            Self::Text(text) => text.into(),
-            Self::Bytes(bytes) => OsString::from_vec(bytes.clone()),
-        }
-    }
-}
-
 impl Record {
     pub fn directory(&self) -> PathBuf {
-        self.directory.to_os_string().into()
+        self.directory.to_path()
     }
 
     pub fn joblog(&self) -> Option<PathBuf> {
-        self.joblog.as_ref().map(|path| path.to_os_string().into())
+        self.joblog.as_ref().map(Word::to_path)
     }
 
     /// Whether the job runs in `directory`, under any of its names.
@@ -88,27 +83,57 @@ impl Record {
         own.is_some() && own == directory.canonicalize().ok()
     }
 
+    /// Whether a command in `directory` may mean this job. Outside a task, it does not mean those of tasks.
+    pub fn belongs_to(&self, directory: &Path) -> bool {
+        self.runs_in(directory) && (!self.is_nested || is_inside_task())
+    }
+
     pub fn work(&self) -> Work {
-        let options = self.options.iter().map(Word::to_os_string);
         Work {
             command: self.command.iter().map(Word::to_os_string).collect(),
-            options: options.map(GivenOption::from_word).collect(),
+            options: self.options.iter().map(Word::to_option).collect(),
         }
     }
 
-    /// The options and the command, without the options that say how the command is read.
-    pub fn typed_words(&self) -> Vec<Word> {
-        let is_hidden = |it: &&Word| matches!(it, Word::Text(it) if it.starts_with("--internal-"));
+    /// The options, without those that say how the command is read.
+    pub fn typed_options(&self) -> Vec<Word> {
+        let is_hidden = |it: &&Word| it.to_option().name.starts_with("internal-");
         let options = self.options.iter().filter(|word| !is_hidden(word));
         let order = self
             .keep_order
             .then(|| Word::Text("--keep-order".to_owned()));
-        order
-            .iter()
-            .chain(options)
-            .chain(&self.command)
-            .cloned()
-            .collect()
+        order.iter().chain(options).cloned().collect()
+    }
+
+    /// Whether both jobs do the same with an input, in the same directory.
+    pub fn has_line_of(&self, other: &Self) -> bool {
+        let sources = self.source.as_ref().zip(other.source.as_ref());
+        self.command == other.command
+            && self.format() == other.format()
+            && sources.is_none_or(|(own, other)| own.reading() == other.reading())
+            && self.runs_in(&other.directory())
+    }
+
+    /// The options that say how and where the command gets an input.
+    pub fn format(&self) -> Vec<Word> {
+        let work = self.work();
+        let mut options = within(&work.options, &[Scope::Format]);
+        // Whether a shell is needed also depends on the files and functions of the moment.
+        options.retain(|it| it.name != "internal-shell" && it.word != "--internal-lists=1");
+        options.extend(work.options.into_iter().filter(|it| it.name == "workdir"));
+        options.into_iter().map(|it| it.word.into()).collect()
+    }
+
+    /// Takes everything from the record of a new job that its command line determines.
+    pub fn take_line(&mut self, new: Self) {
+        let old = std::mem::replace(self, new);
+        self.joblog = self.joblog.take().or(old.joblog);
+        (self.name, self.batch, self.queues) = (old.name, old.batch, old.queues);
+        (self.sent, self.end) = (old.sent, old.end);
+    }
+
+    pub fn batches(&self) -> Batches {
+        Batches::new(&self.batch, self.queues.later_lists)
     }
 
     pub fn set_work(&mut self, work: Work) {
@@ -129,20 +154,4 @@ impl Record {
 /// Whether a worker has started this process, directly or not. Every command gets its slot's number.
 pub fn is_inside_task() -> bool {
     std::env::var_os("WORKER_SLOT").is_some()
-}
-
-/// `words` as a user would type them, without the password of any URL.
-pub fn display(words: &[Word]) -> String {
-    let words = words.iter().map(|word| match word {
-        Word::Text(text) if is_plain(text) => without_password(text),
-        Word::Text(text) => quoted(without_password(text).as_bytes()),
-        Word::Bytes(bytes) => quoted(bytes),
-    });
-    words.collect::<Vec<_>>().join(" ")
-}
-
-/// Whether `word` needs no quotes. A shell expands braces only if they hold a comma or `..`.
-fn is_plain(word: &str) -> bool {
-    let rest = word.replace(['{', '}'], "x");
-    !word.contains(',') && !word.contains("..") && quoted(rest.as_bytes()) == rest
 }

@@ -1,7 +1,9 @@
 //! The directory with the user's jobs on one broker. Each job has a directory in it.
 
-use super::ledger::{Journal, Ledger, Order};
+use super::ledger::matching::Matcher;
+use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
 use super::record::Record;
+use super::source::Source;
 use ring::digest::{SHA256, digest};
 use std::cmp::Reverse;
 use std::fmt::Write as _;
@@ -23,7 +25,7 @@ const LOCK_FILE: &str = "lock";
 const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
 const LOCK_INTERVAL: Duration = Duration::from_millis(10);
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Store(pub PathBuf);
 
 /// A job's directory, and what its record said when it was read.
@@ -53,7 +55,8 @@ impl Store {
         Job::load(self.0.join(file_name(name.as_str())))
     }
 
-    /// Records a new job, and replaces any earlier one of this name. Returns `None` if that is running.
+    /// Records a new job, and replaces any earlier one of this name. Returns `None` if that is running, or
+    /// keeps its ledger.
     pub fn create(&self, name: &QueueName, record: Record) -> Result<Option<(Job, Lock)>, Fault> {
         let job = Job {
             path: self.0.join(file_name(name.as_str())),
@@ -63,14 +66,18 @@ impl Store {
                 ..record
             },
         };
-        let created = DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&job.path);
-        created.map_err(|error| cannot_use(&job.path, &error))?;
+        create_directory(&job.path)?;
         let Some(lock) = job.lock()? else {
             return Ok(None);
         };
+        if job
+            .reload()
+            .ok()
+            .flatten()
+            .is_some_and(|old| old.record.keeps_ledger)
+        {
+            return Ok(None);
+        }
         Journal::remove(&job.path);
         job.save()?;
         Ok(Some((job, lock)))
@@ -97,6 +104,32 @@ impl Job {
         Self::load(self.path.clone())
     }
 
+    pub fn store(&self) -> Store {
+        Store(self.path.parent().unwrap_or(&self.path).to_owned())
+    }
+
+    /// The path of a further file in the job's directory.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.path.join(name)
+    }
+
+    /// Moves the job's directory, with its lock, to the store of another broker.
+    pub fn move_to(&mut self, store: &Store) -> Result<(), Fault> {
+        let (left, stores) = (
+            self.store().0.as_path().into(),
+            &mut self.record.queues.earlier_stores,
+        );
+        if !stores.contains(&left) {
+            stores.push(left);
+        }
+        self.save()?;
+        create_directory(&store.0)?;
+        let path = store.0.join(file_name(self.name.as_str()));
+        fs::rename(&self.path, &path).map_err(|error| cannot_use(&path, &error))?;
+        self.path = path;
+        Ok(())
+    }
+
     pub fn save(&self) -> Result<(), Fault> {
         let file = self.path.join(RECORD_FILE);
         let json = serde_json::to_string_pretty(&self.record).map_err(io::Error::from);
@@ -116,6 +149,23 @@ impl Job {
         let mut ledger = self.empty_ledger();
         let journal = Journal::open(&self.path, &self.record.batch, &mut ledger);
         Ok((ledger, journal.map_err(|error| self.cannot_write(&error))?))
+    }
+
+    /// Whether each input has its digest, so that a list can be matched against the job.
+    pub fn has_digests(&self) -> bool {
+        let count = DigestFile::count(&self.path).unwrap_or(0);
+        self.record.source.is_some() && count.max(self.record.sent.unwrap_or(0)) <= MAX_DIGESTS
+    }
+
+    pub fn matcher(&self, ledger: &Ledger) -> Result<Matcher, Fault> {
+        let group = self.record.source.as_ref().and_then(Source::group);
+        let read = DigestFile::read(&self.path, |digests| Matcher::new(digests, group, ledger));
+        read.map_err(|error| cannot_use(&self.path, &error))
+    }
+
+    /// Opens the digests for appending, after those of so many `inputs`.
+    pub fn open_digests(&self, inputs: u64) -> Result<DigestFile, Fault> {
+        DigestFile::open(&self.path, inputs).map_err(|error| self.cannot_write(&error))
     }
 
     fn empty_ledger(&self) -> Ledger {
@@ -148,16 +198,7 @@ impl Job {
 
     /// Like [`Self::lock`], without waiting.
     pub fn try_lock(&self) -> Result<Option<Lock>, Fault> {
-        let path = self.path.join(LOCK_FILE);
-        let lock = || {
-            let file = File::options()
-                .append(true)
-                .create(true)
-                .mode(0o600)
-                .open(&path)?;
-            Ok(try_lock(&file)?.then_some(Lock { _file: file }))
-        };
-        lock().map_err(|error| cannot_use(&path, &error))
+        lock_file(&self.path.join(LOCK_FILE))
     }
 
     pub fn is_running(&self) -> bool {
@@ -178,6 +219,21 @@ pub fn file_name(text: &str) -> String {
         let _ = write!(name, "{byte:02x}");
         name
     })
+}
+
+pub fn create_directory(path: &Path) -> Result<(), Fault> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
+    created.map_err(|error| cannot_use(path, &error))
+}
+
+/// Locks the file at `path`, unless another process has done so.
+pub fn lock_file(path: &Path) -> Result<Option<Lock>, Fault> {
+    let lock = || {
+        let mut options = File::options();
+        let file = options.append(true).create(true).mode(0o600).open(path)?;
+        Ok(try_lock(&file)?.then_some(Lock { _file: file }))
+    };
+    lock().map_err(|error| cannot_use(path, &error))
 }
 
 fn cannot_use(path: &Path, error: &io::Error) -> Fault {

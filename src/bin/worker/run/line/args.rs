@@ -1,24 +1,25 @@
 //! The command lines of `worker run` and `worker jobs`.
 
 use super::options::RunOptions;
-use super::scope::LIST_OPTIONS;
+use super::scope::{LIST_OPTIONS, find};
 use super::{advice, spellings};
 use crate::consumer::WorkerArgs;
 use clap::builder::Resettable::Reset;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
-use clap::{Arg, ArgAction, Args, Command, ValueHint};
+use clap::{Arg, ArgAction, Args, Command, ValueEnum as _, ValueHint};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 use work_queue::base::duration;
 use work_queue::cli::GivenOption;
 use work_queue::new_task::NewTaskArgs;
-use work_queue::queues::QueueName;
+use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
        worker run [OPTIONS] < COMMANDS
-       worker run [OPTIONS] --resume [NAME]";
+       worker run [OPTIONS] --resume [NAME]
+       worker run [OPTIONS] --resume COMMAND [ARG]... ::: INPUT...";
 
 /// The options that the help shows, with the text that replaces their own, if any.
 const SHOWN_OPTIONS: [(&str, Option<&str>); 15] = [
@@ -59,11 +60,11 @@ const SHOWN_OPTIONS: [(&str, Option<&str>); 15] = [
     ),
     (
         "queue",
-        Some("Name the job, and so its queue; NAME must be unused"),
+        Some("Name the job, and so its queue; without --resume, NAME must be unused"),
     ),
 ];
 
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 #[command(override_usage = USAGE, args = borrowed_options())]
 pub struct RunArgs {
     /// Command or shell line to run for each input, then any lists, each after `:::`
@@ -74,10 +75,14 @@ pub struct RunArgs {
     #[arg(short, long)]
     pub keep_order: bool,
 
-    /// Continue a job, and run its failed tasks again [default: this directory's latest unfinished job]
+    /// Run what has not succeeded yet; with COMMAND, start the job if there is none
     ///
-    /// The job keeps its directory, command and options. Options that are given here, such as -j and
-    /// -S, replace the earlier ones.
+    /// With COMMAND and a list, this continues the job that -q names, or else this directory's latest job with
+    /// the same command. Inputs are matched by value: one that has succeeded counts as done, even if its file,
+    /// the script or a variable has changed since. Collect the output with `>>`.
+    ///
+    /// Without COMMAND, job NAME or this directory's latest unfinished job continues with its recorded command
+    /// and list. Options that are given here, such as -j and -S, replace the earlier ones.
     #[arg(long, value_name = "NAME")]
     #[allow(
         clippy::option_option,
@@ -110,6 +115,10 @@ pub struct RunArgs {
 
     #[arg(skip)]
     pub given: Vec<GivenOption>,
+
+    /// The value of `--job`.
+    #[arg(skip)]
+    pub selected_job: Option<QueueName>,
 }
 
 #[derive(Args, Debug)]
@@ -131,8 +140,19 @@ pub struct JobsArgs {
 }
 
 impl RunArgs {
-    pub fn keep_options(&mut self, options: Vec<GivenOption>) {
-        self.given = spellings::normalized(options);
+    pub fn keep_options(&mut self, options: Vec<GivenOption>, job: Option<QueueName>) {
+        (self.given, self.selected_job) = (spellings::normalized(options), job);
+    }
+
+    /// The queue of the job `name`, for declaring it.
+    pub fn work_queue(&self, name: &QueueName) -> WorkQueue {
+        let given = find(&self.given, "queue-type");
+        WorkQueue {
+            name: name.clone(),
+            queue_type: given.and_then(|it| QueueType::from_str(it.value().to_str()?, true).ok()),
+            max_priority: None,
+            declare: Declare::Yes,
+        }
     }
 
     /// Whether `--resume` is given without a name.

@@ -6,7 +6,7 @@ use super::advice::PERL_TIP;
 use super::plan::Work;
 use super::scope::{Scope, find, within};
 use crate::consumer::{CommandArgs, exported_function, find_program};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use work_queue::cli::{GivenOption, parse_options};
@@ -53,6 +53,15 @@ impl Work {
         Ok(())
     }
 
+    /// Puts `words` in the place of a job's command, for the tasks that it has. Fails with a usage error.
+    pub fn replace_command(&mut self, words: &[OsString]) -> Result<(), String> {
+        let lists = find(&self.options, LISTS).and_then(|it| it.value().to_str()?.parse().ok());
+        self.options
+            .retain(|it| ![SHELL, LISTS].contains(&&*it.name));
+        self.command = words.to_vec();
+        self.interpret(lists.unwrap_or(1))
+    }
+
     pub fn runs_in_shell(&self) -> bool {
         self.has(SHELL)
     }
@@ -77,9 +86,9 @@ impl Work {
         if !self.runs_in_shell() {
             Vec::new()
         } else if self.has_hosts() {
-            let functions = functions_in(self.command.join(" ".as_ref())).into_iter();
+            let functions = functions_in(self.command.join(" ".as_ref())).into_values();
             functions
-                .map(|it| GivenOption::with_value("env", it))
+                .map(|(variable, _)| GivenOption::with_value("env", variable))
                 .collect()
         } else {
             // A retry does not find a missing program either. With hosts, another one may have it.
@@ -172,16 +181,20 @@ fn has_operator(command: &CommandArgs) -> bool {
     candidates.any(|pair| [">", ">>", "2>", "|", "&&"].iter().any(|it| pair[1] == *it))
 }
 
-/// The variables of the exported functions that `line` names, and of those that they name in turn.
-fn functions_in(line: OsString) -> BTreeSet<String> {
-    let mut variables = BTreeSet::new();
+/// The exported functions that `line` names, and those that they name in turn, each with its variable and its body.
+pub fn functions_in(line: OsString) -> BTreeMap<String, (String, OsString)> {
+    let mut functions = BTreeMap::new();
     let mut texts = vec![line];
     while let Some(text) = texts.pop() {
         let text = text.to_string_lossy();
-        let names = text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c));
-        for (variable, body) in names.filter_map(exported_function) {
-            texts.extend(variables.insert(variable).then_some(body));
+        for name in text.split(|c: char| !c.is_alphanumeric() && !"_-.:".contains(c)) {
+            if let Some(function) =
+                exported_function(name).filter(|_| !functions.contains_key(name))
+            {
+                texts.push(function.1.clone());
+                functions.insert(name.to_owned(), function);
+            }
         }
     }
-    variables
+    functions
 }

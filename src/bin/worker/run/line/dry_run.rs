@@ -4,19 +4,20 @@ use crate::consumer::CommandArgs;
 use crate::template::Input;
 use std::io::{self, IsTerminal as _, Write as _};
 use work_queue::base::{ExitCode, Fault, Kind, escape};
-use work_queue::new_task::{NewTaskArgs, preview};
-use work_queue::output::{Report, stdout_fault};
+use work_queue::new_task::Record;
+use work_queue::output::stdout_fault;
 
+/// Prints the commands of the `records`.
 pub fn print_commands(
     command: &CommandArgs,
-    list: &NewTaskArgs,
-    report: &Report,
+    records: impl Iterator<Item = Result<Record, Fault>>,
 ) -> anyhow::Result<ExitCode> {
     let display = command.display()?;
     let is_terminal = io::stdout().is_terminal();
-    preview(list, report, |number, body| {
+    for record in records {
+        let Record { number, body, .. } = record?;
         let input = Input {
-            body,
+            body: &body,
             number: Some(number),
             slot: 0,
         };
@@ -32,7 +33,6 @@ pub fn print_commands(
             };
             written.map_err(|error| stdout_fault(&error))?;
         }
-        Ok(())
-    })?;
+    }
     Ok(ExitCode::DONE)
 }

@@ -2,18 +2,22 @@
 
 use super::args::RunArgs;
 use super::scope::{Scope, find, within};
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
 
 /// A broker that blocks the sender for a while, as during a memory alarm, must not cut the list short.
 const CONFIRM_TIMEOUT: &str = "1year";
 
+pub fn is_separator(word: &OsStr) -> bool {
+    [":::", ":::+", "::::", "::::+"]
+        .iter()
+        .any(|it| word == *it)
+}
+
 /// The command, and the lists of `-a`, `:::` and `::::` in parallel's order.
 pub fn split(args: &RunArgs) -> Result<(&[OsString], Vec<CombinedList>), String> {
-    let is_separator =
-        |word: &OsString| [":::", ":::+", "::::", "::::+"].iter().any(|it| word == it);
-    let mut parts = args.words.split(is_separator);
+    let mut parts = args.words.split(|it| is_separator(it));
     let command = parts.next().unwrap_or_default();
     let link = |is_paired| match (args.link, is_paired) {
         (true, _) => Link::Longest,

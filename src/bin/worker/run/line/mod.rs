@@ -1,15 +1,17 @@
 //! What the user typed.
 //!
 //! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`.
+//! - `form` tells a new job from the two forms of `--resume`.
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it.
 //! - `advice` says what to write instead of what is refused, and `warnings` what may surprise.
 
 pub(super) mod advice;
 pub(super) mod args;
-mod command;
+pub(super) mod command;
 pub(super) mod dry_run;
-mod inputs;
+pub(super) mod form;
+pub(super) mod inputs;
 pub(super) mod options;
 pub(super) mod plan;
 pub(super) mod scope;

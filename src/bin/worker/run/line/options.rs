@@ -1,11 +1,11 @@
 //! The options that a run carries out itself, or hands to its workers as settings. A job records them.
 
-use crate::sink::{JobSettings, Live, Tag};
+use crate::sink::{Batches, JobSettings, Live, Tag};
 use clap::{Args, Command};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{Halt, HaltMode};
 
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct RunOptions {
     /// Start each line of output with the input and a tab
     #[arg(long, display_order = 20)]
@@ -60,9 +60,9 @@ impl RunOptions {
     }
 
     /// `has_terminal` says that a person watches stdout.
-    pub fn settings(&self, batch: &str, has_terminal: bool) -> JobSettings {
+    pub fn settings(&self, batches: Batches, has_terminal: bool) -> JobSettings {
         JobSettings {
-            batch: batch.to_owned(),
+            batches,
             tag: match &self.tagstring {
                 Some(template) => Some(Tag::Template(template.clone())),
                 None => self.tag.then_some(Tag::Input),

@@ -1,17 +1,16 @@
 //! Turns the command line of `worker run` into those of the sender and the worker.
 
 use super::args::RunArgs;
+use super::form::Form;
 use super::options::RunOptions;
 use super::scope::{IMPLIED_OPTIONS, Scope, find, within};
 use super::{advice, inputs, spellings, warnings};
 use crate::consumer::WorkerArgs;
 use crate::ssh::HOST_LIST_TIP;
 use std::ffi::OsString;
-use std::io::{self, IsTerminal as _};
 use std::path::{self, Path};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::NewTaskArgs;
-use work_queue::queues::QueueName;
 
 /// The options with which the command gets a body as a whole, or by names.
 const BODY_OPTIONS: [&str; 5] = ["stdin", "lines", "json-lines", "fields", "csv"];
@@ -30,7 +29,6 @@ pub struct Plan {
     pub work: Work,
     /// `None` if no word follows `:::`.
     pub list: Option<NewTaskArgs>,
-    pub name: Option<QueueName>,
     /// The worker's command line, without the broker and the queue.
     pub worker: WorkerArgs,
     pub warnings: Vec<String>,
@@ -41,9 +39,13 @@ impl RunArgs {
     pub fn mistake(&self) -> Option<String> {
         let mut names = self.given.iter().map(|option| format!("--{}", option.name));
         let refused = names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)));
-        refused.or_else(|| match self.resume {
-            Some(_) => Plan::check_resume(self).err(),
-            None => Plan::new(self).err(),
+        let has_two_names = !self.resumes_unnamed_job() && find(&self.given, "queue").is_some();
+        refused.or_else(|| match self.form() {
+            Form::Short => Plan::check_resume(self).err(),
+            Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
+            // The job's record completes this line.
+            Form::Long if !self.has_command() && self.job_name().is_some() => None,
+            Form::Long | Form::New => Plan::new(self).err(),
         })
     }
 }
@@ -87,31 +89,22 @@ impl Plan {
             warnings::about_placeholders(&worker.command),
             warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
         ];
-        let name = find(&args.given, "queue").map(|it| it.value().to_string_lossy().parse());
         Ok(Self {
             work,
             list: inputs::sender(&args.given, &lists)?,
-            name: name.transpose()?,
             worker,
             warnings: warnings.into_iter().flatten().collect(),
         })
     }
 
-    /// Fails if `--resume` comes with something that cannot change during a job.
+    /// Fails if the short form of `--resume` comes with something that cannot change during a job.
     pub fn check_resume(args: &RunArgs) -> Result<(), String> {
-        if !args.words.is_empty() {
-            return Err(
-                "--resume takes no command, because the job has recorded its own; write: \
-                        worker run --resume [NAME]"
-                    .to_owned(),
-            );
-        }
         match within(&args.given, &Scope::FIXED).first() {
             Some(option) if option.name == "queue" => {
                 Err("to name the job, write: worker run --resume NAME".to_owned())
             }
             Some(option) => Err(format!(
-                "--{} cannot change when a job is resumed",
+                "--{} cannot change when a job is resumed, unless the command and the list are given again",
                 option.name
             )),
             None => Ok(()),
@@ -124,8 +117,7 @@ fn check_options(args: &RunArgs, command: &[OsString], lists: usize) -> Result<(
     let given = |name| find(&args.given, name);
     let tip = |option| advice::tip(option).unwrap_or_default();
     let body_option = BODY_OPTIONS.into_iter().find(|name| given(name).is_some());
-    let is_typed = lists == 0 && given("file").is_none() && io::stdin().is_terminal();
-    if command.is_empty() && (is_typed || body_option.is_some()) {
+    if command.is_empty() && (args.lacks_list() || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
     if let Some(option) = body_option.filter(|_| lists > 1) {

@@ -1,7 +1,8 @@
 //! `--joblog`: a line for each outcome, in GNU parallel's format.
 
 use crate::consumer::CommandArgs;
-use crate::run::job::record::{Record, Word};
+use crate::run::job::record::Record;
+use crate::run::job::word::Word;
 use crate::sink::Attempt;
 use crate::template::{CommandDisplay, Input};
 use std::fs::OpenOptions;

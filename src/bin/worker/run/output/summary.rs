@@ -3,41 +3,61 @@
 use super::failures::Failures;
 use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
-use crate::run::job::counts::{Figures, State};
-use crate::run::job::ledger::Totals;
+use crate::run::job::counts::{Figures, INCOMPLETE, State};
+use crate::run::job::ledger::{Counts, Totals};
 use crate::run::job::store::Job;
+use crate::run::job::whole_line::redirection;
 use std::time::Duration;
-use std::{env, fs};
-use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
-use work_queue::output::{Report, Verbosity, stdout_file};
+use work_queue::base::{ExitCode, Fault, Kind, counted};
+use work_queue::output::{Report, Verbosity};
 
 /// So many causes fit on a screen with the rest.
 const MAX_CAUSES: usize = 4;
 
-pub const INCOMPLETE: &str = "its list was not sent completely; the missing inputs need a new job";
+/// What had succeeded before a job got a later list.
+#[derive(Clone, Copy)]
+pub struct Earlier {
+    /// The inputs of that list.
+    pub listed: u64,
+    /// Those of the whole job.
+    pub before: Counts,
+}
 
 pub struct Summary<'a> {
     pub job: &'a Job,
     pub broker: &'a Broker,
     pub figures: Result<Figures, Fault>,
     pub totals: Totals,
+    pub earlier: Option<Earlier>,
     pub failures: Failures,
     pub halt_reason: Option<String>,
     pub elapsed: Duration,
 }
 
 impl Summary<'_> {
-    pub fn print(&self, code: ExitCode, config: &admin::Config, report: &mut Report) {
+    /// `config` reaches the broker, if the call has used it.
+    pub fn print(&self, code: ExitCode, config: Option<&admin::Config>, report: &mut Report) {
         let name = &self.job.name;
         if self.job.record.sent.is_none() {
-            report.warn_always(&format!("job {name}: {INCOMPLETE}"));
+            let remedy = if self.job.has_digests() {
+                ""
+            } else {
+                "; the missing inputs need a new job"
+            };
+            report.warn_always(&format!("job {name}: {INCOMPLETE}{remedy}"));
         }
         if let Ok(figures) = &self.figures {
-            report.json_event("job", || figures.fields(&self.job.record));
+            report.json_event("job", || {
+                let mut fields = figures.fields(&self.job.record);
+                if let Some(earlier) = self.earlier {
+                    fields["done_now"] = self.done_now(figures).into();
+                    fields["done_earlier"] = earlier.listed.into();
+                }
+                fields
+            });
             report.flush();
         }
-        let resume = self.broker.resume_hint(name) + &redirection();
-        let resume = self.may_resume().then_some(resume);
+        let resume = self.next_line();
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
                 let fault = Fault::new(Kind::Other, self.totals());
@@ -50,20 +70,18 @@ impl Summary<'_> {
         let hint = |subcommand| self.broker.job_hint(subcommand, name);
         let figures = self.figures.as_ref().ok();
         if figures.is_some_and(|it| it.state == State::Done) && resume.is_none() {
-            lines.push(format!("details: {}", hint("history")));
+            lines.extend(config.map(|_| format!("details: {}", hint("history"))));
         } else {
             let has_dead = figures.is_some_and(|it| it.dead > 0);
-            lines.extend(if has_dead {
-                causes(config, report)
-            } else {
-                Vec::new()
-            });
+            let config = config.filter(|_| has_dead);
+            lines.extend(config.into_iter().flat_map(|it| causes(it, report)));
             if self.failures.suggest_ok_exit() {
                 lines
                     .push("if exit code 1 is no failure, as with grep, add --ok-exit 1".to_owned());
             }
             if let Some(resume) = resume {
-                let only_failed = figures.is_some_and(|it| it.left == 0) && has_dead;
+                let only_failed =
+                    figures.is_some_and(|it| it.state == State::Failed && it.left == 0);
                 let purpose = if only_failed {
                     "to run the failed inputs again:"
                 } else {
@@ -83,14 +101,34 @@ impl Summary<'_> {
 
     /// A reader such as `head` has seen enough, so one line suffices.
     pub fn print_for_closed_pipe(&self, report: &Report) {
-        let name = &self.job.name;
-        report.note(&match self.job.record.sent {
-            Some(_) => format!(
-                "stdout was closed; to continue: {}",
-                self.broker.resume_hint(name)
+        report.note(&match self.next_line() {
+            Some(line) => format!("stdout was closed; to continue: {line}"),
+            None => format!(
+                "stdout was closed before job {} had its whole list",
+                self.job.name
             ),
-            None => format!("stdout was closed before job {name} had its whole list"),
         });
+    }
+
+    /// The line that continues the job. The short form serves if the broker has all that is left.
+    fn next_line(&self) -> Option<String> {
+        let short = || self.broker.resume_hint(&self.job.name) + &redirection();
+        let short = self.may_resume().then(short);
+        let whole = || self.broker.whole_line(self.job);
+        if self.job.record.sent.is_none() {
+            return whole().or(short);
+        }
+        let has_lost = self
+            .figures
+            .as_ref()
+            .is_ok_and(|it| it.discarded > self.totals.added.discarded);
+        short.or_else(|| has_lost.then(whole)?)
+    }
+
+    fn done_now(&self, figures: &Figures) -> u64 {
+        figures
+            .done
+            .saturating_sub(self.earlier.map_or(0, |it| it.before.done))
     }
 
     fn remarks(&self) -> Vec<String> {
@@ -100,7 +138,8 @@ impl Summary<'_> {
                 .iter()
                 .map(|it| format!("halted, because {it} (--halt)")),
         );
-        if let count @ 1.. = self.totals.inputs.retried + self.totals.added.retried {
+        let before = self.earlier.map_or(0, |it| it.before.retried);
+        if let count @ 1.. = self.totals.inputs.retried + self.totals.added.retried - before {
             lines.push(format!(
                 "{} succeeded only after a retry",
                 counted(count, "input")
@@ -130,7 +169,8 @@ impl Summary<'_> {
             Ok(figures) => figures,
             Err(fault) => return format!("job {name} cannot be counted: {fault}"),
         };
-        let mut parts = vec![format!("{} done", figures.done)];
+        let mut parts = vec![format!("{} done", self.done_now(figures))];
+        parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
         let others = [
             (figures.dead, "failed"),
             (
@@ -138,6 +178,7 @@ impl Summary<'_> {
                 "cancelled, dropped, or gone without a record",
             ),
             (figures.left, "left"),
+            (figures.unlisted, "no longer listed"),
         ];
         let others = others.into_iter().filter(|(count, _)| *count > 0);
         parts.extend(others.map(|(count, label)| format!("{count} {label}")));
@@ -147,21 +188,6 @@ impl Summary<'_> {
         });
         format!("job {name}: {}", parts.join(", "))
     }
-}
-
-/// What makes a resumed job append to the file that this session has written, if there is one.
-fn redirection() -> String {
-    if stdout_file().is_none() {
-        return String::new();
-    }
-    // Only Linux has this link.
-    let path = fs::read_link("/proc/self/fd/1")
-        .ok()
-        .filter(|it| it.exists());
-    let path = path.unwrap_or_else(|| "FILE".into());
-    let directory = env::current_dir().unwrap_or_default();
-    let name = path.strip_prefix(directory).unwrap_or(&path);
-    format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
 }
 
 fn causes(config: &admin::Config, report: &Report) -> Vec<String> {

@@ -13,7 +13,7 @@ use crate::run::job::store::{Job, Lock};
 use crate::run::line::advice::WORDS_TIP;
 use crate::run::output::summary::Summary;
 use std::time::Instant;
-use work_queue::base::{ExitCode, Fault, Kind, WhenInterrupted, counted};
+use work_queue::base::{ExitCode, Fault, Kind, WhenInterrupted};
 use work_queue::output::{Report, Verbosity};
 
 /// Why a job is known to be finished.
@@ -81,6 +81,10 @@ impl Conclusion<'_> {
                 self.job.record.end = Some(End::Succeeded);
             }
         }
+        if let Some(verdict) = self.verdict {
+            self.job.record.queues.has_stale_tasks &=
+                verdict.leftovers.is_some_and(|it| it.tasks > 0);
+        }
         let failure = failure.or(self.job.save().err());
         if let Some(fault) = failure {
             self.errors.insert(0, fault.into());
@@ -100,6 +104,7 @@ impl Conclusion<'_> {
             broker: self.broker,
             figures,
             totals: self.sink.totals(),
+            earlier: self.sink.earlier(),
             failures: self.sink.failures(),
             halt_reason: halted.map(|it| it.reason),
             elapsed: self.started.elapsed(),
@@ -111,7 +116,7 @@ impl Conclusion<'_> {
         if kind == Some(Kind::StdoutClosed) && !report.is_json() {
             summary.print_for_closed_pipe(report);
         } else {
-            summary.print(code, &config, report);
+            summary.print(code, Some(&config), report);
         }
         Ok(code)
     }
@@ -185,12 +190,7 @@ impl Conclusion<'_> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;
         self.sink.enter(&others);
-        if let count @ 1.. = self.sink.totals().inputs.done - before {
-            report.warn_always(&format!(
-                "the output of {} is missing; another worker has printed it",
-                counted(count, "successful task")
-            ));
-        }
+        Others::warn_about_output(self.sink.totals().inputs.done - before, report);
         Ok(())
     }
 
@@ -201,11 +201,7 @@ impl Conclusion<'_> {
                 .map_or(ExitCode::FAILURE, Fault::exit_code),
             (None, None, _) => ExitCode::NOT_ACCEPTED,
             (None, Some(_), Err(fault)) => fault.exit_code(),
-            (None, Some(_), Ok(figures)) => match figures.state {
-                State::Done => ExitCode::DONE,
-                State::Failed => ExitCode::FAILURE,
-                State::Running | State::Incomplete | State::Unfinished => ExitCode::NOT_ACCEPTED,
-            },
+            (None, Some(_), Ok(figures)) => figures.state.exit_code(),
         }
     }
 }

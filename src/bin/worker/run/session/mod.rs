@@ -1,10 +1,15 @@
 //! Works on a job until it is finished or interrupted.
 //!
-//! `start` and `resume` each prepare a session, in which `sending` and the worker run. `sink` carries out the
-//! ledger's decisions, and `halting` those of `--halt`. The `conclusion` chooses the exit code.
+//! - `start` prepares the session of a new job, and `resume` that of the short form of `--resume`.
+//! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
+//! - In a session, the worker runs beside the `sending` of a `feed`. `sink` carries out the ledger's decisions, and
+//!   `halting` those of `--halt`. The `conclusion` chooses the exit code.
 
 mod conclusion;
+mod feed;
 mod halting;
+mod later_list;
+pub(super) mod long_form;
 pub(super) mod resume;
 mod sending;
 mod signals;
@@ -12,13 +17,14 @@ mod sink;
 pub(super) mod start;
 
 use super::job::broker::{Broker, admin_config, with_connection};
-use super::job::record::Word;
 use super::job::store::{Job, Lock};
+use super::job::word::Word;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{self, JobEnd, WorkerArgs};
 use crate::observe::Leftovers;
 use conclusion::{Conclusion, Verdict};
+use feed::Feed;
 use halting::Halted;
 use sending::Sending;
 use signals::Signals;
@@ -28,16 +34,20 @@ use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use work_queue::cli::GivenOption;
-use work_queue::new_task::List;
 use work_queue::new_task::joblog::LogMode;
 use work_queue::output::Report;
-use work_queue::queues::{Auxiliary, inspect_briefly};
+use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// How often the queue is counted while there is a sender and no worker.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub enum Origin {
-    New(Box<List>),
+    New(Box<Feed>),
+    /// The job gets a further list, in the first or a later call of the long form of `--resume`.
+    Later {
+        feed: Box<Feed>,
+        is_first_call: bool,
+    },
     /// The job gets its earlier options back if no worker starts with the new ones.
     Resumed {
         earlier_options: Vec<Word>,
@@ -69,11 +79,16 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Sends the list, if the job is new, and runs the tasks.
+    /// Sends the list, if there is one, and runs the tasks.
     pub fn run(mut self, origin: Origin, report: &mut Report) -> anyhow::Result<ExitCode> {
-        let (list, earlier_options) = match origin {
-            Origin::New(list) => (Some(*list), None),
-            Origin::Resumed { earlier_options } => (None, Some(earlier_options)),
+        let is_new = matches!(origin, Origin::New(_));
+        let (feed, is_first_call, earlier_options) = match origin {
+            Origin::New(feed) => (Some(*feed), self.job.record.keeps_ledger, None),
+            Origin::Later {
+                feed,
+                is_first_call,
+            } => (Some(*feed), is_first_call, None),
+            Origin::Resumed { earlier_options } => (None, false, Some(earlier_options)),
         };
         let mut options = self.broker.options.clone();
         options.push(GivenOption::with_value("queue", self.job.name.as_str()));
@@ -81,12 +96,23 @@ impl<'a> Session<'a> {
             Fault::new(Kind::Config, text)
         });
         let worker = work.worker(&options).map_err(unusable)?;
-        let mode = list
-            .as_ref()
-            .map_or(LogMode::Continue, |_| LogMode::Overwrite);
+        let mode = if is_new {
+            LogMode::Overwrite
+        } else {
+            LogMode::Continue
+        };
         let joblog = JobLog::open(&self.job.record, &worker.command, mode, report)?;
         let own = work.run_options().map_err(unusable)?;
+        // The ledger syncs the digests too, if their file exists.
+        let digests = feed
+            .as_ref()
+            .map(|it| self.job.open_digests(it.inputs_before()));
+        let digests = digests.transpose()?;
         let sink = LedgerSink::open(&self.job, &own, joblog, &self.signals.first, report)?;
+        if is_first_call {
+            sink.warn_about_overwriting();
+        }
+        sink.print_held();
         if worker.passes_url() {
             sink.expect_other_tasks();
         }
@@ -95,11 +121,14 @@ impl<'a> Session<'a> {
             .connector(admin::RETRY_FOR, &self.signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
         // A progress bar would get in the way of typing.
-        let shows_progress = !list.as_ref().is_some_and(List::is_typed);
+        let shows_progress = !feed.as_ref().is_some_and(Feed::is_typed);
         let progress =
             shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
-        let sending =
-            list.map(|list| Sending::start(list, &self.job, sink.clone(), self.broker, report));
+        let sending = feed.zip(digests).map(|(feed, digests)| {
+            let parts =
+                feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report);
+            Sending::start(parts, &self.job, sink.clone(), self.broker, report)
+        });
         let sending = sending.transpose()?;
         let outcome = self.work(&worker, sending.as_ref(), &sink, report);
         drop(progress);
@@ -119,10 +148,10 @@ impl<'a> Session<'a> {
         let halted = sink.halted().filter(is_valid);
         let has_result = halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE);
         let sent = sending.map(|sending| sending.finish(has_result, report));
-        let is_mistyped = cannot_start && sent.is_some();
-        let is_empty = matches!(sent, Some((0, _)));
+        let is_mistyped = cannot_start && is_new;
+        let is_empty = is_new && matches!(sent, Some((0, _)));
         match sent {
-            Some((count, Ok(()))) => self.job.record.sent = Some(count),
+            Some((_, Ok(count))) => self.job.record.sent = Some(count),
             Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
             _ => {}
         }
@@ -197,18 +226,12 @@ impl<'a> Session<'a> {
         }
         if sink.is_complete() {
             report.detail("every input has an outcome; counting what is left in the queue");
-            let count = |connection: &mut Connection| {
-                // A paused or draining worker is no consumer, and may still run a task.
-                let roster =
-                    match inspect_briefly(connection, &Auxiliary::Roster.name(&self.job.name)) {
-                        Err(fault) if fault.kind == Kind::Refused => None,
-                        roster => roster?,
-                    };
-                let has_workers = roster.is_some_and(|it| it.consumers > 0);
-                Ok((has_workers, Leftovers::count(connection, &self.job.name)?))
-            };
+            let count = |connection: &mut _| count_with_workers(connection, &self.job.name);
             let (has_workers, leftovers) = with_connection(connector, report, count)?;
-            if !has_workers && leftovers.is_none_or(Leftovers::has_no_tasks) {
+            // The retry of an earlier list would only be skipped, however long its delay is.
+            let has_stale = self.job.record.queues.has_stale_tasks;
+            let has_task = |it: Leftovers| it.tasks > if has_stale { it.delayed } else { 0 };
+            if !has_workers && !leftovers.is_some_and(has_task) {
                 return Ok(Look::Finished(leftovers));
             }
             report.detail("the queue has further tasks or workers; waiting for them");
@@ -237,6 +260,24 @@ impl<'a> Session<'a> {
             }
         })
     }
+}
+
+/// Whether any worker is connected, and what the queue has if it exists.
+fn count_with_workers(
+    connection: &mut Connection,
+    name: &QueueName,
+) -> Result<(bool, Option<Leftovers>), Fault> {
+    // A paused or draining worker is no consumer, and may still run a task.
+    let roster = match inspect_briefly(connection, &Auxiliary::Roster.name(name)) {
+        Err(fault) if fault.kind == Kind::Refused => None,
+        roster => roster?,
+    };
+    let leftovers = Leftovers::count(connection, name)?;
+    let has_consumers = leftovers.is_some_and(|it| it.consumers > 0);
+    Ok((
+        has_consumers || roster.is_some_and(|it| it.consumers > 0),
+        leftovers,
+    ))
 }
 
 /// Whether `error` says that no worker can start with this command line.

@@ -1,30 +1,43 @@
-//! Continues a job.
+//! The short form of `--resume`: continues a job with the tasks that its broker has.
 
 use super::signals::Signals;
+use super::sink::LedgerSink;
 use super::{Origin, Session};
 use crate::admin::{self, Action, Selection};
+use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::choice::{self, Choice};
-use crate::run::job::record::display;
+use crate::run::job::lookup::select_job;
+use crate::run::job::needs::Needs;
 use crate::run::job::relocation::relocate;
 use crate::run::job::store::Job;
+use crate::run::job::word::display;
 use crate::run::line::args::RunArgs;
 use crate::run::line::scope::{Scope, find};
-use crate::run::output::joblog;
+use crate::run::output::{destination, joblog};
+use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::{env, io, path};
 use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
 use work_queue::cli::{CONCEALED, Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
-use work_queue::queues::QueueName;
 
-pub fn resume(
-    args: &RunArgs,
-    name: Option<&QueueName>,
-    common: &Common,
-    report: &mut Report,
-) -> anyhow::Result<ExitCode> {
+/// Any command in `args` replaces the job's.
+pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let select = |name| select_job(name, common, &args.given, report);
+    let selected = args.selected_job.as_ref().map(select).transpose()?;
+    let name = selected.as_ref().map(|it| it.work_queue().name);
+    let (name, common) = (
+        name.or(args.job_name()),
+        selected.as_ref().unwrap_or(common),
+    );
+    choice::check_store(
+        name.as_ref(),
+        &Broker::offline(common, &args.given, report)?,
+        common,
+        report,
+    )?;
     let broker = Broker::for_job(common, &args.given, report)?;
     let (_handle, never) = interrupt_handle();
     let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
@@ -32,24 +45,15 @@ pub fn resume(
         job,
         leftovers,
         finished_since,
-    } = with_connection(&connector, report, |connection| match name {
+    } = with_connection(&connector, report, |connection| match &name {
         Some(name) => choice::named(name, &broker, connection, report),
         None => choice::latest(&broker, connection, report),
     })?;
     let name = job.name.clone();
     name.hint_as_job();
+    warn_about_changed_list(&job, &broker, report);
     if job.record.has_succeeded() {
-        report.note(&format!(
-            "job {name} is done: {}",
-            display(&job.record.command)
-        ));
-        if let added @ 1.. = leftovers.tasks + leftovers.dead {
-            report.warn_always(&format!(
-                "its queue has {} added later, which --resume does not run; see: {}",
-                counted(added, "task"),
-                broker.job_hint("status", &name)
-            ));
-        }
+        report_done(&job, leftovers.unwrap_or_default(), &broker, report);
         return Ok(ExitCode::DONE);
     }
     if let Some(newer) = finished_since.filter(|_| !job.is_running()) {
@@ -57,11 +61,7 @@ pub fn resume(
     }
     let lock = job.lock()?;
     let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
-        let text = format!("job {name} is running; to watch it:");
-        let hint = broker.job_hint("status --watch", &name);
-        return Err(Fault::new(Kind::NotAccepted, text)
-            .with_commands(vec![hint])
-            .into());
+        return Err(broker.is_running(&job).into());
     };
     let given = relocate(&mut job, &args.given)?;
     if !job.record.directory().is_dir() {
@@ -69,16 +69,26 @@ pub fn resume(
     }
     if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
         drop(lock);
-        return Err(restart_in_directory(&job, &given, common).into());
+        return Err(restart_in_directory(&job, &given, &args.words, common).into());
     }
+    destination::report_losses(&job, job.read_ledger()?.totals(), report);
+    let Some(leftovers) = leftovers else {
+        return Err(queue_is_gone(&job, &broker, report)?.into());
+    };
+    let unusable = |text| Fault::new(Kind::Config, text);
     let mut work = job.record.work();
     work.override_with(&given);
-    let worker = work
-        .worker(&[])
-        .map_err(|text| Fault::new(Kind::Config, text))?;
+    if args.has_command() {
+        work.replace_command(&args.words).map_err(unusable)?;
+        job.record.needs = Needs::of(&work);
+    }
+    if let Some(missing) = job.record.needs.missing() {
+        return Err(unusable(format!("job {name} has started with {missing}")).into());
+    }
+    let worker = work.worker(&[]).map_err(unusable)?;
     let earlier_options = job.record.options.clone();
     job.record.set_work(work);
-    let line = job.record.typed_words();
+    let line = [job.record.typed_options(), job.record.command.clone()].concat();
     report.note(&format!("resuming job {name}: {}", display(&line)));
     // Dead letters keep their causes unless they can run.
     worker.check_program()?;
@@ -97,6 +107,52 @@ pub fn resume(
     Session::new(job, lock, &broker, &signals).run(origin, report)
 }
 
+fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
+    let source = job.record.source.as_ref();
+    let changed = source.and_then(|it| it.changed_file(&job.record.directory()));
+    if let Some((file, line)) = changed.zip(broker.whole_line(job)) {
+        report.warn_always(&format!(
+            "{} has changed, but job {} keeps the list that it has had; to use the new one: {line}",
+            file.display(),
+            job.name
+        ));
+    }
+}
+
+fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report) {
+    let name = &job.name;
+    report.note(&format!(
+        "job {name} is done: {}",
+        display(&job.record.command)
+    ));
+    let added = leftovers.tasks + leftovers.dead;
+    if added > 0 && !job.record.queues.has_stale_tasks {
+        report.warn_always(&format!(
+            "its queue has {} added later, which --resume does not run; see: {}",
+            counted(added, "task"),
+            broker.job_hint("status", name)
+        ));
+    }
+}
+
+/// Prints the held output of a job whose tasks the broker has lost, and returns the error that says so.
+fn queue_is_gone(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, Fault> {
+    let options = job.record.work().run_options();
+    let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
+    let (_handle, never) = interrupt_handle();
+    let sink = LedgerSink::open(job, &options, None, &never, report)?;
+    sink.finish();
+    let text = format!("the queue of job `{}` is gone", job.name);
+    Ok(sink
+        .close()
+        .unwrap_or_else(|| match broker.whole_line(job) {
+            Some(line) => {
+                Fault::new(Kind::Queue, text + "; to run what is left:").with_commands(vec![line])
+            }
+            None => Fault::new(Kind::Queue, text),
+        }))
+}
+
 fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {
     let text = format!(
         "the directory {} of job {} is gone; if it has moved:",
@@ -109,7 +165,12 @@ fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {
 
 /// Executes this command anew in the job's directory, so that commands inherit the right `PWD`. Returns
 /// only on failure.
-fn restart_in_directory(job: &Job, given: &[GivenOption], common: &Common) -> Fault {
+fn restart_in_directory(
+    job: &Job,
+    given: &[GivenOption],
+    words: &[OsString],
+    common: &Common,
+) -> Fault {
     let directory = job.record.directory();
     let mut work = job.record.work();
     work.override_with(given);
@@ -127,7 +188,7 @@ fn restart_in_directory(job: &Job, given: &[GivenOption], common: &Common) -> Fa
         ]);
         for option in given {
             match &*option.name {
-                "resume" | "url" => {}
+                "resume" | "queue" | "url" => {}
                 name if is_local_path(name) => {
                     command
                         .arg(GivenOption::with_value(name, path::absolute(option.value())?).word);
@@ -135,6 +196,7 @@ fn restart_in_directory(job: &Job, given: &[GivenOption], common: &Common) -> Fa
                 _ => drop(command.arg(&option.word)),
             }
         }
+        command.arg("--").args(words);
         command.envs(common.has_url().then(|| ("AMQP_URL", common.url())));
         command.env_remove(CONCEALED).env("PWD", &directory);
         Ok(command.current_dir(&directory).exec())

@@ -5,12 +5,14 @@ use crate::broker::Watch;
 use crate::run::job::broker::{Broker, work_queue};
 use crate::run::job::store::Job;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{
-    Fault, Kind, SignalEscalation, counted, interrupt_handle, on_signal, sleep_until, spawn,
+    Fault, Kind, SignalEscalation, interrupt_handle, on_signal, sleep_until, spawn,
 };
-use work_queue::new_task::List;
+use work_queue::new_task::{Filter, List};
 use work_queue::output::{Report, Verbosity};
 
 /// How long the list may outlast the worker. Then a pipe is given up, and the wait for a file is explained.
@@ -19,8 +21,8 @@ const GRACE: Duration = Duration::from_secs(1);
 /// How long an interrupted run waits for a memory alarm to pass. A broker needs a few seconds to page tasks out.
 const MEMORY_ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The number of published tasks, and why they are not the whole list.
-pub type Sent = (u64, Result<(), Fault>);
+/// The number of published tasks, and that of the job's inputs if the whole list is sent.
+pub type Sent = (u64, Result<u64, Fault>);
 
 pub struct Sending {
     result: Receiver<Sent>,
@@ -33,10 +35,10 @@ impl Sending {
     /// Records in the job when the whole list has been sent.
     ///
     /// A pipe is given up at the first signal, or soon after the worker has ended. A file is sent to its end
-    /// unless there is a second signal or the private broker keeps refusing it, because only a whole list lets the job
-    /// succeed later.
+    /// unless there is a second signal or the private broker keeps refusing it, because the short form of
+    /// `--resume` needs the whole list.
     pub fn start(
-        list: List,
+        (list, filter, inputs): (List, Filter, Arc<AtomicU64>),
         job: &Job,
         sink: LedgerSink,
         broker: &Broker,
@@ -63,22 +65,24 @@ impl Sending {
         let (mut job, mut report) = (job.clone(), report.for_thread(Verbosity::Normal));
         let (sender, result) = bounded(1);
         spawn("list", move || {
-            let queue = work_queue(&job.name);
-            let record = |count| {
+            let target = (work_queue(&job.name), job.record.batches().latest_number());
+            let record = || {
+                let count = inputs.load(Ordering::SeqCst);
                 if may_stall {
                     sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
+                }
+                if job.record.queues.later_lists > 0 {
+                    sink.sync_list()?;
                 }
                 job.record.sent = Some(count);
                 // The end of the session saves the record again, and reports an error.
                 let _ = job.save();
-                progress.detail(&format!(
-                    "the list has ended; waiting for {}",
-                    counted(count, "outcome")
-                ));
+                progress.detail("the list has ended; waiting for its outcomes");
                 sink.set_length(count);
                 Ok(())
             };
-            let _ = sender.send(list.send(queue, &connector, &mut report, record));
+            let (published, result) = list.send(target, filter, &connector, &mut report, record);
+            let _ = sender.send((published, result.map(|()| inputs.load(Ordering::SeqCst))));
         })?;
         Ok(Self {
             result,

@@ -7,15 +7,17 @@ use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
-use crate::run::output::stdout;
+use crate::run::output::summary::Earlier;
+use crate::run::output::{destination, stdout};
 use crate::sink::{Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker};
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, WhenInterrupted, sleep_until};
+use work_queue::new_task::Record;
 use work_queue::output::{Report, SpillBuffer, Verbosity, stdout_fault};
 
 /// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.
@@ -37,6 +39,10 @@ struct State {
     unprinted: HashMap<Option<u64>, SpillBuffer>,
     failures: Failures,
     halting: Halting,
+    /// What the session has had of a list that is not the job's first.
+    later: Option<Later>,
+    /// Stdout has had output in this session.
+    has_printed: bool,
     report: Report,
     signal: WhenInterrupted,
     subscriber: Option<(Sender<Notice>, Waker)>,
@@ -49,10 +55,17 @@ struct State {
     is_closed: bool,
     /// Why the job was halted.
     fault: Option<Fault>,
+    /// The long form of `--resume` has its first call on this job.
+    warns_about_overwriting: bool,
+}
+
+struct Later {
+    length: u64,
+    earlier: Earlier,
 }
 
 impl LedgerSink {
-    /// Restores the job's ledger, and prints the held output that is due.
+    /// Restores the job's ledger.
     pub fn open(
         job: &Job,
         options: &RunOptions,
@@ -63,9 +76,12 @@ impl LedgerSink {
         let (ledger, journal) = job.open_ledger()?;
         let settings = JobSettings {
             wants_attempts: joblog.is_some(),
-            ..options.settings(&job.record.batch, report.is_terminal() && !report.is_json())
+            ..options.settings(
+                job.record.batches(),
+                report.is_terminal() && !report.is_json(),
+            )
         };
-        let mut state = State {
+        let state = State {
             job: job.clone(),
             ledger,
             journal,
@@ -81,15 +97,67 @@ impl LedgerSink {
             halt: None,
             is_closed: false,
             fault: None,
+            later: None,
+            has_printed: false,
+            warns_about_overwriting: false,
         };
-        state.update(State::print_due);
         Ok(Self {
             settings,
             state: Arc::new(Mutex::new(state)),
         })
     }
 
-    /// Records that the whole list has been sent.
+    /// Prints the held output that is due.
+    pub fn print_held(&self) {
+        self.state().update(State::print_due);
+    }
+
+    pub fn warn_about_overwriting(&self) {
+        self.state().warns_about_overwriting = true;
+    }
+
+    /// Enters the next `records` of a later list, and removes those that have succeeded. So many have been
+    /// `removed` already.
+    pub fn admit(&self, records: &mut VecDeque<Record>, removed: u64) {
+        let state = &mut *self.state();
+        let before = state.ledger.totals().inputs;
+        let entries = Entry::listed(records.iter().map(|record| record.number));
+        let length = removed + records.len() as u64;
+        records.retain(|record| !state.ledger.has_succeeded(record.number));
+        let later = state.later.get_or_insert(Later {
+            length: 0,
+            earlier: Earlier { listed: 0, before },
+        });
+        later.length += length;
+        later.earlier.listed += length - records.len() as u64;
+        state.update(|state| {
+            for entry in &entries {
+                state.journal.append(entry, &SpillBuffer::default())?;
+                state.ledger.apply(entry);
+            }
+            state.print_due()
+        });
+    }
+
+    /// Waits until the disk has what [`Self::admit`] has entered. Inputs that it lacks would count as unlisted.
+    pub fn sync_list(&self) -> Result<(), Fault> {
+        let state = self.state();
+        match &state.fault {
+            // The session reports that fault.
+            Some(_) if state.is_closed => Err(Fault::interrupted()),
+            _ => state
+                .journal
+                .sync()
+                .map_err(|error| state.job.cannot_write(&error)),
+        }
+    }
+
+    /// What had succeeded before a later list.
+    pub fn earlier(&self) -> Option<Earlier> {
+        self.state().later.as_ref().map(|later| later.earlier)
+    }
+
+    /// Records that the whole list has been sent, and that the job now has so many inputs.
     pub fn set_length(&self, length: u64) {
         let mut state = self.state();
         state.ledger.set_length(length);
@@ -234,7 +302,7 @@ impl State {
         let entry = match self.ledger.step(position) {
             Step::Discard => return Ok(()),
             Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
-            Step::Print | Step::Hold => Entry::Held(position, outcome.ending),
+            Step::Print | Step::Hold => Entry::Held(position, Some(outcome.ending)),
         };
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
@@ -271,7 +339,8 @@ impl State {
 
     /// A job that is complete ends as any other does.
     fn check_halting(&mut self) {
-        let halt = self.halting.check(self.ledger.length());
+        let listed = |all| self.later.as_ref().map_or(all, |later| later.length);
+        let halt = self.halting.check(self.ledger.length().map(listed));
         if let Some(halt) = halt.filter(|_| !self.is_complete()) {
             self.halt(halt);
         }
@@ -292,12 +361,16 @@ impl State {
         if output.is_empty() {
             return true;
         }
+        self.before_output();
         let printed = stdout::print(&self.report, |to| output.copy_to(to));
         printed.map_err(|error| self.lose_stdout(&error)).is_ok()
     }
 
     fn print_due(&mut self) -> io::Result<()> {
         while let Some((position, ending)) = self.ledger.next_due() {
+            if !self.has_printed && self.journal.held(position)?.1 > 0 {
+                self.before_output();
+            }
             let (mut output, size) = self.journal.held(position)?;
             let printed = stdout::print(&self.report, |to| io::copy(&mut output, to).map(drop));
             drop(output);
@@ -311,6 +384,15 @@ impl State {
             self.ledger.apply(&entry);
         }
         Ok(())
+    }
+
+    fn before_output(&mut self) {
+        if !std::mem::replace(&mut self.has_printed, true) {
+            destination::remember(&self.job, self.ledger.totals());
+            if self.warns_about_overwriting {
+                destination::warn_about_overwriting(&self.report);
+            }
+        }
     }
 
     /// A closed terminal stops nothing: SIGHUP decides that. A closed pipe ends the run at once, unless the

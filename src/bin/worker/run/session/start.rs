@@ -1,29 +1,33 @@
 //! Starts a new job.
 
+use super::feed::Feed;
 use super::signals::Signals;
 use super::{Origin, Session};
 use crate::admin;
 use crate::observe::Leftovers;
-use crate::run::job::broker::{Broker, with_connection, work_queue};
+use crate::run::job::broker::{Broker, with_connection};
+use crate::run::job::ledger::matching::Matcher;
+use crate::run::job::ledger::{Ledger, Order};
+use crate::run::job::line_lock::LineLock;
+use crate::run::job::lookup::is_job;
+use crate::run::job::needs::Needs;
 use crate::run::job::prune::prune;
 use crate::run::job::record::{Record, is_inside_task};
+use crate::run::job::source::Source;
 use crate::run::job::store::{Job, Lock};
-use crate::run::line::advice::WORDS_TIP;
 use crate::run::line::args::RunArgs;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
-use crate::run::line::scope::find;
 use crate::run::output::joblog;
-use clap::ValueEnum as _;
 use std::ffi::OsStr;
 use std::path::Path;
 use work_queue::amqp::Connection;
 use work_queue::base::{ExitCode, Fault, Kind, concurrently, counted, working_directory};
 use work_queue::cli::Common;
 use work_queue::history::now_ms;
-use work_queue::new_task::List;
 use work_queue::output::{Report, Verbosity};
-use work_queue::queues::{Auxiliary, QueueName, QueueType, WorkQueue, inspect_briefly, lock};
+use work_queue::queues::{Auxiliary, QueueName, WorkQueue, inspect_briefly, lock};
+use work_queue::task::new_batch;
 
 /// How many characters of the program's name a job's name has.
 const MAX_NAME_LENGTH: usize = 16;
@@ -31,71 +35,104 @@ const MAX_NAME_LENGTH: usize = 16;
 /// How many random names are tried. Each is taken with a probability of less than one in a hundred.
 const MAX_NAMES: usize = 20;
 
+pub const NO_INPUT: &str = "no input follows `:::`";
+
+pub struct NewJob<'a> {
+    pub name: Option<&'a QueueName>,
+    pub plan: Plan,
+    pub record: Record,
+    pub feed: Feed,
+    pub line_lock: Option<LineLock>,
+}
+
 pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let (plan, record) = prepare(args, report)?;
+    let Some(list) = &plan.list else {
+        report.note(NO_INPUT);
+        return Ok(ExitCode::DONE);
+    };
+    let feed = Feed::open(list, args.keep_order, Matcher::default(), report)?;
+    if args.dry_run {
+        let ledger = Ledger::new(Order::AsFinished);
+        return print_commands(&plan.worker.command, feed.into_work(&ledger, report));
+    }
+    let name = args.job_name();
+    let new = NewJob {
+        name: name.as_ref(),
+        plan,
+        record,
+        feed,
+        line_lock: None,
+    };
+    new.run(args, common, report)
+}
+
+/// Checks the command line, and returns the record that a new job would get from it.
+pub fn prepare(args: &RunArgs, report: &Report) -> Result<(Plan, Record), Fault> {
     let plan = Plan::new(args).map_err(|text| Fault::new(Kind::Config, text))?;
     plan.warnings.iter().for_each(|text| report.warn(text));
-    let (program, runs_inputs) = (plan.work.program(), plan.work.runs_inputs());
     if !args.dry_run {
         plan.worker.check_program()?;
     }
-    let Some(list) = &plan.list else {
-        report.note("no input follows `:::`");
-        return Ok(ExitCode::DONE);
-    };
-    if args.dry_run {
-        return print_commands(&plan.worker.command, list, report);
-    }
-    let mut list = List::open(list, report)?;
-    if list.is_typed() {
-        report.note(WORDS_TIP);
-    }
-    if args.keep_order {
-        list.keep_order();
-    }
+    let directory = working_directory()?;
     let mut record = Record {
         started_ms: now_ms(),
         host: report.host().to_owned(),
-        directory: working_directory()?.into_os_string().into(),
+        directory: directory.as_path().into(),
         keep_order: args.keep_order,
-        joblog: args.joblog.as_deref().map(joblog::checked).transpose()?,
-        batch: list.batch(),
+        batch: format!("{:012x}", new_batch()),
         is_nested: is_inside_task(),
+        source: Some(Source::new(args, &directory)),
+        needs: Needs::of(&plan.work),
         ..Record::default()
     };
-    record.set_work(plan.work);
-    let broker = Broker::for_new_job(common, &args.given, report)?;
-    if runs_inputs && !broker.is_private {
-        report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
-    }
-    let signals = Signals::install()?;
-    let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
-    let queue_type = find(&args.given, "queue-type");
-    let queue_type = queue_type.and_then(|it| QueueType::from_str(it.value().to_str()?, true).ok());
-    let earlier = broker.store.jobs();
-    let (job, lock) = with_connection(&connector, report, |connection| {
-        let mut create = |name: &QueueName| {
-            let queue = WorkQueue {
-                queue_type,
-                ..work_queue(name)
+    record.set_work(plan.work.clone());
+    Ok((plan, record))
+}
+
+impl NewJob<'_> {
+    /// Creates the job, and works on it.
+    pub fn run(
+        mut self,
+        args: &RunArgs,
+        common: &Common,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
+        self.record.joblog = args.joblog.as_deref().map(joblog::checked).transpose()?;
+        let (record, program) = (&self.record, self.plan.work.program());
+        let broker = Broker::for_new_job(common, &args.given, report)?;
+        if self.plan.work.runs_inputs() && !broker.is_private {
+            report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
+        }
+        let signals = Signals::install()?;
+        let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+        let earlier = broker.store.jobs();
+        let (job, lock) = with_connection(&connector, report, |connection| {
+            let mut create =
+                |name: &QueueName| create(&args.work_queue(name), record, &broker, connection);
+            let created = if let Some(name) = self.name {
+                create(name)?.ok_or_else(|| is_taken(name, &broker))?
+            } else {
+                let names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
+                let mut names = names.filter(|name| !is_job(name));
+                let created = names.find_map(|name| create(&name).transpose());
+                created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
             };
-            create(&queue, &record, &broker, connection)
-        };
-        let created = if let Some(name) = &plan.name {
-            create(name)?.ok_or_else(|| is_taken(name, &broker))?
-        } else {
-            let mut names = (0..MAX_NAMES).filter_map(|_| random_name(&program));
-            let created = names.find_map(|name| create(&name).transpose());
-            created.unwrap_or(Err(Fault::new(Kind::Queue, "no unused name was found")))?
-        };
-        note_unfinished(&earlier, &record, &broker, connection, report);
-        Ok(created)
-    })?;
-    job.name.hint_as_job();
-    let mut silent = report.for_thread(Verbosity::Quiet);
-    let session = Session::new(job, lock, &broker, &signals);
-    let prune = || prune(&earlier, &connector, &mut silent);
-    let ((), code) = concurrently(prune, || session.run(Origin::New(Box::new(list)), report));
-    code
+            if !record.keeps_ledger {
+                note_unfinished(&earlier, record, &broker, connection, report);
+            }
+            Ok(created)
+        })?;
+        self.line_lock.into_iter().for_each(LineLock::release);
+        job.name.hint_as_job();
+        let mut silent = report.for_thread(Verbosity::Quiet);
+        let session = Session::new(job, lock, &broker, &signals);
+        let prune = || prune(&earlier, &connector, &mut silent);
+        let ((), code) = concurrently(prune, || {
+            session.run(Origin::New(Box::new(self.feed)), report)
+        });
+        code
+    }
 }
 
 /// Points to the latest job with the same command line, if that has not finished.

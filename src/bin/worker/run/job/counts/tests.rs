@@ -23,7 +23,7 @@ fn figures(
     let leftovers = Leftovers {
         tasks,
         dead,
-        consumers: 0,
+        ..Leftovers::default()
     };
     let it = Figures::new(&record, totals, leftovers, progress);
     format!(

@@ -3,16 +3,21 @@
 //! ```text
 //! ENDING FIRST END            the tasks from FIRST up to END, exclusive, are settled
 //! held POSITION SIZE ENDING   SIZE bytes of output and a newline follow
+//! list COUNT                  a further list begins, after COUNT inputs
+//! listed FIRST END            these inputs come next in that list
 //! ```
 //!
-//! ENDING is `done`, `retried` (done after a retry), `discarded` or `dead`. Entries of dead letters are not restored, because a resumed job
-//! runs those again.
+//! ENDING is `done`, `retried` (done after a retry), `discarded` or `dead`, and for held output also `unknown`.
+//! Entries of dead letters are not restored, because a resumed job runs those again.
 
-use super::{Entry, MAX_RANGE};
+use super::{Entry, MAX_DIGESTS, MAX_RANGE};
+use crate::sink::Ending;
 use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
 
 /// More than the first line of any entry.
 const MAX_LINE: u64 = 80;
+
+const UNKNOWN: &str = "unknown";
 
 /// Follows held output. A power cut may leave zeros in place of the last bytes of a file.
 pub const END_OF_OUTPUT: &[u8] = b"\n";
@@ -23,7 +28,12 @@ pub fn line(entry: &Entry, size: u64) -> String {
         Entry::Settled(range, ending) => {
             format!("{} {} {}\n", ending.as_ref(), range.start, range.end)
         }
-        Entry::Held(position, ending) => format!("held {position} {size} {}\n", ending.as_ref()),
+        Entry::Held(position, ending) => {
+            let ending = ending.as_ref().map_or(UNKNOWN, Ending::as_ref);
+            format!("held {position} {size} {ending}\n")
+        }
+        Entry::NewList(inputs) => format!("list {inputs}\n"),
+        Entry::Listed(range) => format!("listed {} {}\n", range.start, range.end),
     }
 }
 
@@ -43,12 +53,20 @@ pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
 fn parse(line: &str) -> Option<(Entry, u64)> {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["held", position, size, ending] => {
-            let entry = Entry::Held(position.parse().ok()?, ending.parse().ok()?);
+            let ending = (ending != UNKNOWN).then(|| ending.parse()).transpose();
+            let entry = Entry::Held(position.parse().ok()?, ending.ok()?);
             Some((entry, size.parse().ok()?))
         }
-        [ending, first, end] => {
+        ["list", inputs] => {
+            let inputs = inputs.parse().ok().filter(|it| *it <= MAX_DIGESTS)?;
+            Some((Entry::NewList(inputs), 0))
+        }
+        [word, first, end] => {
             let (first, end): (u64, u64) = (first.parse().ok()?, end.parse().ok()?);
-            let entry = Entry::Settled(first..end, ending.parse().ok()?);
+            let entry = match word {
+                "listed" => Entry::Listed(first..end),
+                ending => Entry::Settled(first..end, ending.parse().ok()?),
+            };
             (end.checked_sub(first)? <= MAX_RANGE).then_some((entry, 0))
         }
         _ => None,
@@ -81,8 +99,10 @@ pub fn replay(
             }
             end += size + 1;
         }
-        let (Entry::Settled(_, ending) | Entry::Held(_, ending)) = entry;
-        if ending.is_final() {
+        if !matches!(
+            entry,
+            Entry::Settled(_, Ending::Dead) | Entry::Held(_, Some(Ending::Dead))
+        ) {
             restore(&entry, offset);
         }
         offset = end;

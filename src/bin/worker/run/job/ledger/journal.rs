@@ -1,7 +1,8 @@
 //! The file of a ledger. It is only appended to, or replaced as a whole.
 
+use super::reserve::{allocate, write_in_place};
 use super::syncer::Syncer;
-use super::{Entry, Ledger, format, legacy};
+use super::{Entry, Ledger, digests, format, legacy};
 use crate::table::Table;
 use rustix::io::Errno;
 use std::fs::File;
@@ -76,6 +77,7 @@ impl Journal {
         let mut options = File::options();
         options.read(true).write(true).create(true).mode(0o600);
         let file = Arc::new(options.open(path)?);
+        write_in_place(&file);
         let mut offsets = Table::default();
         let end = format::replay(&mut BufReader::new(&*file), |entry, offset| {
             ledger.apply(entry);
@@ -105,7 +107,9 @@ impl Journal {
 
     /// Deletes the ledger of an earlier job in `directory`.
     pub fn remove(directory: &Path) {
-        let _ = std::fs::remove_file(directory.join(FILE));
+        for name in [FILE, digests::FILE] {
+            let _ = std::fs::remove_file(directory.join(name));
+        }
         legacy::remove(directory);
     }
 
@@ -122,7 +126,7 @@ impl Journal {
                 self.held_bytes += size;
                 format::line(entry, size).len() as u64 + size + 1
             }
-            Entry::Settled(..) => {
+            Entry::Settled(..) | Entry::NewList(_) | Entry::Listed(_) => {
                 let line = format::line(entry, 0);
                 self.file.write_all_at(line.as_bytes(), self.end)?;
                 line.len() as u64
@@ -164,6 +168,11 @@ impl Journal {
         self.syncer.take_error().map_or(Room::Enough, Room::Low)
     }
 
+    /// Waits for the disk.
+    pub fn sync(&self) -> io::Result<()> {
+        self.syncer.sync()
+    }
+
     /// Frees the reserve, and waits for the disk.
     pub fn close(&mut self, ledger: &Ledger) -> io::Result<()> {
         self.compact(ledger, RESERVE);
@@ -180,7 +189,8 @@ impl Journal {
         }
     }
 
-    fn rewrite(&mut self, ledger: &Ledger) -> io::Result<()> {
+    /// Replaces the file with the entries of `ledger`.
+    pub fn rewrite(&mut self, ledger: &Ledger) -> io::Result<()> {
         self.syncer.sync()?;
         let file = replace(&self.directory, |to| {
             ledger.entries().try_for_each(|entry| match entry {
@@ -188,7 +198,7 @@ impl Journal {
                     let (mut output, size) = self.held(position)?;
                     write_entry(to, &entry, size, |to| io::copy(&mut output, to).map(drop))
                 }
-                Entry::Settled(..) => to.write_all(format::line(&entry, 0).as_bytes()),
+                _ => to.write_all(format::line(&entry, 0).as_bytes()),
             })
         })?;
         self.file = Arc::new(file);
@@ -237,6 +247,7 @@ fn replace(
     write: impl FnOnce(&mut BufWriter<&File>) -> io::Result<()>,
 ) -> io::Result<File> {
     let new = NamedTempFile::new_in(directory)?;
+    write_in_place(new.as_file());
     let mut to = BufWriter::new(new.as_file());
     write(&mut to)?;
     to.flush()?;
@@ -246,15 +257,4 @@ fn replace(
     // Some file systems cannot sync a directory.
     let _ = File::open(directory).and_then(|directory| directory.sync_all());
     Ok(file)
-}
-
-/// Allocates disk space without changing the file's size.
-#[cfg(target_os = "linux")]
-fn allocate(file: &File, offset: u64, size: u64) -> Result<(), Errno> {
-    rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, offset, size)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn allocate(_file: &File, _offset: u64, _size: u64) -> Result<(), Errno> {
-    Err(Errno::NOTSUP)
 }

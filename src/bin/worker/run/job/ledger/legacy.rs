@@ -46,12 +46,10 @@ pub(super) fn read(
     if let Some(mut spool) = open(&directory.join(SPOOL))? {
         for (position, (offset, size)) in unprinted(&mut spool)?.iter_from(0) {
             // Without a logged success the task was not acknowledged, and runs again, or it was dropped.
-            if !successes.set(position, false) {
-                continue;
-            }
+            let ending = successes.set(position, false).then_some(Ending::Done);
             spool.seek(SeekFrom::Start(offset))?;
             restore(
-                &Entry::Held(position, Ending::Done),
+                &Entry::Held(position, ending),
                 size,
                 &mut (&mut spool).take(size),
             )?;

@@ -4,20 +4,30 @@
 //! chooses, stores the resulting [`Entry`], and applies it. Only then may the task be acknowledged. Applying
 //! the stored entries to a new ledger restores the old one, so a crash repeats at most the step in progress.
 //!
+//! An input has one position for the whole job. A later list keeps the successes, and names the other inputs that it
+//! still has.
+//!
+//! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
-//! - `journal` is the file, and `syncer` writes it to disk in the background.
+//! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background.
 //! - `legacy` reads the files of release 0.4.0.
 
+mod digests;
 pub mod format;
 mod journal;
 mod legacy;
+pub mod matching;
+mod reserve;
 mod syncer;
+mod turns;
 
+pub use digests::{DigestFile, MAX_DIGESTS};
 pub use journal::{Journal, Room};
 
 use crate::sink::Ending;
 use crate::table::Table;
 use std::ops::Range;
+use turns::Turns;
 
 /// The tasks that others have added get positions from here on, in the order of their outcomes.
 const FIRST_ADDED: u64 = 1 << 48;
@@ -37,13 +47,25 @@ pub enum Order {
 pub enum Entry {
     /// The tasks have ended, and their output is written.
     Settled(Range<u64>, Ending),
-    /// The task has ended, and its output is stored in the job's directory.
-    Held(u64, Ending),
+    /// The task's output is stored in the job's directory. Without an ending, the task was either dropped or
+    /// will run again, which release 0.4.0 did not record.
+    Held(u64, Option<Ending>),
+    /// A further list begins, when the job has had this many inputs.
+    NewList(u64),
+    /// These inputs come next in that list.
+    Listed(Range<u64>),
 }
 
 impl Entry {
     pub fn settled(position: u64, ending: Ending) -> Self {
         Self::Settled(position..position.saturating_add(1), ending)
+    }
+
+    /// The fewest entries that list these inputs, in this order.
+    pub fn listed(positions: impl Iterator<Item = u64>) -> Vec<Self> {
+        let mut turns = Turns::default();
+        positions.for_each(|position| turns.push(position..position + 1));
+        turns.all().map(Self::Listed).collect()
     }
 }
 
@@ -65,17 +87,21 @@ pub struct Counts {
     pub discarded: u64,
     /// Only those of this session, because the next one replays them.
     pub dead: u64,
+    /// These have not succeeded, and the latest list does not have them.
+    pub unlisted: u64,
 }
 
 impl Counts {
-    fn add(&mut self, ending: Ending, change: i64) {
+    fn add(&mut self, state: State, change: i64) {
         let add = |count: &mut u64| *count = count.saturating_add_signed(change);
-        match ending {
-            Ending::Done | Ending::Retried => add(&mut self.done),
-            Ending::Discarded => add(&mut self.discarded),
-            Ending::Dead => add(&mut self.dead),
+        match state.ending {
+            Some(Ending::Done | Ending::Retried) => add(&mut self.done),
+            Some(Ending::Discarded) => add(&mut self.discarded),
+            Some(Ending::Dead) => add(&mut self.dead),
+            None if state.is_unlisted => add(&mut self.unlisted),
+            None => {}
         }
-        if ending == Ending::Retried {
+        if state.ending == Some(Ending::Retried) {
             add(&mut self.retried);
         }
     }
@@ -87,6 +113,8 @@ pub struct Totals {
     pub added: Counts,
     /// The number of outputs that wait in the job's directory.
     pub held: u64,
+    /// Those of inputs that have succeeded.
+    pub held_successes: u64,
     /// Somebody has added tasks to the job.
     pub is_shared: bool,
 }
@@ -95,17 +123,31 @@ pub struct Totals {
 struct State {
     ending: Option<Ending>,
     is_held: bool,
+    is_unlisted: bool,
+}
+
+impl State {
+    fn has_succeeded(self) -> bool {
+        self.ending.is_some_and(Ending::is_success)
+    }
+
+    /// Whether the task has ended, and its output is written.
+    fn is_settled(self) -> bool {
+        self.ending.is_some() && !self.is_held
+    }
 }
 
 #[derive(Debug)]
 pub struct Ledger {
     states: Table<State>,
     totals: Totals,
-    /// The length of the list, once all of it is sent.
+    /// The number of inputs in all lists, once the latest is sent.
     length: Option<u64>,
     order: Order,
-    /// The first input whose output is not written.
-    next: u64,
+    /// Stands at the first input whose output is not written.
+    turns: Turns,
+    /// The number of inputs before the latest list, unless that is the first.
+    before_list: Option<u64>,
     next_added: u64,
     /// Held outputs from here on are due whatever their order.
     due_from: u64,
@@ -119,7 +161,8 @@ impl Ledger {
             totals: Totals::default(),
             length: None,
             order,
-            next: 1,
+            turns: Turns::from(1..FIRST_ADDED),
+            before_list: None,
             next_added: FIRST_ADDED,
             due_from: match order {
                 Order::AsFinished => 0,
@@ -135,6 +178,13 @@ impl Ledger {
 
     pub fn length(&self) -> Option<u64> {
         self.length
+    }
+
+    /// The highest position of an input that the ledger knows of.
+    pub fn last_input(&self) -> u64 {
+        let inputs = self.states.iter_from(0).map(|(position, _)| position);
+        let last = inputs.take_while(|position| *position < FIRST_ADDED).last();
+        last.max(self.length).max(self.before_list).unwrap_or(0)
     }
 
     pub fn set_length(&mut self, length: u64) {
@@ -161,9 +211,20 @@ impl Ledger {
             done,
             discarded,
             dead,
+            unlisted,
             ..
         } = self.totals.inputs;
-        self.length == Some(done + discarded + dead)
+        self.length == Some(done + discarded + dead + unlisted)
+    }
+
+    pub fn has_succeeded(&self, position: u64) -> bool {
+        self.states.get(position).has_succeeded()
+    }
+
+    /// Whether the input has succeeded, and its output is written.
+    pub fn is_delivered(&self, position: u64) -> bool {
+        let state = self.states.get(position);
+        state.has_succeeded() && state.is_settled()
     }
 
     pub fn is_finished(&self, position: u64) -> bool {
@@ -179,8 +240,10 @@ impl Ledger {
     }
 
     pub fn step(&self, position: u64) -> Step {
-        let is_early =
-            self.order == Order::OfList && (self.next + 1..FIRST_ADDED).contains(&position);
+        let is_early = self.order == Order::OfList
+            && position < FIRST_ADDED
+            && self.turns.current() != Some(position)
+            && !self.states.get(position).is_settled();
         if self.is_finished(position) {
             Step::Discard
         } else if is_early || !self.has_stdout {
@@ -195,72 +258,102 @@ impl Ledger {
         if !self.has_stdout || self.totals.held == 0 {
             return None;
         }
-        let held = |(position, state): (u64, State)| {
+        let turn = self.turns.current().and_then(|position| {
+            let state = self.states.get(position);
             Some((position, state.ending.filter(|_| state.is_held)?))
-        };
-        held((self.next, self.states.get(self.next))).or_else(|| {
-            let found = self.states.iter_from(self.due_from).find_map(held);
+        });
+        turn.or_else(|| {
+            let mut states = self.states.iter_from(self.due_from);
+            let found = states.find(|(_, state)| state.is_held);
             self.due_from = found.map_or(u64::MAX, |(position, _)| position);
-            found
+            found.map(|(position, state)| (position, state.ending.unwrap_or(Ending::Discarded)))
         })
     }
 
     pub fn apply(&mut self, entry: &Entry) {
+        let ended = |ending, is_held| State {
+            ending,
+            is_held,
+            is_unlisted: false,
+        };
         match entry {
             Entry::Settled(positions, ending) => {
                 for position in positions.clone() {
-                    self.set(position, *ending, Step::Print);
+                    self.set(position, ended(Some(*ending), false));
                 }
             }
-            Entry::Held(position, ending) => self.set(*position, *ending, Step::Hold),
-        }
-        while matches!(
-            self.states.get(self.next),
-            State {
-                ending: Some(_),
-                is_held: false
+            Entry::Held(position, ending) => self.set(*position, ended(*ending, true)),
+            Entry::NewList(inputs) => self.begin_list(*inputs),
+            Entry::Listed(positions) => {
+                for position in positions.clone() {
+                    if self.states.get(position).is_unlisted {
+                        self.set(position, State::default());
+                    }
+                }
+                self.turns.push(positions.clone());
             }
-        ) {
-            self.next += 1;
+        }
+        let is_settled = |position| self.states.get(position).is_settled();
+        while self.turns.current().is_some_and(is_settled) {
+            self.turns.advance();
         }
     }
 
-    fn set(&mut self, position: u64, ending: Ending, step: Step) {
-        let is_held = step == Step::Hold;
-        let new = State {
-            ending: Some(ending),
-            is_held,
+    /// Keeps only the successes among the `inputs`, and the held output of added tasks.
+    fn begin_list(&mut self, inputs: u64) {
+        let unlisted = State {
+            is_unlisted: true,
+            ..State::default()
         };
+        for position in 1..=inputs {
+            if !self.has_succeeded(position) {
+                self.set(position, unlisted);
+            }
+        }
+        for position in FIRST_ADDED..self.next_added {
+            if !self.states.get(position).is_held {
+                self.set(position, State::default());
+            }
+        }
+        self.totals.is_shared = self.totals.added != Counts::default();
+        (self.turns, self.before_list) = (Turns::default(), Some(inputs));
+    }
+
+    fn set(&mut self, position: u64, new: State) {
         let old = self.states.set(position, new);
-        self.totals.held = self.totals.held + u64::from(is_held) - u64::from(old.is_held);
+        self.totals.held = self.totals.held + u64::from(new.is_held) - u64::from(old.is_held);
         let counts = if position < FIRST_ADDED {
+            let count = |state: State| u64::from(state.is_held && state.has_succeeded());
+            self.totals.held_successes = self.totals.held_successes + count(new) - count(old);
             &mut self.totals.inputs
         } else {
             self.totals.is_shared = true;
             self.next_added = self.next_added.max(position.saturating_add(1));
             &mut self.totals.added
         };
-        counts.add(ending, 1);
-        if let Some(earlier) = old.ending {
-            counts.add(earlier, -1);
-        }
+        counts.add(new, 1);
+        counts.add(old, -1);
     }
 
     /// The fewest entries that restore this ledger.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        let mut states = self.states.iter_from(0).peekable();
-        std::iter::from_fn(move || {
+        let list = self.before_list.into_iter().flat_map(|inputs| {
+            let listed = self.turns.all().map(Entry::Listed);
+            std::iter::once(Entry::NewList(inputs)).chain(listed)
+        });
+        let states = self.states.iter_from(0);
+        let mut states = states.filter(|(_, state)| !state.is_unlisted).peekable();
+        list.chain(std::iter::from_fn(move || {
             let (first, state) = states.next()?;
-            let ending = state.ending?;
             if state.is_held {
-                return Some(Entry::Held(first, ending));
+                return Some(Entry::Held(first, state.ending));
             }
             let mut end = first.saturating_add(1);
             while end - first < MAX_RANGE && states.next_if_eq(&(end, state)).is_some() {
                 end += 1;
             }
-            Some(Entry::Settled(first..end, ending))
-        })
+            Some(Entry::Settled(first..end, state.ending?))
+        }))
     }
 
     /// The positions of the inputs that must not run again.

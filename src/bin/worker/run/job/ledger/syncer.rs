@@ -1,5 +1,6 @@
 //! Writes a ledger to disk in groups, on a thread of its own, so that no task waits for the disk.
 
+use super::digests;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use std::fs::File;
 use std::io;
@@ -14,8 +15,13 @@ use work_queue::output::stdout_file;
 /// that is promised.
 const INTERVAL: Duration = Duration::from_millis(250);
 
+struct Files {
+    journal: Mutex<Arc<File>>,
+    digests: Option<File>,
+}
+
 pub(super) struct Syncer {
-    file: Arc<Mutex<Arc<File>>>,
+    files: Arc<Files>,
     requests: Sender<()>,
     errors: Receiver<io::Error>,
 }
@@ -23,9 +29,12 @@ pub(super) struct Syncer {
 impl Syncer {
     /// `directory` holds the file, whose name must reach the disk too.
     pub fn start(file: Arc<File>, directory: &Path) -> io::Result<Self> {
-        let file = Arc::new(Mutex::new(file));
+        let files = Arc::new(Files {
+            journal: Mutex::new(file),
+            digests: File::open(directory.join(digests::FILE)).ok(),
+        });
         let ((requests, pending), (report, errors)) = (bounded(1), bounded(1));
-        let (shared, mut directory) = (Arc::clone(&file), File::open(directory).ok());
+        let (shared, mut directory) = (Arc::clone(&files), File::open(directory).ok());
         let started = spawn("ledger", move || {
             while pending.recv().is_ok() {
                 // A lone entry is synced at once, because the broker is about to forget its task.
@@ -39,14 +48,18 @@ impl Syncer {
         });
         started.map_err(io::Error::other)?;
         Ok(Self {
-            file,
+            files,
             requests,
             errors,
         })
     }
 
     pub fn set_file(&self, file: Arc<File>) {
-        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = file;
+        *self
+            .files
+            .journal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = file;
     }
 
     /// Asks for a sync soon.
@@ -55,7 +68,7 @@ impl Syncer {
     }
 
     pub fn sync(&self) -> io::Result<()> {
-        sync(&self.file)
+        sync(&self.files)
     }
 
     pub fn take_error(&self) -> Option<io::Error> {
@@ -64,11 +77,12 @@ impl Syncer {
 }
 
 /// A redirected stdout comes first: after a power cut, the ledger must not claim output that the file has lost.
-fn sync(file: &Mutex<Arc<File>>) -> io::Result<()> {
+fn sync(files: &Files) -> io::Result<()> {
     if let Some(stdout) = stdout_file() {
         // A failure of stdout is reported by the next write.
         let _ = stdout.sync_data();
     }
-    let file = Arc::clone(&file.lock().unwrap_or_else(PoisonError::into_inner));
+    files.digests.iter().try_for_each(File::sync_data)?;
+    let file = Arc::clone(&files.journal.lock().unwrap_or_else(PoisonError::into_inner));
     file.sync_data()
 }

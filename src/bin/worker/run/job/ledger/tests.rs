@@ -44,7 +44,7 @@ impl Job {
         let position = self.ledger.position(input);
         let entry = match self.ledger.step(position) {
             Step::Discard => return,
-            Step::Hold => Entry::Held(position, ending),
+            Step::Hold => Entry::Held(position, Some(ending)),
             Step::Print => {
                 self.printed.push_str(text);
                 Entry::settled(position, ending)
@@ -176,4 +176,8 @@ fn the_files_of_release_0_4_are_converted() {
     assert_eq!(job.ledger.finished(), [1..3, 4..5, 20_000..20_001]);
     job.succeed(3, "c");
     assert_eq!(job.printed, "cd");
+    // The seventh input has output and no success. It was dropped, unless it runs again.
+    job.ledger.on_job_finished();
+    job.print_due();
+    assert_eq!(job.printed, "cdg");
 }

@@ -1,0 +1,67 @@
+//! The file with a digest of each input, in the order of their positions.
+
+use super::matching::Digest;
+use std::fs::File;
+use std::io::{self, BufReader, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+pub(super) const FILE: &str = "digests";
+
+/// The most inputs of a job that can be matched. An endless pipe would otherwise fill the disk. The file takes
+/// one digest more, which shows that others are missing.
+pub const MAX_DIGESTS: u64 = 10_000_000;
+
+const SIZE: u64 = size_of::<Digest>() as u64;
+
+pub struct DigestFile {
+    file: File,
+    count: u64,
+}
+
+impl DigestFile {
+    /// The number of digests in `directory`.
+    pub fn count(directory: &Path) -> io::Result<u64> {
+        match directory.join(FILE).metadata() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
+            metadata => Ok(metadata?.len() / SIZE),
+        }
+    }
+
+    /// Passes the digests in `directory` to `take`.
+    pub fn read<T>(
+        directory: &Path,
+        take: impl FnOnce(&mut dyn Iterator<Item = Digest>) -> T,
+    ) -> io::Result<T> {
+        let count = Self::count(directory)?;
+        if count == 0 {
+            return Ok(take(&mut std::iter::empty()));
+        }
+        let (mut file, mut result) = (BufReader::new(File::open(directory.join(FILE))?), Ok(()));
+        let taken = take(&mut (0..count).map_while(|_| {
+            let mut digest = Digest::default();
+            result = file.read_exact(&mut digest);
+            result.is_ok().then_some(digest)
+        }));
+        result.map(|()| taken)
+    }
+
+    /// Opens the file of a job that has had so many `inputs`. Zeros replace the digests that a power cut has lost.
+    pub fn open(directory: &Path, inputs: u64) -> io::Result<Self> {
+        let mut options = File::options();
+        options.append(true).create(true).mode(0o600);
+        let file = options.open(directory.join(FILE))?;
+        let count = inputs.min(MAX_DIGESTS + 1);
+        file.set_len(Self::count(directory)?.min(count) * SIZE)?;
+        file.set_len(count * SIZE)?;
+        Ok(Self { file, count })
+    }
+
+    pub fn append(&mut self, digests: &[Digest]) -> io::Result<()> {
+        let room = usize::try_from(MAX_DIGESTS + 1 - self.count).unwrap_or(usize::MAX);
+        let digests = &digests[..digests.len().min(room)];
+        self.file.write_all(digests.as_flattened())?;
+        self.count += digests.len() as u64;
+        Ok(())
+    }
+}

@@ -1,0 +1,229 @@
+//! Gives each input of a list its position in the job, by its value. No I/O.
+
+use super::Ledger;
+use ring::digest::{Context, SHA256, digest};
+use std::collections::VecDeque;
+use std::mem;
+use work_queue::new_task::Record;
+
+/// The first 128 bits of an input's SHA-256.
+pub type Digest = [u8; 16];
+
+/// Stands for a digest that a power cut has lost. It matches no input.
+const LOST: Digest = [0; 16];
+
+/// The list does not have the lines of the group at this position.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Mismatch(pub u64);
+
+/// Matches one list against the inputs that the job had before.
+#[derive(Default)]
+pub struct Matcher {
+    known: Known,
+    /// For each earlier input, whether nothing is left to do or to print.
+    delivered: Vec<bool>,
+    /// The digests of the inputs that are new to the job, until they are taken.
+    new: Vec<Digest>,
+    /// The number of inputs in the job.
+    inputs: u64,
+    /// The number of inputs that were removed from the list, until it is taken.
+    removed: u64,
+}
+
+enum Known {
+    Values(Values),
+    Groups(Groups),
+}
+
+impl Default for Known {
+    fn default() -> Self {
+        Self::Values(Values(Vec::new()))
+    }
+}
+
+impl Matcher {
+    /// `digests` are those of the positions from 1 on. With `group`, an input has up to that many lines.
+    pub fn new(digests: impl Iterator<Item = Digest>, group: Option<u32>, ledger: &Ledger) -> Self {
+        let mut recorded = 0;
+        let numbered = (1..).zip(digests.inspect(|_| recorded += 1));
+        let numbered = numbered.filter(|(_, digest)| *digest != LOST);
+        let known = match group {
+            Some(size) => Known::Groups(Groups::new(numbered.collect(), size)),
+            None => Known::Values(Values::new(numbered, ledger)),
+        };
+        Self {
+            known,
+            delivered: (0..=recorded).map(|it| ledger.is_delivered(it)).collect(),
+            inputs: ledger.last_input().max(recorded),
+            ..Self::default()
+        }
+    }
+
+    /// Numbers the next `records` of the list, and removes those that are done and printed.
+    pub fn assign(&mut self, records: &mut VecDeque<Record>) -> Result<(), Mismatch> {
+        for mut record in mem::take(records) {
+            let mut found = Vec::new();
+            let digest = match &mut self.known {
+                Known::Values(values) => {
+                    let digest = truncated(digest(&SHA256, &record.body));
+                    if let Some(number) = values.take(&digest) {
+                        self.keep(Record { number, ..record }, records);
+                        continue;
+                    }
+                    Some(digest)
+                }
+                Known::Groups(groups) => {
+                    found = groups.take(&mut record.body)?;
+                    let is_new = !record.body.is_empty();
+                    is_new.then(|| truncated(digest(&SHA256, &record.body)))
+                }
+            };
+            found.into_iter().for_each(|it| self.keep(it, records));
+            if let Some(digest) = digest {
+                self.new.push(digest);
+                self.inputs += 1;
+                record.number = self.inputs;
+                records.push_back(record);
+            }
+        }
+        Ok(())
+    }
+
+    fn keep(&mut self, record: Record, records: &mut VecDeque<Record>) {
+        let index = usize::try_from(record.number).unwrap_or(usize::MAX);
+        if self.delivered.get(index) == Some(&true) {
+            self.removed += 1;
+        } else {
+            records.push_back(record);
+        }
+    }
+
+    /// Whether the rest of the list may still be refused.
+    pub fn may_refuse(&self) -> bool {
+        matches!(&self.known, Known::Groups(groups) if !groups.expected.is_empty())
+    }
+
+    /// Fails if the list must not end here.
+    pub fn check_end(&self) -> Result<(), Mismatch> {
+        match &self.known {
+            Known::Groups(groups) if groups.lines > 0 => Err(groups.mismatch()),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn inputs(&self) -> u64 {
+        self.inputs
+    }
+
+    /// The digests of the inputs that have got a new position since the last call.
+    pub fn take_new(&mut self) -> Vec<Digest> {
+        mem::take(&mut self.new)
+    }
+
+    /// How many records were removed since the last call.
+    pub fn take_removed(&mut self) -> u64 {
+        mem::take(&mut self.removed)
+    }
+}
+
+/// The earlier inputs, sorted by their digest. Among equal ones, those that have succeeded come first.
+struct Values(Vec<Value>);
+
+struct Value {
+    digest: Digest,
+    position: u32,
+    /// In the first of equal inputs: how many of them the list has had.
+    taken: u32,
+}
+
+impl Values {
+    fn new(digests: impl Iterator<Item = (u32, Digest)>, ledger: &Ledger) -> Self {
+        let value = |(position, digest)| Value {
+            digest,
+            position,
+            taken: 0,
+        };
+        let mut values: Vec<_> = digests.map(value).collect();
+        let rank = |it: &Value| (!ledger.has_succeeded(it.position.into()), it.position);
+        values.sort_unstable_by(|a, b| {
+            let by_digest = key(&a.digest).cmp(&key(&b.digest));
+            by_digest.then_with(|| rank(a).cmp(&rank(b)))
+        });
+        Self(values)
+    }
+
+    /// The position of an earlier input with this digest. Each is returned once.
+    fn take(&mut self, digest: &Digest) -> Option<u64> {
+        let first = self.0.partition_point(|it| key(&it.digest) < key(digest));
+        let next = first + self.0.get(first)?.taken as usize;
+        let position = self.0.get(next).filter(|it| it.digest == *digest)?.position;
+        self.0[first].taken += 1;
+        Some(position.into())
+    }
+}
+
+/// Finds the earlier groups at the start of a list. A pipe or the end of a list may have cut any of them short,
+/// so each line is tried as the last of its group.
+struct Groups {
+    expected: VecDeque<(u32, Digest)>,
+    size: u32,
+    /// The lines that have not completed a group yet, with their hash and their number.
+    body: Vec<u8>,
+    hash: Context,
+    lines: u32,
+}
+
+impl Groups {
+    fn new(expected: VecDeque<(u32, Digest)>, size: u32) -> Self {
+        Self {
+            expected,
+            size,
+            body: Vec::new(),
+            hash: Context::new(&SHA256),
+            lines: 0,
+        }
+    }
+
+    /// Removes the lines of earlier groups from `body`, and returns the groups that they complete.
+    fn take(&mut self, body: &mut Vec<u8>) -> Result<Vec<Record>, Mismatch> {
+        let (mut found, mut taken) = (Vec::new(), 0);
+        for line in body.split_inclusive(|byte| Some(byte) == body.last()) {
+            let Some((position, digest)) = self.expected.front().copied() else {
+                break;
+            };
+            taken += line.len();
+            self.body.extend_from_slice(line);
+            self.hash.update(line);
+            self.lines += 1;
+            if truncated(self.hash.clone().finish()) == digest {
+                found.push(Record {
+                    number: position.into(),
+                    body: mem::take(&mut self.body),
+                    end: b"",
+                });
+                (self.hash, self.lines) = (Context::new(&SHA256), 0);
+                self.expected.pop_front();
+            } else if self.lines >= self.size {
+                return Err(self.mismatch());
+            }
+        }
+        body.drain(..taken);
+        Ok(found)
+    }
+
+    fn mismatch(&self) -> Mismatch {
+        Mismatch(self.expected.front().map_or(0, |(it, _)| (*it).into()))
+    }
+}
+
+fn truncated(digest: ring::digest::Digest) -> Digest {
+    digest.as_ref().first_chunk().copied().unwrap_or(LOST)
+}
+
+/// Numbers compare faster than bytes.
+fn key(digest: &Digest) -> u128 {
+    u128::from_le_bytes(*digest)
+}
+
+#[cfg(test)]
+mod tests;

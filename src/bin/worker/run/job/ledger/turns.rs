@@ -1,0 +1,52 @@
+//! The order in which the inputs of a list print their output.
+
+use super::MAX_RANGE;
+use std::ops::Range;
+
+/// A sequence of positions, and a place in it.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    /// None of them is empty.
+    ranges: Vec<Range<u64>>,
+    index: usize,
+    offset: u64,
+}
+
+impl From<Range<u64>> for Turns {
+    fn from(positions: Range<u64>) -> Self {
+        let mut turns = Self::default();
+        turns.push(positions);
+        turns
+    }
+}
+
+impl Turns {
+    /// `None` until further positions are pushed.
+    pub fn current(&self) -> Option<u64> {
+        Some(self.ranges.get(self.index)?.start + self.offset)
+    }
+
+    pub fn advance(&mut self) {
+        self.offset += 1;
+        if self.current() == self.ranges.get(self.index).map(|range| range.end) {
+            (self.index, self.offset) = (self.index + 1, 0);
+        }
+    }
+
+    pub fn push(&mut self, positions: Range<u64>) {
+        let continues = |last: &Range<u64>| {
+            last.end == positions.start && positions.end - last.start <= MAX_RANGE
+        };
+        let open = self.ranges.get_mut(self.index..).unwrap_or_default();
+        match open.last_mut() {
+            _ if positions.is_empty() => {}
+            Some(last) if continues(last) => last.end = positions.end,
+            _ => self.ranges.push(positions),
+        }
+    }
+
+    /// All positions, also the past ones.
+    pub fn all(&self) -> impl Iterator<Item = Range<u64>> {
+        self.ranges.iter().cloned()
+    }
+}

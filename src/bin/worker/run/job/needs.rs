@@ -1,0 +1,89 @@
+//! The variables and functions that a job's command takes from the environment. Only their names are recorded.
+
+use crate::consumer::exported_function;
+use crate::run::line::command::functions_in;
+use crate::run::line::plan::Work;
+use crate::run::line::scope::{Scope, within};
+use crate::template::is_shell;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::env;
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Needs {
+    variables: BTreeSet<String>,
+    functions: BTreeSet<String>,
+}
+
+impl Needs {
+    /// What `work` uses of today's environment.
+    pub fn of(work: &Work) -> Self {
+        let has_shell = work
+            .command
+            .iter()
+            .any(|it| is_shell(it.as_encoded_bytes()));
+        if !work.runs_in_shell() && !has_shell {
+            return Self::default();
+        }
+        let line = work.command.join(" ".as_ref());
+        let functions = functions_in(line.clone());
+        let texts = functions.values().map(|(_, body)| body).chain([&line]);
+        let mut variables: BTreeSet<_> = texts
+            .flat_map(|text| variables_in(&text.to_string_lossy()))
+            .collect();
+        // The worker sets its own variables, and other machines get only those of `--env`.
+        let hosts = within(&work.options, &[Scope::Hosts]);
+        let is_local = hosts.iter().all(|it| it.value() == ":");
+        let is_passed = |name: &str| {
+            let mut options = work.options.iter();
+            is_local || options.any(|it| it.name == "env" && it.value() == name)
+        };
+        variables.retain(|name| {
+            let is_own = name.starts_with("TASK_") || name == "WORKER_SLOT";
+            env::var_os(name).is_some() && is_passed(name) && !is_own
+        });
+        Self {
+            variables,
+            functions: functions.into_keys().collect(),
+        }
+    }
+
+    /// Says what the environment lacks now, and what to do about it.
+    pub fn missing(&self) -> Option<String> {
+        let mut functions = self.functions.iter();
+        if let Some(name) = functions.find(|name| exported_function(name).is_none()) {
+            return Some(format!(
+                "the function `{name}`, which is not exported now; define it and run `export -f {name}`"
+            ));
+        }
+        let name = self.variables.iter().find(|it| env::var_os(it).is_none())?;
+        Some(format!(
+            "the variable {name}, which is not set now; export it, or set it to nothing with `{name}=`"
+        ))
+    }
+}
+
+/// The names after `$` and `${`, unless the text says what an unset variable means.
+fn variables_in(text: &str) -> Vec<String> {
+    let name = |rest: &str| {
+        let braced = rest.strip_prefix('{').map(|it| it.trim_start_matches('#'));
+        let rest = braced.unwrap_or(rest);
+        let after = rest.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '_');
+        let operator = after.strip_prefix(':').unwrap_or(after);
+        let has_default = braced.is_some() && operator.starts_with(['-', '=', '+']);
+        let name = &rest[..rest.len() - after.len()];
+        (!name.is_empty() && !has_default).then(|| name.to_owned())
+    };
+    text.split('$').skip(1).filter_map(name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_with_a_default_is_not_needed() {
+        let line = "cp $A/x ${B}y ${C:-c} ${D-d} ${E:=e} ${F:+f} ${G%.x} ${#H} $I-i ${J:1} $(k) $";
+        assert_eq!(variables_in(line), ["A", "B", "G", "H", "I", "J"]);
+    }
+}

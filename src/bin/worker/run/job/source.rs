@@ -1,0 +1,123 @@
+//! Where a job's list has come from, and how it was read. The inputs themselves are not recorded.
+
+use super::word::{Word, display};
+use crate::run::line::args::RunArgs;
+use crate::run::line::inputs::is_separator;
+use crate::run::line::scope::{Scope, within};
+use serde::{Deserialize, Serialize};
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use work_queue::base::quoted;
+use work_queue::cli::GivenOption;
+
+/// The options whose value is the file of a list.
+const FILE_OPTIONS: [&str; 3] = ["file", "csv", "arg-file"];
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Source {
+    options: Vec<Word>,
+    /// What follows the command, quoted for a shell. A shell refuses what stands for unknown inputs.
+    lists: String,
+    files: Vec<Stamp>,
+}
+
+/// A regular file, as it was when the list was opened.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+struct Stamp {
+    path: Word,
+    size: u64,
+    modified: (i64, i64),
+}
+
+impl Stamp {
+    fn new(directory: &Path, path: &Path) -> Option<Self> {
+        let metadata = directory.join(path).metadata().ok();
+        metadata.filter(fs::Metadata::is_file).map(|it| Self {
+            path: path.into(),
+            size: it.len(),
+            modified: (it.mtime(), it.mtime_nsec()),
+        })
+    }
+}
+
+impl Source {
+    /// `directory` is the working directory.
+    pub fn new(args: &RunArgs, directory: &Path) -> Self {
+        let mut options = within(&args.given, &[Scope::List]);
+        let combines = |it: &&GivenOption| ["arg-file", "link"].contains(&&*it.name);
+        options.extend(args.given.iter().filter(combines).cloned());
+        let named = options
+            .iter()
+            .filter(|it| FILE_OPTIONS.contains(&&*it.name));
+        let mut paths: Vec<PathBuf> = named.map(|it| it.value().into()).collect();
+        let (mut lists, mut are_files) = (Vec::new(), false);
+        for word in args.words.iter().skip_while(|word| !is_separator(word)) {
+            if is_separator(word) {
+                lists.push(word.to_string_lossy().into_owned());
+                are_files = word.as_encoded_bytes().starts_with(b"::::");
+                lists.extend((!are_files).then(|| "<INPUTS>".to_owned()));
+            } else if are_files {
+                lists.push(display(&[word.clone().into()]));
+                paths.push(word.into());
+            }
+        }
+        if (lists.is_empty() && paths.is_empty()) || paths.contains(&"-".into()) {
+            let path = stdin_file(directory);
+            let name = path
+                .as_ref()
+                .map(|it| quoted(it.as_os_str().as_encoded_bytes()));
+            lists.push(name.map_or("< <LIST>".to_owned(), |name| format!("< {name}")));
+            paths.extend(path);
+        }
+        Self {
+            options: options.into_iter().map(|it| it.word.into()).collect(),
+            lists: lists.join(" "),
+            files: Vec::from_iter(paths.iter().filter_map(|it| Stamp::new(directory, it))),
+        }
+    }
+
+    pub fn options(&self) -> &[Word] {
+        &self.options
+    }
+
+    pub fn lists(&self) -> &str {
+        &self.lists
+    }
+
+    /// The options that say how a list is split into inputs, wherever it comes from.
+    pub fn reading_options(&self) -> Vec<GivenOption> {
+        let options = self.options.iter().map(Word::to_option);
+        Vec::from_iter(options.filter(|it| !FILE_OPTIONS.contains(&&*it.name)))
+    }
+
+    /// Equal for lists that are split in the same way.
+    pub fn reading(&self) -> (bool, Vec<Word>) {
+        let is_csv = self.options.iter().any(|it| it.to_option().name == "csv");
+        let options = self.reading_options().into_iter();
+        (is_csv, options.map(|it| it.word.into()).collect())
+    }
+
+    /// The value of `-n`.
+    pub fn group(&self) -> Option<u32> {
+        let mut options = self.options.iter().map(Word::to_option);
+        let size = options.find(|it| it.name == "group")?;
+        size.value().to_str()?.parse().ok()
+    }
+
+    /// A file of the list that has changed since. `directory` is the job's.
+    pub fn changed_file(&self, directory: &Path) -> Option<PathBuf> {
+        let has_changed = |old: &&Stamp| {
+            Stamp::new(directory, &old.path.to_path()).is_some_and(|new| new != **old)
+        };
+        Some(self.files.iter().find(has_changed)?.path.to_path())
+    }
+}
+
+/// The name of stdin, if it is a regular file. Only Linux has this link.
+fn stdin_file(directory: &Path) -> Option<PathBuf> {
+    let path = fs::read_link("/proc/self/fd/0")
+        .ok()
+        .filter(|it| it.is_file())?;
+    Some(path.strip_prefix(directory).unwrap_or(&path).to_owned())
+}

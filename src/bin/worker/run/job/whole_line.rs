@@ -1,0 +1,49 @@
+//! Writes the long form of `--resume` for a job, which can finish it whatever the broker has lost.
+
+use super::store::Job;
+use super::word::display;
+use std::fs;
+use std::path::PathBuf;
+use work_queue::base::{quoted, working_directory};
+use work_queue::output::stdout_file;
+
+/// `access_options` reach the broker, each after a space. Returns `None` if the job has no digests.
+pub fn whole_line(job: &Job, access_options: &str) -> Option<String> {
+    let record = &job.record;
+    let source = record.source.as_ref().filter(|_| job.has_digests())?;
+    let mut options = record.typed_options();
+    options.retain(|option| !source.options().contains(option));
+    options.extend_from_slice(source.options());
+    let run = format!(
+        "worker run --resume {}{access_options}",
+        job.name.as_option("-q")
+    );
+    let (options, command) = (display(&options), display(&record.command));
+    let mut parts = vec![&run, &options, "--", &command, source.lists()];
+    parts.retain(|part| !part.is_empty());
+    let line = parts.join(" ");
+    Some(if working_directory().is_ok_and(|it| record.runs_in(&it)) {
+        line + &redirection()
+    } else {
+        let directory = display(std::slice::from_ref(&record.directory));
+        format!("(cd {directory} && {line}){}", redirection())
+    })
+}
+
+/// What makes a resumed job append to the file that this call writes, if there is one.
+pub fn redirection() -> String {
+    if stdout_file().is_none() {
+        return String::new();
+    }
+    let path = stdout_path().unwrap_or_else(|| "FILE".into());
+    let directory = std::env::current_dir().unwrap_or_default();
+    let name = path.strip_prefix(directory).unwrap_or(&path);
+    format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
+}
+
+/// The name of stdout, if it is a regular file. Only Linux has this link.
+pub fn stdout_path() -> Option<PathBuf> {
+    fs::read_link("/proc/self/fd/1")
+        .ok()
+        .filter(|it| it.is_file())
+}

@@ -1,0 +1,170 @@
+//! A list whose inputs get their positions in the job as they are read.
+
+use super::sink::LedgerSink;
+use crate::run::job::ledger::matching::{Matcher, Mismatch};
+use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
+use crate::run::job::store::Job;
+use crate::run::line::advice::WORDS_TIP;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{iter, mem};
+use work_queue::base::{Fault, Kind};
+use work_queue::new_task::{Filter, List, NewTaskArgs, Record};
+use work_queue::output::{Report, Verbosity};
+
+/// What the start of a list has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Content {
+    Empty,
+    /// The list has ended, and each input has succeeded.
+    Done,
+    Work,
+}
+
+pub struct Feed {
+    list: List,
+    matcher: Matcher,
+    /// The number of inputs that the job had before this list.
+    inputs_before: u64,
+    /// The records that are numbered and not passed on yet.
+    ahead: VecDeque<Record>,
+}
+
+impl Feed {
+    /// Blocks on a named pipe, and while a CSV file is validated.
+    pub fn open(
+        args: &NewTaskArgs,
+        keep_order: bool,
+        matcher: Matcher,
+        report: &Report,
+    ) -> Result<Self, Fault> {
+        let mut list = List::open(args, report)?;
+        if list.is_typed() {
+            report.note(WORDS_TIP);
+        }
+        if keep_order {
+            list.keep_order();
+        }
+        Ok(Self {
+            list,
+            inputs_before: matcher.inputs(),
+            matcher,
+            ahead: VecDeque::new(),
+        })
+    }
+
+    pub fn inputs_before(&self) -> u64 {
+        self.inputs_before
+    }
+
+    pub fn is_typed(&self) -> bool {
+        self.list.is_typed()
+    }
+
+    /// Reads until an input must run, and the list can no longer be refused.
+    pub fn read_ahead(&mut self, ledger: &Ledger, report: &Report) -> Result<Content, Fault> {
+        let mut content = Content::Empty;
+        while content != Content::Work || self.matcher.may_refuse() {
+            let Some((count, records)) = self.read(report)? else {
+                break;
+            };
+            let must_run = |record: &Record| !ledger.has_succeeded(record.number);
+            // The sender reports a record that is too large.
+            if records.iter().any(must_run) || self.list.has_skipped_record() {
+                content = Content::Work;
+            } else if count > 0 && content == Content::Empty {
+                content = Content::Done;
+            }
+            self.ahead.extend(records);
+        }
+        Ok(content)
+    }
+
+    /// The records that would run.
+    pub fn into_work(
+        mut self,
+        ledger: &Ledger,
+        report: &Report,
+    ) -> impl Iterator<Item = Result<Record, Fault>> {
+        iter::from_fn(move || {
+            while self.ahead.is_empty() {
+                self.matcher.take_new();
+                match self.read(report).transpose()? {
+                    Ok((_, records)) => self.ahead = records,
+                    Err(fault) => return Some(Err(fault)),
+                }
+                self.ahead.retain(|it| !ledger.has_succeeded(it.number));
+            }
+            self.ahead.pop_front().map(Ok)
+        })
+    }
+
+    /// How many records were read, and those with something left to do or to print.
+    fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<Record>)>, Fault> {
+        let Some(mut records) = self.list.read(report)? else {
+            return self.matcher.check_end().map(|()| None).map_err(refusal);
+        };
+        let count = records.len();
+        self.matcher.assign(&mut records).map_err(refusal)?;
+        Ok(Some((count, records)))
+    }
+
+    /// Enters a list with [`Content::Done`] in the ledger.
+    pub fn enter(mut self, sink: &LedgerSink) {
+        sink.admit(&mut self.ahead, self.matcher.take_removed());
+    }
+
+    /// The rest of the list, the filter for its sender, and the number of inputs that the job has so far.
+    /// `sink` is needed for any list but the first, which has all inputs in their order.
+    pub fn into_parts(
+        self,
+        job: &Job,
+        mut digests: DigestFile,
+        sink: Option<LedgerSink>,
+        report: &Report,
+    ) -> (List, Filter, Arc<AtomicU64>) {
+        let (mut matcher, mut ahead) = (self.matcher, self.ahead);
+        let inputs = Arc::new(AtomicU64::new(self.inputs_before));
+        let (job, count) = (job.clone(), Arc::clone(&inputs));
+        let report = report.for_thread(Verbosity::Normal);
+        let filter = move |records: &mut VecDeque<Record>| {
+            matcher.assign(records).map_err(refusal)?;
+            if !ahead.is_empty() {
+                ahead.append(records);
+                *records = mem::take(&mut ahead);
+            }
+            let recorded = digests.append(&matcher.take_new());
+            recorded.map_err(|error| job.cannot_write(&error))?;
+            let before = count.swap(matcher.inputs(), Ordering::SeqCst);
+            if job.record.keeps_ledger && (before..matcher.inputs()).contains(&MAX_DIGESTS) {
+                report.warn_always(&format!(
+                    "{}; it runs on, but this line cannot continue it",
+                    too_long(&job)
+                ));
+            }
+            if let Some(sink) = &sink {
+                sink.admit(records, matcher.take_removed());
+            }
+            Ok(())
+        };
+        (self.list, Box::new(filter), inputs)
+    }
+}
+
+pub fn too_long(job: &Job) -> String {
+    let millions = MAX_DIGESTS / 1_000_000;
+    format!(
+        "job {} has more than {millions} million inputs, which is all that a ledger remembers",
+        job.name
+    )
+}
+
+#[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn refusal(Mismatch(group): Mismatch) -> Fault {
+    let text = format!(
+        "group {group} of the list differs from the job's, and with -n a list may only grow at its end; nothing \
+         has run; give the earlier list, or start a new job with another -q NAME"
+    );
+    Fault::new(Kind::Config, text)
+}

@@ -1,0 +1,244 @@
+//! Gives a job a further list. The ledger decides what is left, and whatever the broker has of the earlier list is
+//! replaced.
+
+use super::feed::Feed;
+use super::signals::Signals;
+use super::sink::LedgerSink;
+use super::{Origin, Session, count_with_workers};
+use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection};
+use crate::observe::Leftovers;
+use crate::run::job::broker::{Broker, admin_config, with_connection};
+use crate::run::job::counts::{Figures, Progress};
+use crate::run::job::ledger::{Entry, Totals};
+use crate::run::job::other_workers::Others;
+use crate::run::job::record::{End, Record};
+use crate::run::job::store::{Job, Lock};
+use crate::run::job::word::display;
+use crate::run::line::args::RunArgs;
+use crate::run::output::summary::Summary;
+use std::time::{Duration, Instant};
+use work_queue::amqp::Connection;
+use work_queue::base::{ExitCode, Fault, Kind, interrupt_handle, sleep_until};
+use work_queue::cli::Common;
+use work_queue::output::{Report, Verbosity};
+
+/// By then, the hosts of a killed `-S` have suspended their commands, and their connections are closed.
+const HOSTS_TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub struct LaterList {
+    pub job: Job,
+    pub lock: Lock,
+    /// The record that a new job would get from this command line.
+    pub line: Record,
+    pub feed: Feed,
+    /// Those of the ledger before this list.
+    pub totals: Totals,
+}
+
+impl LaterList {
+    /// Sends the inputs that have not succeeded, and runs them.
+    pub fn send(
+        mut self,
+        args: &RunArgs,
+        common: &Common,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
+        let broker = Broker::for_new_job(common, &args.given, report)?;
+        let signals = Signals::install()?;
+        let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
+        let config = admin_config(&connector, &self.job.name)?;
+        let arrive = |connection: &mut Connection| self.arrive(args, &broker, connection);
+        let (has_workers, leftovers) = with_connection(&connector, report, arrive)?;
+        self.job.name.hint_as_job();
+        report.note(&format!(
+            "resuming job {}: {}",
+            self.job.name,
+            display(&self.line.command)
+        ));
+        let record = &self.job.record;
+        if has_workers && record.end.is_none() {
+            stop_earlier_tasks(record, &config, report)?;
+        }
+        let lacks_outcomes = |it| has_workers || Figures::lacks_outcomes(record, self.totals, it);
+        let others = leftovers.filter(|it| record.end.is_none() && lacks_outcomes(*it));
+        let others = others
+            .map(|_| Others::read(record, &config, report))
+            .transpose()?;
+        let earlier = Selection {
+            batches: vec![record.batches().latest().to_owned()],
+            ..Selection::default()
+        };
+        let leftovers = leftovers.unwrap_or_default();
+        let is_first_call = !record.keeps_ledger;
+
+        // Until the new list is sent, the job must not seem complete.
+        let job = &mut self.job;
+        job.record.take_line(self.line);
+        (job.record.sent, job.record.end) = (None, None);
+        job.save()?;
+        begin_list(
+            job,
+            self.feed.inputs_before(),
+            &others.unwrap_or_default(),
+            report,
+        )?;
+        let queues = &mut job.record.queues;
+        queues.later_lists += 1;
+        (queues.has_stale_tasks, queues.is_pruned) = (!leftovers.is_empty(), false);
+        job.save()?;
+
+        if leftovers.dead > 0 {
+            let mut silent = report.for_thread(Verbosity::Quiet);
+            admin::run(
+                Action::DropDead(earlier, Consent::Given),
+                &config,
+                &mut silent,
+            )?;
+            admin::run(
+                Action::ReplayDead(Selection::default()),
+                &config,
+                &mut silent,
+            )?;
+        }
+        let origin = Origin::Later {
+            feed: Box::new(self.feed),
+            is_first_call,
+        };
+        Session::new(self.job, self.lock, &broker, &signals).run(origin, report)
+    }
+
+    /// Brings the job to `broker`, and declares its queue if that is missing. Returns what was there.
+    fn arrive(
+        &mut self,
+        args: &RunArgs,
+        broker: &Broker,
+        connection: &mut Connection,
+    ) -> Result<(bool, Option<Leftovers>), Fault> {
+        let job = &mut self.job;
+        let (has_workers, leftovers) = count_with_workers(connection, &job.name)?;
+        if job.store() != broker.store {
+            let was_here = job
+                .record
+                .queues
+                .earlier_stores
+                .contains(&broker.store.0.as_path().into());
+            if broker.store.find(&job.name)?.is_some() || (leftovers.is_some() && !was_here) {
+                let text = format!(
+                    "job {} of {} cannot continue on this broker, where its name is in use",
+                    job.name, job.record.host
+                );
+                return Err(Fault::new(Kind::Queue, text));
+            }
+            job.move_to(&broker.store)?;
+        }
+        if leftovers.is_none() {
+            args.work_queue(&job.name).open(connection)?;
+        }
+        Ok((has_workers, leftovers))
+    }
+
+    /// Ends a call in whose list every input has succeeded. This needs no broker.
+    pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
+        let (started, job, inputs) = (Instant::now(), &mut self.job, self.feed.inputs_before());
+        let is_first_call = !job.record.keeps_ledger;
+        if job.store() != broker.store {
+            self.line.host.clone_from(&job.record.host);
+        }
+        job.record.take_line(self.line);
+        job.record.queues.has_stale_tasks |= job.record.end.is_none();
+        begin_list(job, inputs, &Others::default(), report)?;
+        let options = job.record.work().run_options();
+        let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
+        let (_handle, never) = interrupt_handle();
+        let sink = LedgerSink::open(job, &options, None, &never, report)?;
+        if is_first_call {
+            sink.warn_about_overwriting();
+        }
+        self.feed.enter(&sink);
+        sink.finish();
+        let (failure, totals) = (sink.close(), sink.totals());
+        let has_ended = failure.is_none() && totals.held == 0;
+        job.record.sent = Some(inputs);
+        job.record.end = has_ended.then_some(job.record.end.unwrap_or(End::Succeeded));
+        let failure = failure.or(job.save().err());
+        let figures = Figures::new(
+            &job.record,
+            totals,
+            Leftovers::default(),
+            Progress::Exhausted,
+        );
+        let code = failure
+            .as_ref()
+            .map_or(figures.state.exit_code(), Fault::exit_code);
+        failure
+            .into_iter()
+            .for_each(|fault| report.error(&fault.into()));
+        let summary = Summary {
+            job,
+            broker,
+            figures: Ok(figures),
+            totals,
+            earlier: sink.earlier(),
+            failures: sink.failures(),
+            halt_reason: None,
+            elapsed: started.elapsed(),
+        };
+        summary.print(code, None, report);
+        Ok(code)
+    }
+}
+
+/// Adds the successes of `others` to the job's ledger, and begins a list after so many `inputs`.
+fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<(), Fault> {
+    let (mut ledger, mut journal) = job.open_ledger()?;
+    ledger.set_length(inputs);
+    let before = ledger.totals().inputs.done;
+    others.enter(&mut ledger, &mut |_| {});
+    Others::warn_about_output(ledger.totals().inputs.done - before, report);
+    ledger.apply(&Entry::NewList(inputs));
+    journal
+        .rewrite(&ledger)
+        .map_err(|error| job.cannot_write(&error))
+}
+
+/// Keeps other workers from running an input while its new task runs too. They know no ledger, so the earlier
+/// list is cancelled for them.
+fn stop_earlier_tasks(
+    record: &Record,
+    config: &admin::Config,
+    report: &Report,
+) -> Result<(), Fault> {
+    if record.work().has_hosts() {
+        report.note(
+            "waiting for the workers of the earlier run, whose commands may still be running",
+        );
+        let deadline = Instant::now() + HOSTS_TIMEOUT;
+        let interrupt = &config.connector.options.when_interrupted;
+        let are_gone = with_connection(&config.connector, report, |connection| {
+            while count_with_workers(connection, &config.queue.name)?.0 {
+                if Instant::now() >= deadline {
+                    return Ok(false);
+                }
+                sleep_until(Instant::now() + POLL_INTERVAL, interrupt)?;
+            }
+            Ok(true)
+        })?;
+        if are_gone {
+            return Ok(());
+        }
+    }
+    report.note("other workers are connected; cancelling the tasks of the earlier list");
+    let batch = CancelTarget::Batch(record.batches().latest().to_owned());
+    let mut silent = report.for_thread(Verbosity::Quiet);
+    match admin::run(
+        Action::Cancel(batch, CancelSyntax::Flag),
+        config,
+        &mut silent,
+    ) {
+        Err(fault) if fault.kind == Kind::Interrupted => return Err(fault),
+        Err(fault) => report.warn_always(&format!("{fault}; those workers may run an input again")),
+        Ok(_) => {}
+    }
+    Ok(())
+}
