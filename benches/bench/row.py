@@ -29,6 +29,7 @@ class Contender:
     run: Callable[[Lab], Sample]
     lacks: str = ""  # a guarantee of ours that this contender does not give
     is_bound: bool = False  # a minimal program that shows an upper bound, not a usable tool
+    is_baseline: bool = False  # ours in an earlier release
     is_always_compared: bool = False  # one of ours that is paired with each peer, even without a target
     work: str = ""  # what this contender does, if the row's title does not describe it
 

@@ -25,7 +25,7 @@ class Pair:
     @property
     def is_with_tool(self) -> bool:
         """Whether the peer is another tool, rather than one of our commands or an upper bound."""
-        return not self.peer.is_ours and not self.peer.is_bound
+        return not (self.peer.is_ours or self.peer.is_bound or self.peer.is_baseline)
 
     @property
     def is_loss(self) -> bool:
@@ -69,6 +69,7 @@ def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
         jobs(job_rows, is_detailed=True),
         "### Against other tools",
         comparisons(tools, with_range=True),
+        *against_release(compared),
         "### Our commands in detail",
         our_commands(other_rows),
         "### Distance from the upper bounds",
@@ -77,6 +78,11 @@ def page(version: str, facts: dict[str, str], rows: list[Row]) -> str:
         conditions(facts, rows),
     ]
     return "\n\n".join(parts)
+
+
+def against_release(compared: list[Pair]) -> list[str]:
+    cells = [pair.cells(True) for pair in compared if pair.peer.is_baseline and pair.ours is pair.row.contenders[0]]
+    return ["### Against an earlier release", markdown(["work", "ours", "release", "ratio"], cells)] if cells else []
 
 
 def selection(version: str, facts: dict[str, str], job_rows: list[Row], chosen: list[Pair], fleet: list[Row]) -> str:

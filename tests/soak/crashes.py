@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from broker import BIN, Site
+from lists import ChangingList, OnChangingNodes
 from runs import STUCK, Run
 
 # The second half of the list waits for the file `go`, so that the disaster comes in the middle on any machine.
@@ -202,5 +203,7 @@ def run_until_ended(soak):
             soak.figures.append(CrashingRun(soak, site, number).run())
             if number % (4 * len(DISASTERS)) == 0:
                 soak.figures.append(RunOnPrivateBroker(soak, site, number).run())
+                soak.figures.append(OnChangingNodes(soak, site, number).run())
+            soak.figures.append(ChangingList(soak, site, number).run())
     finally:
         site.broker("stop")

@@ -116,19 +116,19 @@ class Run:
 
     def run(self):
         deadline, (words, stdin) = time.monotonic() + 2 * STUCK, self.first_line()
+        long_form = (["--resume", *words], stdin)
+        words, stdin = self.random.choice([(words, stdin), long_form])
         while not self.is_wrong:
             is_disturbed = self.figures["run_calls"] < DISTURBED_CALLS
             code, errors = self.call(words, stdin, self.random.choice(SIGNALS) if is_disturbed else ())
-            words, stdin = ["--resume"], ""
+            needs_list = code == NO_JOB or "not sent completely" in errors
+            words, stdin = long_form if needs_list or self.random.random() < 0.5 else (["--resume"], "")
             if code == 0:
                 self.check_success()
                 break
-            if code == NO_JOB or "not sent completely" in errors:
-                self.figures.update(runs_without_list=1)
-                break
             if code == 1:
                 self.check_failure(errors)
-            elif code not in UNFINISHED or time.monotonic() > deadline:
+            elif code not in (*UNFINISHED, NO_JOB) or time.monotonic() > deadline:
                 self.wrong(f"it has ended with {code}: {errors[-600:]}")
         self.check_starts()
         if not self.is_wrong:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import shlex
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable
+from pathlib import Path
 
 from ..lab import Lab
 from ..measure import Process, Sample
@@ -16,6 +18,10 @@ TIMEOUT = 300
 
 # The seconds that the three default retries wait in all.
 BACKOFF = 7
+
+# The length of a long list, and with --quick.
+MANY, FEW = 1_000_000, 50_000
+PER_INPUT = "bytes per input"
 
 Workload = tuple[Callable[[Lab], int], str]
 
@@ -53,6 +59,49 @@ def failing(lab: Lab) -> Sample:
         return job(lab, 1, f"{{ {worker} run false; [ $? = 1 ]; }}")
 
 
+def long_list(lab: Lab) -> Path:
+    path = lab.scratch / f"list-{lab.size(MANY, FEW)}"
+    if not path.exists():
+        path.write_text("".join(f"videos/{number}.mov\n" for number in range(lab.size(MANY, FEW))))
+    return path
+
+
+def nothing_left() -> Contender:
+    """The first round runs the job, in a directory that is removed at the exit."""
+    state: list[tempfile.TemporaryDirectory[str]] = []
+
+    def contender(lab: Lab) -> Sample:
+        state.append(state[0] if state else tempfile.TemporaryDirectory())
+        line = ["env", f"XDG_STATE_HOME={state[0].name}", lab.ours("worker"), "run", "--lines", "--resume", "cat"]
+        line += ["::::", str(long_list(lab))]
+        count = lab.size(MANY, FEW)
+        if len(state) == 1:
+            Process(lab, line, queue="bench-run").finish(count, timeout=TIMEOUT)
+        sample = Process(lab, line, queue="bench-run").finish(count)
+        sample.extra = {PER_INPUT: (sample.peak_kib or 0) * 1024 / count}
+        return sample
+
+    return Contender("worker run --resume", contender)
+
+
+def sort_unique(lab: Lab) -> Sample:
+    return Process(lab, [lab.tool("sort"), "-u", str(long_list(lab))], queue="bench-run").finish(lab.size(MANY, FEW))
+
+
+def first_task(lab: Lab) -> Sample:
+    """The private broker has run before, as on any morning but the first."""
+    with tempfile.TemporaryDirectory() as state:
+        worker = ["env", "-u", "AMQP_URL", f"XDG_STATE_HOME={state}", lab.ours("worker")]
+        run = [*worker, "run", "date", ":::", "+%s.%N"]
+        try:
+            for line in (run, [*worker, "broker", "stop"]):
+                subprocess.run(line, check=True, capture_output=True)
+            started = time.time()
+            return Sample(1, float(subprocess.run(run, check=True, capture_output=True).stdout) - started)
+        finally:
+            subprocess.run([*worker, "broker", "stop"], check=True, capture_output=True)
+
+
 def parallel(workload: Workload) -> Contender:
     size, command = workload
 
@@ -78,6 +127,7 @@ def rows(quick: bool) -> list[Row]:
     naps: Workload = (lambda lab: lab.size(100, 20), "sleep 0.1 0e{}")
     empty: Workload = (lambda lab: lab.size(5000, 500), "true")
     piped: Workload = (lambda lab: lab.size(2000, 200), "'echo {} | cat > /dev/null'")
+    lines: Workload = (lambda lab: lab.size(200_000, 20_000), "--lines cat")
     one: Workload = (lambda lab: 1, "echo")
     return [
         Row(
@@ -115,5 +165,24 @@ def rows(quick: bool) -> list[Row]:
             [ours(piped, is_cold=False), parallel(piped), bare_bash(piped)],
             [Goal("tasks/s", ">=", 3, peer="parallel")],
             note="Ours starts bash for each line, which takes most of the time.",
+        ),
+        Row(
+            "run-lines",
+            f"a whole job of {20_000 if quick else 200_000:,} inputs for `--lines cat`, {SLOTS} slots",
+            "tasks/s",
+            [ours(lines, is_cold=False)],
+        ),
+        Row(
+            "run-again",
+            f"find nothing left in a list of {FEW if quick else MANY:,} inputs",
+            "s",
+            [nothing_left(), Contender("sort -u", sort_unique, is_bound=True)],
+            [Goal("s", "<=", 5, peer="sort -u"), Goal(PER_INPUT, "<=", 64)],
+        ),
+        Row(
+            "broker-start",
+            "from a stopped private broker to the first task",
+            "s",
+            [Contender("worker run", first_task)],
         ),
     ]

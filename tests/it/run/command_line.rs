@@ -71,7 +71,6 @@ fn habits_from_parallel_are_refused_with_an_alternative() {
         ("sh|-c|gzip $1|:::|a", "its name"),
         ("echo|{2}|:::|a", "--colsep"),
         ("--fields|echo|{%}|{}|:::|a", "WORKER_SLOT"),
-        ("--resume|gzip|:::|a", "takes no command"),
         ("--resume|--fields", "cannot change"),
         ("--dead-letter-queue|shared|echo|:::|a", "queues of its own"),
         ("--file|list|echo|:::|a", "not both"),

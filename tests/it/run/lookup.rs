@@ -72,7 +72,7 @@ fn a_job_option_without_meaning_is_refused() {
         ("-q b dead list --job a", "--queue"),
         ("--job a -- true", "needs a subcommand"),
         ("run --job 4 true ::: a", "-j N"),
-        ("run --job a --resume b", "bare --resume"),
+        ("run --job a --resume=b", "has no name"),
         ("broker status --job a", "`broker`"),
     ] {
         user.worker(line).expect(2).says(expected);

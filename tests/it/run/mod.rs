@@ -24,6 +24,12 @@ mod jobs;
 /// What a job repeats and loses after a disaster, and when it ends.
 mod ledger;
 
+/// `--resume` with a command, which runs what has not succeeded of a list.
+mod long_form;
+
+/// The same after the broker has lost the job, or on another broker.
+mod lost_broker;
+
 /// How subcommands find a job with `--job`.
 mod lookup;
 

@@ -158,7 +158,8 @@ fn completed(args: &RunArgs, record: &Record) -> RunArgs {
     inherited.extend(reading);
     inherited.retain(|it| find(&args.given, &it.name).is_none());
     args.given.extend(inherited);
-    args.keep_order |= record.keep_order;
+    let is_json = find(&args.given, "log-format").is_some_and(|it| it.value() == "json");
+    args.keep_order |= record.keep_order && !is_json;
     args.words.splice(..0, work.command);
     args
 }
