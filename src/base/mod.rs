@@ -21,7 +21,9 @@ pub use fault::{ExitCode, Fault, Kind, Limit, Reply};
 pub use file::{read_bounded, replace_file, state_home, try_lock, working_directory};
 pub use init::{is_pid_1, supervise};
 pub use password::Password;
-pub use signals::{SignalEscalation, keep_hangup_ignored, on_signal, request_stop, signal_flag};
+pub use signals::{
+    SignalEscalation, is_ignored, keep_hangup_ignored, on_signal, request_stop, signal_flag,
+};
 pub use text::is_terminal_control;
 pub use text::{BOM, counted, escape, quoted, redact, strip_bom};
 pub use threads::{

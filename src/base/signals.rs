@@ -150,7 +150,7 @@ impl Subscriber {
 }
 
 /// Whether the process was started with `signal` ignored. Always `false` without Linux's `/proc`.
-pub(super) fn is_ignored(signal: i32) -> bool {
+pub fn is_ignored(signal: i32) -> bool {
     // Use a single read, because each read of this file is equally expensive.
     let mut status = [0; 8192];
     let read = File::open("/proc/self/status").and_then(|mut file| file.read(&mut status));

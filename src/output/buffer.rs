@@ -27,6 +27,11 @@ impl SpillBuffer {
         Ok(spilled.map_or(0, |file| file.len()) + self.memory.len() as u64)
     }
 
+    /// Whether the text ends as a line of a meter does.
+    pub fn ends_with_return(&self) -> bool {
+        self.memory.ends_with(b"\r")
+    }
+
     pub fn holds_file(&self) -> bool {
         self.file.is_some()
     }

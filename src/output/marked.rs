@@ -37,6 +37,8 @@ pub enum Tag {
     Begin,
     /// Stdout from here to [`Self::End`] is output of a task, which the text describes as JSON.
     Task,
+    /// The rest of that output is what the task wrote to stderr.
+    Stderr,
     End,
 }
 

@@ -12,7 +12,7 @@ mod totals;
 pub use buffer::SpillBuffer;
 pub use color::Color;
 pub use report::{Fields, LogFormat, Report, Verbosity};
-pub use stdout::{stdout_fault, stdout_file};
+pub use stdout::{is_stdout_piped, stdout_fault, stdout_file};
 pub use tagged::Tagger;
 pub use totals::Totals;
 

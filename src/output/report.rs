@@ -3,7 +3,7 @@
 use super::color::{Color, style_of};
 use super::marked::{MARK_VARIABLE, Tag};
 use super::progress::{JobBar, fresh_line};
-use super::{stdout_fault, to_line};
+use super::{is_stdout_piped, stdout_fault, to_line};
 use crate::base::{Fault, Kind, escape, redact};
 use anstyle::{AnsiColor, Style};
 use console::Term;
@@ -45,6 +45,7 @@ pub struct Report {
     is_line_open: bool,
     /// Whether stdout is a terminal. Cached because every task needs it.
     is_terminal: bool,
+    is_piped: bool,
     host: String,
     worker_id: String,
     /// The `(secret, replacement)` pairs to redact in diagnostics.
@@ -71,6 +72,7 @@ impl Report {
             color,
             is_line_open: false,
             is_terminal: io::stdout().is_terminal(),
+            is_piped: is_stdout_piped(),
             worker_id: format!("{host}:{}", std::process::id()),
             host,
             secrets,
@@ -98,6 +100,9 @@ impl Report {
     /// Calls `write` with stdout, and keeps the progress display out of its way.
     pub fn on_stdout<T>(&self, write: impl FnOnce(&mut StdoutLock<'static>) -> T) -> T {
         let write = || write(&mut io::stdout().lock());
+        if self.is_piped {
+            self.bar.rule_out();
+        }
         if self.is_terminal {
             self.bar.suspend(write)
         } else {

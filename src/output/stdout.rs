@@ -1,6 +1,7 @@
 //! What stdout is, and what a failed write to it means.
 
 use crate::base::{Fault, Kind};
+use rustix::fs::{FileType, fstat};
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd as _;
@@ -18,4 +19,10 @@ pub fn stdout_fault(error: &io::Error) -> Fault {
 pub fn stdout_file() -> Option<File> {
     let file = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
     file.metadata().ok()?.is_file().then_some(file)
+}
+
+/// Whether another program reads stdout. Some shells connect a pipeline with sockets.
+pub fn is_stdout_piped() -> bool {
+    let kind = fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode));
+    matches!(kind, Ok(FileType::Fifo | FileType::Socket))
 }

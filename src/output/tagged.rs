@@ -6,7 +6,10 @@ use std::io::{self, Write};
 #[derive(Clone, Debug)]
 pub struct Tagger {
     prefix: String,
-    is_line_open: bool,
+    /// A carriage return also ends a line.
+    has_meters: bool,
+    /// The last byte so far.
+    last: u8,
 }
 
 impl Tagger {
@@ -14,13 +17,20 @@ impl Tagger {
     pub fn new(tag: &str) -> Self {
         Self {
             prefix: format!("{tag}\t"),
-            is_line_open: false,
+            has_meters: false,
+            last: b'\n',
         }
     }
 
+    pub fn with_meters(self, has_meters: bool) -> Self {
+        Self { has_meters, ..self }
+    }
+
     pub fn write(&mut self, text: &[u8], to: &mut impl Write) -> io::Result<()> {
-        for line in text.split_inclusive(|byte| *byte == b'\n') {
-            if !std::mem::replace(&mut self.is_line_open, !line.ends_with(b"\n")) {
+        let has_meters = self.has_meters;
+        for line in text.split_inclusive(|byte| *byte == b'\n' || (has_meters && *byte == b'\r')) {
+            let before = std::mem::replace(&mut self.last, line[line.len() - 1]);
+            if before == b'\n' || (has_meters && before == b'\r' && line != b"\n") {
                 to.write_all(self.prefix.as_bytes())?;
             }
             to.write_all(line)?;
@@ -30,6 +40,6 @@ impl Tagger {
 
     /// Completes the last line, because another tag follows.
     pub fn finish(self, to: &mut impl Write) -> io::Result<()> {
-        to.write_all(if self.is_line_open { b"\n" } else { b"" })
+        to.write_all(if self.last == b'\n' { b"" } else { b"\n" })
     }
 }

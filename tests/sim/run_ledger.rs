@@ -185,7 +185,11 @@ impl World {
     fn append(&mut self, entry: &Entry, ledger: &mut Ledger) -> Result<(), Crash> {
         // This output looks like an entry, which must not confuse the reader.
         let output = b"done 1 41\n";
-        let mut bytes = format::line(entry, output.len() as u64).into_bytes();
+        let size = format::Size {
+            total: output.len() as u64,
+            stderr: 0,
+        };
+        let mut bytes = format::line(entry, size).into_bytes();
         if matches!(entry, Entry::Held(..)) {
             bytes.extend([output, format::END_OF_OUTPUT].concat());
         }

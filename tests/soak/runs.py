@@ -94,7 +94,7 @@ class Run:
         line = [BIN / "worker", "run", *self.options, "-j", self.random.choice("124"), *words]
         with (self.folder / "out").open("a") as out, (self.folder / "errors").open("a+") as errors:
             before = errors.tell()
-            streams = {"stdin": subprocess.PIPE, "stdout": out, "stderr": errors}
+            streams = {"stdin": subprocess.PIPE, "stdout": out, "stderr": errors, "process_group": 0}
             process = subprocess.Popen(line, cwd=self.folder, env=self.environment, text=True, **streams)
             with process.stdin:
                 process.stdin.write(stdin)

@@ -1,35 +1,75 @@
 //! Handles Ctrl+Z in a process whose children the terminal does not reach.
+//!
+//! The process stops exactly where one without a handler would: not if the signal is ignored, not if no shell could
+//! continue it, and not if it was continued meanwhile.
 
-use signal_hook::consts::{SIGSTOP, SIGTSTP};
+use rustix::process::{Pid, WaitOptions, waitpid};
+use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
+use signal_hook::flag::register_usize;
 use signal_hook::iterator::Signals;
-use std::sync::{Mutex, PoisonError};
-use work_queue::base::{Fault, Kind, spawn};
+use std::fs::File;
+use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{env, io};
+use work_queue::base::{Fault, Kind, is_ignored, spawn};
+use work_queue::output::progress::JobBar;
 
-type Handler = Box<dyn Fn() + Send>;
+/// Suspends the children, calls its argument, and continues them.
+type Handler = Box<dyn Fn(&dyn Fn()) + Send>;
 
 /// A signal's handler cannot be removed, so one thread serves all calls of [`on_suspend`].
 static HANDLER: Mutex<Option<Handler>> = Mutex::new(None);
 
-/// Calls `handler` for each SIGTSTP, instead of any earlier one. It must lead to [`stop_process`].
-pub fn on_suspend(handler: impl Fn() + Send + 'static) -> Result<(), Fault> {
+/// The latest of the two signals.
+const STOPPING: usize = 1;
+const CONTINUED: usize = 0;
+
+/// Calls `handler` for each Ctrl+Z, instead of any earlier one. Its argument stops this process without the `bar`,
+/// and returns when that is continued.
+pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
     let current = || HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
-    if current().replace(Box::new(handler)).is_some() {
+    if current().replace(Box::new(handler)).is_some() || is_ignored(SIGTSTP) {
         return Ok(());
     }
-    let mut signals = Signals::new([SIGTSTP]).map_err(|error| {
+    let (latest, bar) = (Arc::new(AtomicUsize::new(CONTINUED)), bar.clone());
+    let install = || -> io::Result<_> {
+        register_usize(SIGTSTP, Arc::clone(&latest), STOPPING)?;
+        register_usize(SIGCONT, Arc::clone(&latest), CONTINUED)?;
+        Signals::new([SIGTSTP])
+    };
+    let mut signals = install().map_err(|error| {
         let text = format!("cannot install the signal handlers: {error}");
         Fault::new(Kind::Other, text)
     })?;
     spawn("job control", move || {
+        let is_due = || latest.load(Ordering::SeqCst) == STOPPING;
+        let stop = || bar.hide(|| drop(is_due().then(|| signal_hook::low_level::raise(SIGSTOP))));
         for _ in signals.forever() {
-            if let Some(handler) = &*current() {
-                handler();
+            if let Some(handler) = current().as_ref().filter(|_| is_due() && may_stop()) {
+                handler(&stop);
             }
         }
     })
 }
 
-/// Stops this process, and returns when it is continued.
-pub fn stop_process() {
-    let _ = signal_hook::low_level::raise(SIGSTOP);
+/// Whether somebody can continue this process. Inside a task, which has no terminal, that is the worker which has sent the signal.
+///
+/// Otherwise the kernel knows: it discards the signal in an orphaned process group. A child in this group shows that.
+fn may_stop() -> bool {
+    if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
+        return true;
+    }
+    let Ok(mut probe) = Command::new("/bin/sh")
+        .args(["-c", "kill -TSTP $$"])
+        .spawn()
+    else {
+        return false;
+    };
+    let status = waitpid(Some(Pid::from_child(&probe)), WaitOptions::UNTRACED);
+    let has_stopped = matches!(status, Ok(Some((_, status))) if status.stopped());
+    if has_stopped {
+        let _ = probe.kill().and_then(|()| probe.wait());
+    }
+    has_stopped
 }

@@ -5,6 +5,7 @@
 
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
+use std::io;
 use std::ops::Range;
 use std::time::Duration;
 use work_queue::output::SpillBuffer;
@@ -23,11 +24,29 @@ pub trait OutcomeSink {
     /// Replaces any earlier subscriber. `wake` is called for a notice that comes from another thread.
     fn subscribe(&self, wake: Waker) -> Receiver<Notice>;
 
-    /// Delivers or stores the stdout of a task's last attempt, and records its outcome.
-    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt;
+    /// Delivers or stores the output of a task's last attempt, and records its outcome.
+    fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt;
 
-    /// Takes news of a task that has no outcome yet. Only [`Progress::Lines`] has any `stdout`.
-    fn report(&self, progress: &Progress, stdout: &SpillBuffer);
+    /// Takes news of a task that has no outcome yet.
+    fn report(&self, progress: &Progress, output: &Output);
+}
+
+/// What a command has written.
+#[derive(Debug, Default)]
+pub struct Output {
+    pub stdout: SpillBuffer,
+    pub stderr: SpillBuffer,
+}
+
+impl Output {
+    pub fn is_empty(&self) -> bool {
+        self.stdout.is_empty() && self.stderr.is_empty()
+    }
+
+    pub fn append(&mut self, more: &Self) -> io::Result<()> {
+        more.stdout.copy_to(&mut self.stdout)?;
+        more.stderr.copy_to(&mut self.stderr)
+    }
 }
 
 /// What a job asks of its workers.
@@ -113,8 +132,8 @@ pub enum Progress {
     Added,
     /// An attempt has printed whole lines.
     Lines(Option<u64>),
-    /// An attempt has failed, and another one follows.
-    Retry(Option<u64>, Box<Failure>),
+    /// An attempt has ended, and another one follows. Without a failure it was interrupted.
+    Retry(Option<u64>, Option<Box<Failure>>),
 }
 
 /// A failed attempt. The texts are escaped.
@@ -123,7 +142,8 @@ pub struct Failure {
     pub input: String,
     /// The status, and the line of stderr that explains it.
     pub error: String,
-    pub is_silent_exit_1: bool,
+    pub is_exit_1: bool,
+    pub has_stderr: bool,
 }
 
 /// The end of a task's last attempt.

@@ -52,6 +52,11 @@ impl Rows {
         self.bar.set_draw_target(ProgressDrawTarget::hidden());
     }
 
+    /// Leaves the screen as it is.
+    pub fn abandon(self) {
+        self.bar.set_draw_target(ProgressDrawTarget::hidden());
+    }
+
     /// Adapts to a resized terminal and returns its rows and columns.
     fn update_size(&self) -> (usize, usize) {
         // Assume the standard size if the terminal reports none.

@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::fs;
 use std::io::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::LazyLock;
@@ -176,6 +177,8 @@ impl Hosts {
     pub fn launch(&self, options: &str, script: &str) -> Running {
         let mut command = self.command(options);
         command.args(["--", "sh", "-c", script, "sh", "{}"]);
+        // A launcher stops only in a group that a shell could continue.
+        command.process_group(0);
         env::spawn(command)
     }
 

@@ -2,6 +2,7 @@ use super::{User, outputs};
 use crate::env::{self, Terminal};
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::process::Stdio;
 use std::thread;
 
@@ -17,7 +18,8 @@ pub fn here_and_on_a_host(test: impl Fn(&User, &str) + Sync) {
 
 fn start(user: &User, options: &str, script: &str, inputs: &[&str]) -> env::Running {
     let mut command = user.command(&format!("run --backoff 1ms {options} sh -c"));
-    command.args([script, ":::"]).args(inputs);
+    // A run stops only in a group that a shell could continue.
+    command.args([script, ":::"]).args(inputs).process_group(0);
     env::spawn(command)
 }
 

@@ -29,7 +29,9 @@ fn the_same_line_runs_what_is_left_of_its_list() {
         assert_eq!(user.ran(), "a b bad1 bad2 bad2 c new");
         let jobs = user.jobs();
         assert_eq!((jobs.len(), &jobs[0]["state"]), (1, &"done".into()));
-        user.worker("dead --job last").expect(0).says("0 dead letters");
+        user.worker("dead --job last")
+            .expect(0)
+            .says("0 dead letters");
     }
 }
 
@@ -309,4 +311,46 @@ fn a_job_beyond_the_limit_is_refused() {
     user.again("", "b")
         .expect(78)
         .says("more than 10 million inputs");
+}
+
+#[test]
+fn a_named_job_says_how_its_line_differs() {
+    let (user, name) = (User::new(), env::unique("named"));
+    let run = |start: &str, rest: &str| {
+        user.bash(&format!(
+            "{start} worker run --retries 0 --resume -q {name} {rest}"
+        ))
+    };
+    run("TO=x", "'test {} = a$NONE -o $TO = y' ::: a b").expect(1);
+    run("", "'test {} = a$NONE -o $TO = y' ::: a b")
+        .expect(78)
+        .says("the variable TO");
+    let moved = run("mkdir other; cd other;", "echo ::: a b").expect(0);
+    moved
+        .says("gets another command")
+        .says("counts as done here too");
+}
+
+#[test]
+fn a_job_that_is_named_like_a_program_does_not_take_its_arguments_as_a_command() {
+    let (user, name) = (User::new(), env::unique("program"));
+    let program = format!("ln -sf /bin/echo {name}; PATH=$PWD:$PATH; worker run --resume");
+    user.bash(&format!("{program} -q {name} {name} ::: a"))
+        .expect(0);
+    user.bash(&format!("{program} {name} {{}} <<< pwd"))
+        .expect(2)
+        .says("both a job and a program");
+}
+
+#[test]
+fn added_tasks_do_not_hide_what_another_worker_has_done() {
+    let user = User::new();
+    user.again("--max-tasks 1 -j 1", "a b c").expect(75);
+    let name = user.latest_name();
+    let mut other = user.command(&format!("-q {name} --history -p 1 --max-tasks 1 -- sh -c"));
+    other.args([super::SCRIPT, "sh", "{}"]);
+    env::spawn(other).ended().expect(0);
+    env::new_task(env::shared(), &name, &["--each", "x", "y"]).expect(0);
+    user.again("", "a b c").expect(0);
+    assert_eq!(user.ran(), "a b c x y");
 }

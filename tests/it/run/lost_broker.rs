@@ -20,6 +20,7 @@ fn a_line_with_nothing_left_needs_no_broker() {
     assert!(!user.path("../state/work-queue/broker").exists());
     let job = &user.jobs()[0];
     assert_eq!((&job["state"], &job["dead"]), (&"done".into(), &0.into()));
+    user.worker("jobs --delete-older-than 0 --yes").expect(0);
 }
 
 #[test]

@@ -33,6 +33,15 @@ mod lost_broker;
 /// How subcommands find a job with `--job`.
 mod lookup;
 
+/// The order of stdout and stderr, output after a command's exit, meters and tags.
+mod streams;
+
+/// The progress bar and Ctrl+Z, as a terminal shows them.
+mod terminal;
+
+/// Lines that GNU parallel reads in another way.
+mod surprises;
+
 /// What a job prints, and its exit code.
 mod output;
 

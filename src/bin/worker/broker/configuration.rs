@@ -3,10 +3,13 @@
 use super::directory::Directory;
 use super::idle_stop;
 use super::installation::Installation;
-use super::resources::{ADVANCED_FILE, MIN_ALARM_BYTES, MIN_MEMORY_BYTES, total_memory};
+use super::resources::{
+    ADVANCED_FILE, MIN_ALARM_BYTES, MIN_MEMORY_BYTES, has_own_setting, total_memory,
+};
 use super::state::{State, USER};
 use std::fmt::Write as _;
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 use work_queue::base::Fault;
 
@@ -42,7 +45,7 @@ pub(super) fn write(
     state: &State,
     installation: &Installation,
 ) -> Result<(), Fault> {
-    directory.write("rabbitmq.conf", &settings(state, installation))?;
+    directory.write("rabbitmq.conf", &settings(directory, state, installation))?;
     let advanced = fs::read(directory.path().join(ADVANCED_FILE)).ok();
     let is_ours = advanced.is_none_or(|text| text.starts_with(ADVANCED_HEADER.as_bytes()));
     if is_ours {
@@ -72,7 +75,7 @@ fn advanced_settings() -> String {
     )
 }
 
-fn settings(state: &State, installation: &Installation) -> String {
+fn settings(directory: &Directory, state: &State, installation: &Installation) -> String {
     // Without a cluster name, RabbitMQ looks up the host's name for each connection.
     let mut text = format!(
         "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
@@ -88,10 +91,7 @@ fn settings(state: &State, installation: &Installation) -> String {
     // RabbitMQ does not see the limit of a cgroup, and would be killed before its alarm.
     if let Some(total) = total_memory().map(|total| total.max(MIN_MEMORY_BYTES)) {
         let _ = writeln!(text, "total_memory_available_override_value = {total}");
-        let share = MIN_ALARM_BYTES as f64 / total as f64;
-        if share > DEFAULT_ALARM_SHARE {
-            let _ = writeln!(text, "vm_memory_high_watermark.relative = {share:.2}");
-        }
+        text.extend(alarm_setting(directory.path(), total));
         // Earlier series refuse the new name, and later ones ignore the old one.
         let has_new_name = installation.version.series() >= (4, 3);
         let group = if has_new_name { "quorum_queue" } else { "raft" };
@@ -103,4 +103,35 @@ fn settings(state: &State, installation: &Installation) -> String {
         let _ = writeln!(text, "listeners.tcp.{number} = {ip}:{port}");
     }
     text
+}
+
+/// Raises the memory alarm of a small machine. A relative limit would win over the user's absolute one.
+fn alarm_setting(directory: &Path, total: u64) -> Option<String> {
+    let share = MIN_ALARM_BYTES as f64 / total as f64;
+    let limits = [
+        "vm_memory_high_watermark.absolute",
+        "{vm_memory_high_watermark,",
+    ];
+    let has_own_limit = limits.iter().any(|name| has_own_setting(directory, name));
+    (share > DEFAULT_ALARM_SHARE && !has_own_limit)
+        .then(|| format!("vm_memory_high_watermark.relative = {share:.2}\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_users_memory_limit_wins() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::create_dir(directory.path().join("conf.d")).unwrap();
+        for (start, is_ours) in [("# ", true), ("", false)] {
+            let line = format!("{start}vm_memory_high_watermark.absolute = 200MB");
+            fs::write(directory.path().join("conf.d/own.conf"), line).unwrap();
+            assert_eq!(
+                alarm_setting(directory.path(), 400 << 20).is_some(),
+                is_ours
+            );
+        }
+    }
 }

@@ -34,7 +34,7 @@ use directory::Directory;
 use flags::Flag;
 use idle_stop::IdleStop;
 use installation::{CONDA_CREATE, Installation};
-use state::State;
+use state::{STATE_FILE, State};
 use std::io::{self, Write as _};
 use work_queue::base::private_broker::is_running;
 use work_queue::base::{ExitCode, Fault, Kind};
@@ -224,7 +224,7 @@ fn start(
     let (old, new) = (state.installation.version.clone(), &installation.version);
     let remedy = format!(
         "to finish the tasks, run `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to \
-         discard them, remove {}",
+         discard them, remove `data` and `{STATE_FILE}` in {}",
         directory.path().display()
     );
     if new.series() < old.series() {

@@ -34,17 +34,25 @@ pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
     Some(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
+/// Whether the user's files in the broker's `directory` set `name`.
+pub(super) fn has_own_setting(directory: &Path, name: &str) -> bool {
+    let files = fs::read_dir(directory.join("conf.d")).into_iter().flatten();
+    let files = files.flatten().map(|entry| entry.path());
+    let files = files.chain([directory.join(ADVANCED_FILE)]);
+    let sets = |line: &str| {
+        line.split(['#', '%'])
+            .next()
+            .is_some_and(|it| it.contains(name))
+    };
+    let mut texts = files.filter_map(|path| fs::read_to_string(path).ok());
+    texts.any(|text| text.lines().any(sets))
+}
+
 /// Explains a disk on which the broker will accept no tasks. RabbitMQ itself judges a limit of the user's.
 pub(super) fn lack_of_space(directory: &Path) -> Option<String> {
-    let has_own_limit = || {
-        let files = fs::read_dir(directory.join("conf.d")).into_iter().flatten();
-        let files = files.flatten().map(|entry| entry.path());
-        let files = files.chain([directory.join(ADVANCED_FILE)]);
-        let mut texts = files.filter_map(|path| fs::read_to_string(path).ok());
-        texts.any(|text| text.contains("disk_free_limit"))
-    };
     let is_short = free_bytes(directory)? < MIN_FREE_BYTES;
-    (is_short && !has_own_limit()).then(|| describe_disk_alarm(directory))
+    (is_short && !has_own_setting(directory, "disk_free_limit"))
+        .then(|| describe_disk_alarm(directory))
 }
 
 pub(super) fn describe_disk_alarm(directory: &Path) -> String {

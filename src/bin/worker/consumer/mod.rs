@@ -105,7 +105,7 @@ fn run_with(
         .command
         .config(&args.common)?
         .map(|config| CommandConfig {
-            warns_about_dashes: sink.is_some(),
+            is_for_run: sink.is_some(),
             ..config
         });
     let command = config.map(TaskCommand::new).transpose();

@@ -5,16 +5,17 @@ mod describe;
 use super::core::{ExitStatus, Input, Job, TaskEvent};
 use super::inbox::Outbox;
 use super::run_output::RunOutput;
-use crate::sink::{Ending, Halt, Notice, OutcomeSink, Progress, Receipt, TaskOutcome};
+use crate::sink::{
+    Ending, Failure, Halt, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+};
 use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;
-use work_queue::output::SpillBuffer;
 
 /// What a command has left, until the core has judged it.
 #[derive(Default)]
 struct Exited {
-    stdout: SpillBuffer,
+    output: Output,
     is_line_open: bool,
     /// The end of stderr, after a failure.
     stderr: Vec<u8>,
@@ -86,44 +87,58 @@ impl<'a> Outcomes<'a> {
         });
     }
 
-    pub fn on_lines(&self, job: &Job, lines: &SpillBuffer) {
+    pub fn on_lines(&self, job: &Job, lines: &Output) {
         self.sink
             .report(&Progress::Lines(self.position(job)), lines);
     }
 
-    /// Keeps what the command in `slot` has left. `stdout` is `None` if the worker prints that itself.
-    pub fn on_exit(&mut self, slot: usize, stdout: Option<SpillBuffer>, run: &RunOutput) {
+    /// Keeps what the command in `slot` has left. `output` is `None` if the worker prints that itself.
+    pub fn on_exit(&mut self, slot: usize, output: Option<Output>, run: &RunOutput) {
         let has_failed = run.outcome.status != ExitStatus::Exit(0);
         let exited = Exited {
-            is_line_open: run.output.is_line_open && stdout.is_some(),
-            stdout: stdout.unwrap_or_default(),
+            is_line_open: run.output.is_line_open && output.is_some(),
+            output: output.unwrap_or_default(),
             stderr: if has_failed {
                 run.outcome.stderr.clone()
             } else {
                 Vec::new()
             },
         };
-        self.exited.insert(slot, exited);
+        if let Some(earlier) = self.exited.insert(slot, exited) {
+            self.report_retry(None, None, earlier.output);
+        }
     }
 
-    /// Records the outcome if no further attempt follows `event`. Any other attempt prints only if it is live.
+    /// Passes on the stderr of an attempt that is not its task's last.
+    fn report_retry(&self, position: Option<u64>, failure: Option<Box<Failure>>, output: Output) {
+        let output = Output {
+            stderr: output.stderr,
+            ..Output::default()
+        };
+        if failure.is_some() || !output.is_empty() {
+            self.sink
+                .report(&Progress::Retry(position, failure), &output);
+        }
+    }
+
+    /// Records the outcome if no further attempt follows `event`. Any other attempt prints its stdout only if it is live.
     pub fn on_event(&mut self, job: &Job, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
             if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
-                self.sink.report(&Progress::Added, &SpillBuffer::default());
+                self.sink.report(&Progress::Added, &Output::default());
             }
             return;
         }
         let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
         let Exited {
-            mut stdout,
+            mut output,
             is_line_open,
             stderr,
         } = exited.unwrap_or_default();
         let ending = describe::ending(job, event);
         if is_line_open && !ending.is_some_and(Ending::is_success) {
-            stdout.push(b"\n");
+            output.stdout.push(b"\n");
         }
         let failure = describe::failure(job, event, &stderr).map(Box::new);
         if let Some(ending) = ending {
@@ -136,20 +151,19 @@ impl<'a> Outcomes<'a> {
                     failure,
                     attempt,
                 },
-                &stdout,
+                &output,
             );
-        } else if let Some(failure) = failure {
-            if self.is_live && !stdout.is_empty() {
-                self.on_lines(job, &stdout);
+        } else {
+            if self.is_live && failure.is_some() && !output.is_empty() {
+                self.on_lines(job, &std::mem::take(&mut output));
             }
-            self.sink
-                .report(&Progress::Retry(position, failure), &SpillBuffer::default());
+            self.report_retry(position, failure, output);
         }
     }
 
     /// Waits for the receipt of an outcome that may halt the job. That wait ends with the session of `-S`.
-    fn record(&mut self, outcome: &TaskOutcome, stdout: &SpillBuffer) {
-        self.pending += u64::from(self.sink.record(outcome, stdout) == Receipt::Pending);
+    fn record(&mut self, outcome: &TaskOutcome, output: &Output) {
+        self.pending += u64::from(self.sink.record(outcome, output) == Receipt::Pending);
         let settings = self.sink.settings();
         let may_halt = if outcome.ending.is_success() {
             settings.halts_on_success
@@ -179,5 +193,13 @@ impl<'a> Outcomes<'a> {
     /// Whether acknowledgements wait for a notice that may still come.
     pub fn awaits_receipt(&self) -> bool {
         !self.held.is_empty() && !self.is_closed
+    }
+}
+
+impl Drop for Outcomes<'_> {
+    fn drop(&mut self) {
+        for (_, exited) in std::mem::take(&mut self.exited) {
+            self.report_retry(None, None, exited.output);
+        }
     }
 }

@@ -8,7 +8,7 @@ use super::executor::Executor;
 use super::inbox::{Incoming, Outbox};
 use super::simulator::Simulator;
 use super::slots::{LogDir, OutputPlan, Slots, Suspension, TaskCommand};
-use crate::job_control::{on_suspend, stop_process};
+use crate::job_control::on_suspend;
 use crate::sink::OutcomeSink;
 use signal_hook::consts::{SIGCONT, SIGTSTP, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::Signals;
@@ -120,10 +120,9 @@ fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Re
 
 /// Makes Ctrl+Z suspend the commands of `worker run`, which have sessions of their own.
 fn suspend_with_process(suspension: Arc<Suspension>, report: &Report) -> Result<(), Fault> {
-    let bar = report.bar().clone();
-    on_suspend(move || {
+    on_suspend(report.bar(), move |stop| {
         suspension.suspend();
-        bar.suspend(stop_process);
+        stop();
         suspension.resume();
     })
 }

@@ -86,7 +86,7 @@ pub fn run(
     // No frames are queued, so a slow reader of stdout holds back the hosts.
     let (outbox, inbox) = bounded(0);
     let interrupt = forward_signals(&outbox)?;
-    revoke_on_suspend()?;
+    revoke_on_suspend(report.bar())?;
     let name = format!("worker {} (-S)", report.worker_id());
     let mut launcher = Launcher {
         supervisor: Supervisor::new(
@@ -230,8 +230,8 @@ impl Launcher<'_> {
         };
         // A task is not finished until its JSON event is written.
         let messages = connection.transcript.messages.drain(..);
-        for (message, stdout) in messages.filter(|_| self.output.failure().is_none()) {
-            connection.recorded += u64::from(outcomes.pass(&message, &stdout));
+        for (message, output) in messages.filter(|_| self.output.failure().is_none()) {
+            connection.recorded += u64::from(outcomes.pass(&message, &output));
         }
     }
 

@@ -2,12 +2,11 @@
 
 use super::protocol::Request;
 use super::uplink::Message;
-use crate::sink::{Notice, OutcomeSink, Receipt, Waker};
+use crate::sink::{Notice, OutcomeSink, Output, Receipt, Waker};
 use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
 use std::time::{Duration, Instant};
-use work_queue::output::SpillBuffer;
 
 /// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
 /// message to every host.
@@ -44,15 +43,15 @@ impl<'a> Outcomes<'a> {
     }
 
     /// Returns whether the message was an outcome, and is recorded.
-    pub fn pass(&mut self, message: &Message, stdout: &SpillBuffer) -> bool {
+    pub fn pass(&mut self, message: &Message, output: &Output) -> bool {
         let outcome = match message {
             Message::Outcome(outcome) => outcome,
             Message::Progress(progress) => {
-                self.sink.report(progress, stdout);
+                self.sink.report(progress, output);
                 return false;
             }
         };
-        let is_recorded = self.sink.record(outcome, stdout) == Receipt::Recorded;
+        let is_recorded = self.sink.record(outcome, output) == Receipt::Recorded;
         if let Some(position) = outcome
             .position
             .filter(|_| is_recorded && outcome.ending.is_final())

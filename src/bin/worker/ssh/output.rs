@@ -5,10 +5,10 @@
 
 use super::supervisor::{Change, Reason};
 use super::uplink::Message;
+use crate::sink;
 use memchr::memrchr;
 use serde_json::json;
-use std::fs::File;
-use std::io::{self, Seek as _, Write};
+use std::io::{self, Write};
 use std::mem;
 use work_queue::base::Fault;
 use work_queue::output::marked::{Piece, Splitter, Tag};
@@ -20,7 +20,8 @@ const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
 /// A stream of one worker, up to the bytes that cannot be printed yet.
 #[derive(Default)]
 struct Pending {
-    spilled: Option<File>,
+    /// The start of a long line.
+    start: SpillBuffer,
     bytes: Vec<u8>,
     /// The worker is in the middle of a task's output, so whole lines wait too.
     is_held: bool,
@@ -36,13 +37,19 @@ impl Pending {
         }
         let end = match memrchr(b'\n', &self.bytes) {
             Some(newline) => newline + 1,
-            // Without a temporary file, a torn line is better than a lost one.
-            None if is_large && self.spill().is_err() => self.bytes.len(),
+            None if is_large => {
+                self.start.push(&mem::take(&mut self.bytes));
+                // Without a temporary file, a torn line is better than a lost one.
+                match self.start.make_room() {
+                    Ok(()) => return Self::default(),
+                    Err(_) => 0,
+                }
+            }
             None => return Self::default(),
         };
         let rest = self.bytes.split_off(end);
         Self {
-            spilled: self.spilled.take(),
+            start: mem::take(&mut self.start),
             bytes: mem::replace(&mut self.bytes, rest),
             is_held: false,
         }
@@ -52,18 +59,6 @@ impl Pending {
     fn release(&mut self) -> Self {
         self.is_held = false;
         self.push(&[])
-    }
-
-    fn spill(&mut self) -> io::Result<()> {
-        let file = match &mut self.spilled {
-            Some(file) => file,
-            none => none.insert(tempfile::tempfile()?),
-        };
-        while !self.bytes.is_empty() {
-            let count = file.write(&self.bytes)?;
-            self.bytes.drain(..count);
-        }
-        Ok(())
     }
 }
 
@@ -79,10 +74,10 @@ const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
 pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
-    /// The task whose stdout is arriving.
-    task: Option<(Message, SpillBuffer)>,
-    /// The messages for `worker run` whose stdout has arrived, until the launcher takes them.
-    pub messages: Vec<(Message, SpillBuffer)>,
+    /// The task whose output is arriving, and the stream to which it had written that.
+    task: Option<(Message, sink::Output, Stream)>,
+    /// The messages for `worker run` whose output has arrived, until the launcher takes them.
+    pub messages: Vec<(Message, sink::Output)>,
     /// The worker has printed that it waits for tasks.
     has_waited: bool,
     /// The worker has given up a task.
@@ -122,11 +117,10 @@ struct Sink {
 }
 
 impl Sink {
-    fn write(&mut self, mut to: impl Write, spilled: Option<File>, bytes: &[u8]) -> io::Result<()> {
+    fn write(&mut self, mut to: impl Write, start: &SpillBuffer, bytes: &[u8]) -> io::Result<()> {
         self.close_line(&mut to)?;
-        if let Some(mut file) = spilled {
-            file.rewind()?;
-            io::copy(&mut file, &mut to)?;
+        if !start.is_empty() {
+            start.copy_to(&mut to)?;
         }
         self.is_line_open = !bytes.ends_with(b"\n");
         to.write_all(bytes)?;
@@ -227,7 +221,12 @@ impl<'a> Output<'a> {
         for piece in from.splitters[stream as usize].push(chunk) {
             match piece {
                 Piece::Output(bytes) => match (stream, &mut from.task) {
-                    (Stream::Stdout, Some((_, output))) => output.push(&bytes),
+                    (Stream::Stdout, Some((_, output, Stream::Stdout))) => {
+                        output.stdout.push(&bytes)
+                    }
+                    (Stream::Stdout, Some((_, output, Stream::Stderr))) => {
+                        output.stderr.push(&bytes)
+                    }
                     _ => self.print(stream, from.pending[stream as usize].push(&bytes)),
                 },
                 Piece::Message(tag, text) => self.on_message(host, from, stream, tag, text),
@@ -260,10 +259,15 @@ impl<'a> Output<'a> {
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {
                 let message = serde_json::from_str(&text).ok();
-                from.task = message.zip(Some(SpillBuffer::default()));
+                from.task = message.map(|it| (it, sink::Output::default(), Stream::Stdout));
+            }
+            Tag::Stderr => {
+                if let Some((_, _, stream)) = &mut from.task {
+                    *stream = Stream::Stderr;
+                }
             }
             Tag::End => match from.task.take_if(|_| matches!(stream, Stream::Stdout)) {
-                Some(task) => from.messages.push(task),
+                Some((message, output, _)) => from.messages.push((message, output)),
                 None => self.print(stream, from.pending[stream as usize].release()),
             },
             Tag::Waiting => {
@@ -306,20 +310,20 @@ impl<'a> Output<'a> {
     }
 
     fn print(&mut self, stream: Stream, lines: Pending) {
-        let Pending { spilled, bytes, .. } = lines;
-        if spilled.is_none() && bytes.is_empty() {
+        let Pending { start, bytes, .. } = lines;
+        if start.is_empty() && bytes.is_empty() {
             return;
         }
         match stream {
             Stream::Stdout => {
-                let write = |stdout: &mut _| self.stdout.write(stdout, spilled, &bytes);
+                let write = |stdout: &mut _| self.stdout.write(stdout, &start, &bytes);
                 if let Err(error) = self.report.on_stdout(write) {
                     self.report.output_failed(&error);
                 }
             }
             // A failure of stderr cannot be reported anywhere.
             Stream::Stderr => {
-                let write = || self.stderr.write(io::stderr(), spilled, &bytes);
+                let write = || self.stderr.write(io::stderr(), &start, &bytes);
                 let _ = self.report.bar().suspend(write);
             }
         }

@@ -3,22 +3,23 @@
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
-use crate::job_control::{on_suspend, stop_process};
+use crate::job_control::on_suspend;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Instant;
 use work_queue::base::Fault;
+use work_queue::output::progress::JobBar;
 
 /// Ctrl+Z concerns all sessions, and must work while the launcher's loop is blocked.
 static IS_SUSPENDING: AtomicBool = AtomicBool::new(false);
 
 /// Makes Ctrl+Z suspend the hosts' commands at once, instead of when their leases end.
-pub(super) fn revoke_on_suspend() -> Result<(), Fault> {
-    on_suspend(|| {
+pub(super) fn revoke_on_suspend(bar: &JobBar) -> Result<(), Fault> {
+    on_suspend(bar, |stop| {
         IS_SUSPENDING.store(true, Ordering::SeqCst);
         // Each session sends its next request meanwhile.
         thread::sleep(PING_INTERVAL * 3 / 2);
-        stop_process();
+        stop();
         IS_SUSPENDING.store(false, Ordering::SeqCst);
     })
 }

@@ -2,7 +2,9 @@
 //! notices arrive from the agent through a pipe, as JSON lines.
 
 use super::job::Hosted;
-use crate::sink::{JobSettings, Live, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker};
+use crate::sink::{
+    JobSettings, Live, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
@@ -13,9 +15,9 @@ use std::ops::Range;
 use std::os::fd::RawFd;
 use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::{NOTICES_VARIABLE, Tag};
-use work_queue::output::{Report, SpillBuffer, Verbosity};
+use work_queue::output::{Report, Verbosity};
 
-/// What precedes a piece of a task's stdout.
+/// What precedes a piece of a task's output.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Message {
     Progress(Progress),
@@ -61,11 +63,15 @@ impl Uplink {
         }))
     }
 
-    fn write(&self, message: &Message, output: &SpillBuffer) -> io::Result<()> {
+    fn write(&self, message: &Message, output: &Output) -> io::Result<()> {
         let mut stdout = BufWriter::new(io::stdout().lock());
         let message = serde_json::to_string(message)?;
         writeln!(stdout, "{}", self.report.tagged(Tag::Task, &message))?;
-        output.copy_to(&mut stdout)?;
+        output.stdout.copy_to(&mut stdout)?;
+        if !output.stderr.is_empty() {
+            writeln!(stdout, "{}", self.report.tagged(Tag::Stderr, ""))?;
+            output.stderr.copy_to(&mut stdout)?;
+        }
         writeln!(stdout, "{}", self.report.tagged(Tag::End, ""))?;
         stdout.flush()
     }
@@ -97,8 +103,8 @@ impl OutcomeSink for Uplink {
         notices
     }
 
-    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
-        match self.write(&Message::Outcome(outcome.clone()), stdout) {
+    fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
+        match self.write(&Message::Outcome(outcome.clone()), output) {
             Ok(()) if !self.needs_receipts => return Receipt::Recorded,
             Ok(()) => {}
             Err(_) => drop(self.notices.0.send(Notice::Closed)),
@@ -106,9 +112,9 @@ impl OutcomeSink for Uplink {
         Receipt::Pending
     }
 
-    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+    fn report(&self, progress: &Progress, output: &Output) {
         // The next outcome notices that the launcher is gone.
-        let _ = self.write(&Message::Progress(progress.clone()), stdout);
+        let _ = self.write(&Message::Progress(progress.clone()), output);
     }
 }
 

@@ -5,6 +5,7 @@ use super::parse::{Segment, Syntax};
 use super::values::{Input, Values, columns};
 use std::ffi::{CString, OsString};
 use work_queue::base::quoted;
+use work_queue::task::line;
 
 const HAS_NUL: &str = "the body contains a NUL byte, so it cannot replace {} in an argument";
 
@@ -75,6 +76,19 @@ impl Arguments {
             }
             Form::Line(line) => line.display(&values),
         }
+    }
+
+    /// The arguments for a task as one text, in which the values are escaped.
+    pub(super) fn as_text(&self, input: Input<'_>) -> Result<String, String> {
+        let Form::Words(words) = &self.form else {
+            return Ok(line(&self.display(input)?));
+        };
+        let escape = |segment: &Segment, value: Vec<u8>| match segment {
+            Segment::Text(_) => value,
+            _ => line(&value).into_bytes(),
+        };
+        let words = fill(words, &Values::new(input, &self.syntax)?, escape)?;
+        Ok(String::from_utf8_lossy(&words.join(&b' ')).into_owned())
     }
 
     /// Whether a value begins with a dash, and starts an argument that does not follow `--`.

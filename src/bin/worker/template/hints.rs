@@ -36,13 +36,24 @@ pub fn literal_placeholder_hints(arguments: &[OsString], syntax: &Syntax) -> Vec
     }
     if matches!(syntax, Syntax::Lists { custom: None, .. }) {
         let is_unfilled = |text: &&str| {
-            let name = split_modifier(text).0;
-            column_number(name.strip_prefix('-').unwrap_or(name)).is_some()
+            column_number(split_modifier(text).0).is_some()
                 && !syntax.has_placeholder(format!("{{{text}}}").as_bytes())
         };
         hints.extend(candidates().find(is_unfilled).map(|text| {
             format!("`{{{text}}}` is passed as it is, because no list has that number; columns need --colsep STR")
         }));
+    }
+    let is_negative = |text: &&str| {
+        text.strip_prefix('-')
+            .and_then(|it| column_number(split_modifier(it).0))
+            .is_some()
+    };
+    if let (Some(text), Syntax::Columns { .. } | Syntax::Lists { custom: None, .. }) =
+        (candidates().find(is_negative), syntax)
+    {
+        hints.push(format!(
+            "`{{{text}}}` is passed as it is, because numbers count only from the first value"
+        ));
     }
     if *syntax == Syntax::Fields && arguments.iter().any(has_unclosed_field) {
         hints.push(QUOTING_HINT.to_owned());

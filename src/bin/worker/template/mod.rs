@@ -2,7 +2,8 @@
 //!
 //! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
-//! `tag` fills the tag of an output. `shell`, `hints` and `unfilled` catch command lines that would not do what the user means.
+//! `tag` fills the tag of an output. `shell`, `hints` and `unfilled` catch command lines that would not do what the user means,
+//! and `surprises` such inputs.
 
 mod display;
 mod expand;
@@ -12,6 +13,7 @@ mod line;
 mod parse;
 mod path;
 mod shell;
+mod surprises;
 mod tag;
 mod unfilled;
 mod values;
@@ -23,6 +25,7 @@ pub use hints::log_dir_hint;
 pub use line::{Evaluation, Line};
 pub use parse::Syntax;
 pub use shell::{ScriptMistake, is_shell, script_mistake};
+pub use surprises::Surprises;
 pub use tag::TagTemplate;
 pub use unfilled::{Invocation, Suspects, Unfilled};
 pub use values::Input;

@@ -52,6 +52,10 @@ pub fn is_shell(program: &[u8]) -> bool {
     SHELLS.contains(&file_name(program))
 }
 
+pub(super) fn is_wrapper(program: &[u8]) -> bool {
+    WRAPPERS.contains(&file_name(program))
+}
+
 /// The mistakes of all shells among `words`.
 fn shell_mistakes(words: &[OsString], syntax: &Syntax) -> impl Iterator<Item = ScriptMistake> {
     let shells = (0..words.len()).filter(|at| is_one_of(&words[*at], &SHELLS));

@@ -2,7 +2,6 @@
 
 use super::{Arguments, Input, Syntax};
 use crate::sink::Tag;
-use std::ffi::CString;
 use work_queue::task::line;
 
 pub struct TagTemplate(Option<Arguments>);
@@ -35,16 +34,17 @@ impl TagTemplate {
                 Some(Arguments::parse(&["{}".into()], &syntax))
             }
             (Tag::Input, _) => None,
-            (Tag::Template(text), _) => Some(Arguments::parse(&[text.into()], syntax)),
+            (Tag::Template(text), _) => Some(Arguments::parse(&[unescaped(text).into()], syntax)),
         })
     }
 
-    /// One line without control characters. An input that cannot fill the template is its own tag.
+    /// Only the input's control characters are escaped. An input that cannot fill the template is its own tag.
     pub fn fill(&self, input: Input<'_>) -> String {
-        let Some(Ok(words)) = self.0.as_ref().map(|template| template.expand(input)) else {
-            return line(input.body);
-        };
-        let words: Vec<_> = words.iter().map(CString::as_bytes).collect();
-        line(&words.join(&b' '))
+        let filled = self.0.as_ref().and_then(|it| it.as_text(input).ok());
+        filled.unwrap_or_else(|| line(input.body))
     }
+}
+
+fn unescaped(text: &str) -> String {
+    text.replace("\\t", "\t").replace("\\033", "\x1b")
 }

@@ -199,7 +199,7 @@ impl CommandArgs {
             program: program.clone(),
             arguments: arguments.to_vec(),
             line: self.line().map_err(usage_fault)?,
-            warns_about_dashes: false,
+            is_for_run: false,
             mode: match self.protocol() {
                 Some(protocol) => Mode::Persistent(protocol),
                 None => Mode::OneShot {

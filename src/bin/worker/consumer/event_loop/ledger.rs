@@ -5,7 +5,7 @@ use crate::consumer::connection::Subscription;
 use crate::consumer::core::{Input, Job, TaskEvent};
 use crate::consumer::inbox::Incoming;
 use crate::consumer::outcomes::Outcomes;
-use crate::consumer::run_output::{Lines, OutputStream};
+use crate::consumer::run_output::Lines;
 use work_queue::base::Fault;
 
 impl EventLoop<'_> {
@@ -29,10 +29,14 @@ impl EventLoop<'_> {
     /// Prints the lines of a running task, after the events that preceded them.
     pub(super) fn forward_lines(&mut self, lines: &Lines) {
         self.report_pending_events();
-        let is_output = lines.stream == OutputStream::Stdout && self.reporter.prints_only_output();
         match &self.outcomes {
-            Some(outcomes) if is_output => outcomes.on_lines(&lines.job, &lines.text),
-            _ => self.reporter.lines_on_stderr(&lines.text),
+            Some(outcomes) if self.reporter.prints_only_output() => {
+                outcomes.on_lines(&lines.job, &lines.text)
+            }
+            _ => {
+                self.reporter.lines_on_stderr(&lines.text.stdout);
+                self.reporter.lines_on_stderr(&lines.text.stderr);
+            }
         }
     }
 

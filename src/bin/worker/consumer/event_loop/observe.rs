@@ -116,11 +116,18 @@ impl EventLoop<'_> {
         if let Some(notice) = Notice::of(&event) {
             self.fleet.handle(Instant::now(), notice);
         }
-        if let Event::Task(job, event) = &event {
-            self.reporter.task(job, event);
-            return self.record_outcome(job, event);
+        match &event {
+            // The line about a failure follows the command's own errors.
+            Event::Task(job, event) if self.reporter.prints_only_output() => {
+                self.record_outcome(job, event);
+                self.reporter.task(job, event);
+            }
+            Event::Task(job, event) => {
+                self.reporter.task(job, event);
+                self.record_outcome(job, event);
+            }
+            _ => self.reporter.event(event),
         }
-        self.reporter.event(event);
     }
 
     pub(super) fn report_pending_events(&mut self) {
@@ -141,9 +148,9 @@ impl EventLoop<'_> {
                 .insert(slot, output.outcome.stderr.clone());
         }
         if let Some(outcomes) = &mut self.outcomes {
-            let has_stdout = self.reporter.prints_only_output();
-            let stdout = has_stdout.then(|| output.output.take_stdout());
-            outcomes.on_exit(slot, stdout, &output);
+            let is_for_sink = self.reporter.prints_only_output();
+            let taken = is_for_sink.then(|| output.output.take());
+            outcomes.on_exit(slot, taken, &output);
         }
         self.reporter.command_output(slot, output)
     }

@@ -66,6 +66,7 @@ pub(super) fn failure(job: &Job, event: &TaskEvent, stderr: &[u8]) -> Option<Fai
     Some(Failure {
         input: job.task.line(),
         error: line(error.as_bytes()),
-        is_silent_exit_1: is_exit_1 && stderr.trim_ascii().is_empty(),
+        is_exit_1,
+        has_stderr: !stderr.trim_ascii().is_empty(),
     })
 }

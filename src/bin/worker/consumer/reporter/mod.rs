@@ -225,6 +225,9 @@ impl<'a> Reporter<'a> {
     }
 
     pub fn lines_on_stderr(&self, text: &SpillBuffer) {
+        if text.is_empty() {
+            return;
+        }
         // Writing to stderr never fails.
         let _ = self
             .report

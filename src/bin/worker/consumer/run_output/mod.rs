@@ -3,6 +3,7 @@
 mod stream;
 
 use super::core::{ExitStatus, Job, Outcome};
+use crate::sink::Output;
 use crossbeam_channel::Sender;
 use std::io;
 pub use stream::OutputStream;
@@ -31,8 +32,8 @@ impl From<ExitStatus> for RunOutput {
 /// Whole lines of a task that is still running.
 pub struct Lines {
     pub job: Job,
-    pub stream: OutputStream,
-    pub text: SpillBuffer,
+    /// Only one of the streams has any.
+    pub text: Output,
     /// The slot waits until this is dropped.
     pub(super) _pending: Sender<()>,
 }
@@ -65,9 +66,12 @@ impl CommandOutput {
         self.stdout.holds_file() || self.stderr.holds_file()
     }
 
-    /// Removes the buffered stdout, for printing it later.
-    pub fn take_stdout(&mut self) -> SpillBuffer {
-        std::mem::take(&mut self.stdout)
+    /// Removes the buffered output, for printing it later.
+    pub fn take(&mut self) -> Output {
+        Output {
+            stdout: std::mem::take(&mut self.stdout),
+            stderr: std::mem::take(&mut self.stderr),
+        }
     }
 
     /// Prints the buffered output. Also fails if earlier output could not be relayed.

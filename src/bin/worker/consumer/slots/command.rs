@@ -7,7 +7,9 @@ use super::process::spawn::{Stdio, spawn};
 use super::shell::Shell;
 use crate::consumer::core::{CannotRun, ExitStatus, Job};
 use crate::sink::Tag;
-use crate::template::{Arguments, Input, Suspects, TagTemplate, Unfilled, log_dir_hint};
+use crate::template::{
+    Arguments, Input, Invocation, Surprises, Suspects, TagTemplate, Unfilled, log_dir_hint,
+};
 use rustix::io::Errno;
 use rustix::process::Pid;
 use std::ffi::{CStr, CString, OsStr};
@@ -25,8 +27,9 @@ pub struct TaskCommand {
     /// The program's name as the user wrote it, or the shell's name and options.
     prefix: Vec<CString>,
     arguments: Arguments,
-    warns_about_dashes: bool,
+    is_for_run: bool,
     suspects: Suspects,
+    surprises: Option<Surprises>,
     mode: Mode,
     limits: TimeLimits,
     ok_exit: Vec<u8>,
@@ -42,12 +45,16 @@ impl TaskCommand {
         let dev_null = File::open("/dev/null")
             .map_err(|error| Fault::new(Kind::Config, format!("cannot open /dev/null: {error}")))?;
         let syntax = config.mode.syntax();
-        let suspects = Suspects::find(&crate::template::Invocation {
+        let suspects = Suspects::find(&Invocation {
             program: &config.program,
             arguments: &config.arguments,
             syntax,
             allows_body_as_code: config.allows_body_as_code,
         });
+        let words = [std::slice::from_ref(&config.program), &config.arguments].concat();
+        let surprises = config
+            .is_for_run
+            .then(|| Surprises::new(&words, config.line.is_some(), syntax));
         let (path, prefix, arguments) = if let Some(line) = config.line {
             let shell = Shell::for_line(&line)?;
             let prefix = shell.words().iter().map(|word| c_string(word.as_ref()));
@@ -68,8 +75,9 @@ impl TaskCommand {
             path: c_string(path.as_os_str()),
             prefix,
             arguments,
-            warns_about_dashes: config.warns_about_dashes,
+            is_for_run: config.is_for_run,
             suspects,
+            surprises: surprises.flatten(),
             mode: config.mode,
             limits: config.limits,
             ok_exit: config.ok_exit,
@@ -144,13 +152,20 @@ impl TaskCommand {
         self.arguments.split_quoted_csv(body)
     }
 
+    pub(super) fn surprise(&self, job: &Job) -> Option<&'static str> {
+        let is_program = |name: &[u8]| find_program(OsStr::from_bytes(name)).is_ok();
+        self.surprises
+            .as_ref()?
+            .warning(input(0, Some(job)), is_program)
+    }
+
     pub(super) fn terminator_warning(&self, body: &[u8]) -> Option<&'static str> {
         self.arguments.terminator_warning(body)
     }
 
     /// Whether the user should hear that the job's input becomes an option.
     pub(super) fn takes_input_as_option(&self, job: &Job) -> bool {
-        self.warns_about_dashes && self.arguments.have_value_as_option(input(0, Some(job)))
+        self.is_for_run && self.arguments.have_value_as_option(input(0, Some(job)))
     }
 
     /// An argument that would have received a part of `body`, had the user given another option.

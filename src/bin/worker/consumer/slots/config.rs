@@ -12,8 +12,8 @@ pub struct CommandConfig {
     /// What a shell runs instead of `program` and `arguments`, from which it was compiled.
     pub line: Option<Line>,
     pub mode: Mode,
-    /// Whether to warn about an input that a program takes for an option.
-    pub warns_about_dashes: bool,
+    /// Whether to warn about inputs that the users of `worker run` do not mean, such as options.
+    pub is_for_run: bool,
     /// Whether a shell's script may contain placeholders.
     pub allows_body_as_code: bool,
     /// The exit codes that count as 0.

@@ -40,9 +40,13 @@ pub fn find_program(name: &OsStr) -> Result<PathBuf, Fault> {
         }
         // The user of `-S` reads this on another machine.
         None if env::var_os(MARK_VARIABLE).is_some() => {
-            "not found in PATH; to use this machine's, add --env PATH".to_owned()
+            format!(
+                "not found in PATH; to use this machine's, add --env PATH; a function needs `export -f {shown}`"
+            )
         }
-        None => "not found in PATH".to_owned(),
+        None => format!(
+            "not found in PATH; an alias cannot run, and a function needs `export -f {shown}` in bash"
+        ),
     };
     let text = format!("cannot run `{shown}`: {reason}");
     Err(Fault::new(Kind::Config, text))

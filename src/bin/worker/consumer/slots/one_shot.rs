@@ -1,8 +1,9 @@
 //! Runs one process per task.
 
 use super::output::Capture;
-use super::process::child::{Child, PIPE_CAPACITY, Stdin};
+use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
+use super::process::session;
 use super::slot::{Request, Slot};
 use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
 use crate::consumer::run_output::RunOutput;
@@ -26,6 +27,12 @@ const LARGE_OUTPUT: usize = PIPE_CAPACITY / 4;
 /// The interval between attempts to buffer output while the disk is full.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long `worker run` reads on after a command's exit, until that has once been in vain.
+const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
+    output is dropped, so `wait` for that process, or redirect its output";
+
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
@@ -48,6 +55,9 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
                 slot.warn_once(QUOTED_CSV);
             }
             if let Some(warning) = slot.command().terminator_warning(job.task.item()) {
+                slot.warn_always_once(warning);
+            }
+            if let Some(warning) = slot.command().surprise(&job) {
                 slot.warn_always_once(warning);
             }
             if slot.command().takes_input_as_option(&job) {
@@ -126,6 +136,7 @@ fn run(
     let written = (body.len() - unwritten.len()) as u64;
     let unread = child.unread_input();
     let status = child.reap(slot.control());
+    read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));
     // A command that has lost its terminal may have failed to write, whatever its code usually means.
     if command.accepts(&run.outcome.status) && !run.outcome.has_lost_terminal {
@@ -173,6 +184,33 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
          literally"
     );
     Err(CannotRun::Ever(Fault::new(Kind::Config, text)))
+}
+
+/// Reads what the command's background processes write, such as the `tee` of `exec > >(tee log)`.
+fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
+    let has_warned = slot.has_warned(LATE_OUTPUT);
+    let waits = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
+    let deadline = Instant::now()
+        + if waits {
+            LATE_OUTPUT_TIMEOUT
+        } else {
+            SPAWN_TIME
+        };
+    while child.await_late_output(deadline) && capture.make_room().is_ok() {
+        read_output(&mut child, buffer, capture);
+    }
+    // On a busy machine, a short wait alone is no evidence.
+    let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();
+    if child.has_open_output() && waits {
+        slot.warn_always_once(LATE_OUTPUT);
+    } else if child.has_open_output()
+        && !has_warned
+        && !slot.control().is_interrupted()
+        && has_leftovers()
+    {
+        slot.warn_once(LATE_OUTPUT);
+    }
+    child.close();
 }
 
 fn read_output(child: &mut Child, buffer: &mut [u8], capture: &mut Capture<'_>) {

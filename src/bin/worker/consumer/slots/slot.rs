@@ -92,6 +92,10 @@ impl Slot {
         }
     }
 
+    pub fn has_warned(&self, text: &'static str) -> bool {
+        super::lock(&self.shared.printed_warnings).contains(text)
+    }
+
     fn is_new_warning(&self, text: &'static str) -> bool {
         super::lock(&self.shared.printed_warnings).insert(text)
     }

@@ -55,10 +55,10 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     let count = |connection: &mut _| Leftovers::count(connection, &job.name);
     let has_tasks = |it: Leftovers| it.tasks + it.dead > 0;
     if job.record.has_succeeded()
+        && !job.record.queues.has_stale_tasks
         && with_connection(connector, report, count)?.is_some_and(has_tasks)
     {
-        let text =
-            "its queue has tasks that may have been added later; `worker delete` deletes those too";
+        let text = "its queue has tasks that were added later; `worker delete` deletes those too";
         return Err(Fault::new(Kind::Other, text));
     }
     let config = admin_config(connector, &job.name)?;

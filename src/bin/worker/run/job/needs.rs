@@ -8,6 +8,8 @@ use crate::template::is_shell;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::env;
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::QueueName;
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Needs {
@@ -48,8 +50,19 @@ impl Needs {
         }
     }
 
-    /// Says what the environment lacks now, and what to do about it.
-    pub fn missing(&self) -> Option<String> {
+    /// Fails if the environment lacks something that `job` had.
+    pub fn check(&self, job: &QueueName) -> Result<(), Fault> {
+        let refusal = |missing| {
+            Fault::new(
+                Kind::Config,
+                format!("job {job} has started with {missing}"),
+            )
+        };
+        self.missing()
+            .map_or(Ok(()), |missing| Err(refusal(missing)))
+    }
+
+    fn missing(&self) -> Option<String> {
         let mut functions = self.functions.iter();
         if let Some(name) = functions.find(|name| exported_function(name).is_none()) {
             return Some(format!(

@@ -109,9 +109,13 @@ pub struct RunArgs {
     #[arg(long, alias = "dryrun", hide = true)]
     pub dry_run: bool,
 
+    /// Skip empty lines, which is the default
+    #[arg(short = 'r', long, action = ArgAction::Count, hide = true)]
+    pub no_run_if_empty: u8,
+
     /// Options of GNU parallel that change nothing here
-    #[arg(short = 'r', long, aliases = ["bar", "eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count, hide = true)]
-    no_run_if_empty: u8,
+    #[arg(long, aliases = ["eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count, hide = true)]
+    bar: u8,
 
     #[arg(skip)]
     pub given: Vec<GivenOption>,

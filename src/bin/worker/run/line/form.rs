@@ -3,6 +3,7 @@
 use super::args::RunArgs;
 use super::inputs::is_separator;
 use super::scope::find;
+use super::spellings::is_program;
 use rustix::fs::{FileType, fstat};
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _};
@@ -86,13 +87,18 @@ pub fn disambiguate(
         || (!is_name && looks_like_command);
     if is_command {
         arguments.insert(before.len(), "--".into());
-    } else if !is_name
-        && parse(&arguments).map_or_else(|is_error| is_error, |it| it.form() == Form::Long)
-    {
+        return Ok(arguments);
+    }
+    let has_command = parse(&arguments).map_or_else(|is_error| is_error, |it| it.has_command());
+    let has_list = parse(&arguments).is_ok_and(|it| it.form() == Form::Long);
+    let shown = escape(word.as_bytes());
+    if !is_name && (has_command || has_list) {
+        return Err(format!("there is no job `{shown}`; {}", as_command(&word)));
+    }
+    if has_command && is_program(word.as_ref().as_ref()) {
+        let name = quoted(word.as_bytes());
         return Err(format!(
-            "there is no job `{}`; {}",
-            escape(word.as_bytes()),
-            as_command(&word)
+            "`{shown}` is both a job and a program; write `--resume -q {name}` or `--resume -- {name}`"
         ));
     }
     Ok(arguments)

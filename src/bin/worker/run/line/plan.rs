@@ -86,6 +86,8 @@ impl Plan {
         let warnings = [
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
             warnings::about_lists(&lists),
+            warnings::about_empty_words(&lists).filter(|_| args.no_run_if_empty > 0),
+            warnings::about_text(&work, &worker.command),
             warnings::about_placeholders(&worker.command),
             warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
         ];
@@ -101,7 +103,7 @@ impl Plan {
     pub fn check_resume(args: &RunArgs) -> Result<(), String> {
         match within(&args.given, &Scope::FIXED).first() {
             Some(option) if option.name == "queue" => {
-                Err("to name the job, write: worker run --resume NAME".to_owned())
+                Err("to name the job, write: worker run --resume NAME; to give it the list on stdin, add its command".to_owned())
             }
             Some(option) => Err(format!(
                 "--{} cannot change when a job is resumed, unless the command and the list are given again",

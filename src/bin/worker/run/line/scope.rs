@@ -62,7 +62,7 @@ impl Scope {
         match name {
             _ if LIST_OPTIONS.contains(&name) => Self::List,
             _ if IMPLIED_OPTIONS.contains(&name) => Self::Nothing,
-            "resume" | "joblog" | "no-run-if-empty" => Self::Nothing,
+            "resume" | "joblog" | "no-run-if-empty" | "bar" => Self::Nothing,
             "dry-run" => Self::Creation,
             "retry-for" => Self::Call,
             "stdin" | "internal-shell" | "internal-lists" => Self::Format,

@@ -73,7 +73,7 @@ pub fn tip(option: &str, arguments: &[OsString]) -> Option<&'static str> {
     advice::tip(option).or(taken)
 }
 
-fn is_program(name: &OsStr) -> bool {
+pub fn is_program(name: &OsStr) -> bool {
     find_program(name).is_ok() || exported_function(&name.to_string_lossy()).is_some()
 }
 

@@ -1,5 +1,8 @@
 //! Warnings for a command line that runs, but not as it would with GNU parallel.
 
+use super::command::functions_in;
+use super::plan::Work;
+use super::scope::find;
 use crate::consumer::{CommandArgs, exported_function};
 use crate::template::is_shell;
 use std::path::Path;
@@ -37,6 +40,45 @@ pub fn about_lists(lists: &[CombinedList]) -> Option<String> {
         .iter()
         .any(has_lines)
         .then(|| SEVERAL_LINES.to_owned())
+}
+
+/// The warning for `-r`.
+pub fn about_empty_words(lists: &[CombinedList]) -> Option<String> {
+    let has_empty = |list: &CombinedList| match &list.source {
+        ValueSource::Words(words) => words.iter().any(|word| word.is_empty()),
+        ValueSource::File(_) => false,
+    };
+    let text = "an empty word after `:::` is an input, even with -r";
+    lists.iter().any(has_empty).then(|| text.to_owned())
+}
+
+/// The warning for what only GNU parallel fills in.
+pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
+    let line = work.command.join(" ".as_ref());
+    let bodies = functions_in(line.clone())
+        .into_values()
+        .map(|(_, body)| body);
+    let text = bodies.chain([line]).collect::<Vec<_>>().join(" ".as_ref());
+    let text = text.to_string_lossy();
+    let is_slot_variable =
+        |name| find(&work.options, "process-slot-var").is_some_and(|it| it.value() == name);
+    for (name, own) in [
+        ("PARALLEL_SEQ", "{#}"),
+        ("PARALLEL_JOBSLOT", "{%} or $WORKER_SLOT"),
+    ] {
+        if text.contains(name) && !text.contains(&format!("{name}=")) && !is_slot_variable(name) {
+            return Some(format!("${name} is not set; write {own}"));
+        }
+    }
+    let mut homes = text
+        .split([' ', '='])
+        .filter_map(|word| word.strip_prefix('~'));
+    if homes.any(|rest| rest.starts_with('{') && command.has_placeholder(&rest.into())) {
+        return Some("`~` before a placeholder stays as it is; for a user's home, write $(getent passwd {} | cut -d: -f6)".to_owned());
+    }
+    let tag = find(&work.options, "tagstring")?.value().to_string_lossy();
+    tag.contains("=}")
+        .then(|| "`{= =}` in a tag is printed as it is".to_owned())
 }
 
 /// The warning for placeholders of GNU parallel that `-I` or `--colsep` changes.

@@ -4,12 +4,12 @@ use crate::run::job::ledger::Totals;
 use crate::run::job::store::Job;
 use crate::run::job::whole_line::stdout_path;
 use crate::run::job::word::{Word, display};
-use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat};
+use rustix::fs::{OFlags, fcntl_getfl, fstat};
 use serde::{Deserialize, Serialize};
 use std::sync::LazyLock;
 use std::{fs, io};
 use work_queue::base::{counted, replace_file};
-use work_queue::output::{Report, stdout_file};
+use work_queue::output::{Report, is_stdout_piped, stdout_file};
 
 const FILE: &str = "stdout.json";
 
@@ -33,10 +33,9 @@ struct Output {
 
 impl Destination {
     fn of_stdout() -> Self {
-        let kind = fstat(io::stdout()).map(|it| FileType::from_raw_mode(it.st_mode));
         match stdout_path() {
             Some(path) => Self::File(path.as_path().into()),
-            None if kind == Ok(FileType::Fifo) => Self::Pipe,
+            None if is_stdout_piped() => Self::Pipe,
             None => Self::Other,
         }
     }

@@ -12,7 +12,7 @@ const MAX_FIRST_ERRORS: usize = 1000;
 
 #[derive(Clone, Default)]
 pub struct Failures {
-    first_errors: HashMap<u64, String>,
+    first_errors: HashMap<u64, Failure>,
     /// Each input, with its first error if that differs from the last.
     listed: Vec<(String, Option<String>)>,
     count: u64,
@@ -22,22 +22,30 @@ pub struct Failures {
 impl Failures {
     pub fn on_retry(&mut self, position: u64, failure: &Failure) {
         if self.first_errors.len() < MAX_FIRST_ERRORS {
-            let error = || failure.error.clone();
-            self.first_errors.entry(position).or_insert_with(error);
+            let first = self
+                .first_errors
+                .entry(position)
+                .or_insert_with(|| failure.clone());
+            first.has_stderr |= failure.has_stderr;
         }
     }
 
-    pub fn on_outcome(&mut self, position: u64, failure: Option<&Failure>) {
+    /// Returns a sentence on an input that has not failed again, if its errors were printed.
+    pub fn on_outcome(&mut self, position: u64, failure: Option<&Failure>) -> Option<String> {
         let first = self.first_errors.remove(&position);
         let Some(failure) = failure else {
-            return;
+            let Failure { input, error, .. } = first.filter(|it| it.has_stderr)?;
+            return Some(format!(
+                "input `{input}` has recovered after a retry; it had failed with {error}"
+            ));
         };
         self.count += 1;
-        self.silent += u64::from(failure.is_silent_exit_1);
+        self.silent += u64::from(failure.is_exit_1 && !failure.has_stderr);
         if self.listed.len() < MAX_LISTED {
-            let first = first.filter(|first| *first != failure.error);
+            let first = first.map(|it| it.error).filter(|it| *it != failure.error);
             self.listed.push((failure.input.clone(), first));
         }
+        None
     }
 
     /// The first few inputs, and what their last errors do not tell.

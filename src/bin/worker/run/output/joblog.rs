@@ -71,8 +71,8 @@ impl JobLog {
         })
     }
 
-    /// The task's command, unless that would not show the input. Backslashes stay single, because
-    /// `parallel --retry-failed` runs this column.
+    /// The task's command, unless that would not show the input. `parallel --retry-failed` runs this column, so
+    /// backslashes stay single, tabs stay, and a NUL stands for a newline.
     fn command_line(&self, position: u64, attempt: &Attempt, body: &TaskBody) -> Option<String> {
         if !body.is_whole() || !self.command.contains_body() {
             return None;
@@ -82,12 +82,15 @@ impl JobLog {
             number: Some(position),
             slot: attempt.slot,
         });
-        Some(escape(&match String::from_utf8(line.ok()?) {
+        let line = match String::from_utf8(line.ok()?) {
             Ok(text) => {
                 let words: Vec<_> = text.split(' ').map(without_password).collect();
                 words.join(" ").into_bytes()
             }
             Err(error) => error.into_bytes(),
-        }))
+        };
+        let with_tabs =
+            |line: &[u8]| Vec::from_iter(line.split(|byte| *byte == b'\t').map(escape)).join("\t");
+        Some(Vec::from_iter(line.split(|byte| *byte == b'\n').map(with_tabs)).join("\0"))
     }
 }

@@ -1,8 +1,9 @@
 //! The stdout of a run, to which each output is written whole or not at all, as far as that is possible.
 
+use crate::run::job::ledger::format::Size;
 use std::fs::File;
-use std::io::{self, Seek as _, SeekFrom, Write};
-use work_queue::output::{Report, stdout_file};
+use std::io::{self, Read, Seek as _, SeekFrom, Write};
+use work_queue::output::{Report, SpillBuffer, stdout_file};
 
 /// Writes without a buffer, so that nothing of a failed output appears later.
 pub struct Stdout {
@@ -22,14 +23,47 @@ impl Write for Stdout {
     }
 }
 
-/// Prints what `write` writes, above the progress display.
-pub fn print(report: &Report, write: impl FnOnce(&mut Stdout) -> io::Result<()>) -> io::Result<()> {
+/// Prints what `write` writes, above the progress display. The line of a meter takes the display's place.
+pub fn print(
+    report: &Report,
+    is_meter: bool,
+    write: impl FnOnce(&mut Stdout) -> io::Result<()>,
+) -> io::Result<()> {
     let mut stdout = Stdout { written: 0 };
-    let result = report.on_stdout(|_| write(&mut stdout));
+    let result = if is_meter && report.is_terminal() {
+        report.bar().yield_line(|| write(&mut stdout))
+    } else {
+        report.on_stdout(|_| write(&mut stdout))
+    };
     if result.is_err() {
         let _ = stdout_file().map(|file| take_back(file, stdout.written));
     }
     result
+}
+
+/// Prints a command's stderr. A failure cannot be reported anywhere.
+pub fn print_stderr(report: &Report, text: &SpillBuffer) {
+    let write = || drop(text.copy_to(&mut io::stderr().lock()));
+    if text.ends_with_return() {
+        report.bar().yield_line(write);
+    } else if !text.is_empty() {
+        report.bar().suspend(write);
+    }
+}
+
+/// Prints both streams of held output, which `output` has one after the other.
+pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Result<()> {
+    if let length @ 1.. = size.total - size.stderr {
+        print(report, false, |to| {
+            io::copy(&mut output.take(length), to).map(drop)
+        })?;
+    }
+    if size.stderr > 0 {
+        report
+            .bar()
+            .suspend(|| drop(io::copy(output, &mut io::stderr().lock())));
+    }
+    Ok(())
 }
 
 /// Removes the start of an output from the end of a full file, so that `--resume >> FILE` completes the file.

@@ -9,7 +9,7 @@ use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection}
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::counts::{Figures, Progress};
-use crate::run::job::ledger::{Entry, Totals};
+use crate::run::job::ledger::Entry;
 use crate::run::job::other_workers::Others;
 use crate::run::job::record::{End, Record};
 use crate::run::job::store::{Job, Lock};
@@ -32,8 +32,6 @@ pub struct LaterList {
     /// The record that a new job would get from this command line.
     pub line: Record,
     pub feed: Feed,
-    /// Those of the ledger before this list.
-    pub totals: Totals,
 }
 
 impl LaterList {
@@ -60,8 +58,7 @@ impl LaterList {
         if has_workers && record.end.is_none() {
             stop_earlier_tasks(record, &config, report)?;
         }
-        let lacks_outcomes = |it| has_workers || Figures::lacks_outcomes(record, self.totals, it);
-        let others = leftovers.filter(|it| record.end.is_none() && lacks_outcomes(*it));
+        let others = leftovers.filter(|_| record.end.is_none());
         let others = others
             .map(|_| Others::read(record, &config, report))
             .transpose()?;

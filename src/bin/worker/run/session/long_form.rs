@@ -3,7 +3,6 @@
 use super::feed::{Content, Feed, too_long};
 use super::later_list::LaterList;
 use super::{resume, start};
-use crate::consumer::{exported_function, find_program};
 use crate::run::job::broker::Broker;
 use crate::run::job::ledger::matching::Matcher;
 use crate::run::job::ledger::{Ledger, Order};
@@ -16,6 +15,7 @@ use crate::run::job::word::{Word, display};
 use crate::run::line::args::RunArgs;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::scope::find;
+use crate::run::line::spellings::is_program;
 use crate::run::output::{destination, joblog};
 use work_queue::base::{ExitCode, Fault, Kind, counted, working_directory};
 use work_queue::cli::Common;
@@ -63,7 +63,9 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
             report.note("the list is empty");
             return Ok(ExitCode::DONE);
         }
-        note_unfinished(report)?;
+        if name.is_none() {
+            note_unfinished(report)?;
+        }
         let new = start::NewJob {
             name,
             plan,
@@ -105,13 +107,15 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     // Tasks that the job's own tasks have added are in no list.
     let is_shared = totals.is_shared || plan.worker.passes_url();
     let needs_broker = content == Content::Work || (is_shared && job.record.end.is_none());
+    if name.is_some() {
+        compare_lines(&job, &record, needs_broker, report)?;
+    }
     record.joblog = args.joblog.as_deref().map(joblog::checked).transpose()?;
     let later = LaterList {
         job,
         lock,
         line: record,
         feed,
-        totals,
     };
     if needs_broker {
         later.send(args, common, report)
@@ -168,8 +172,7 @@ fn completed(args: &RunArgs, record: &Record) -> RunArgs {
 fn check_first_word(args: &RunArgs) -> Result<(), Fault> {
     let word = args.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
-    match name.filter(|it| find_program(&word).is_err() && exported_function(it.as_str()).is_none())
-    {
+    match name.filter(|it| !is_program(it.as_str().as_ref())) {
         Some(name) => Err(Fault::new(
             Kind::Config,
             format!(
@@ -229,6 +232,27 @@ fn check_job(job: &Job, args: &RunArgs, line: &Record, broker: &Broker) -> Resul
     check_joblog(args, Some(job))
 }
 
+/// Says how the `line` differs from that of the job which it names. Fails if it only seems to be the same.
+fn compare_lines(job: &Job, line: &Record, has_work: bool, report: &Report) -> Result<(), Fault> {
+    let (name, old) = (&job.name, &job.record);
+    if old.command != line.command {
+        report.note(&format!(
+            "job {name} gets another command than {}",
+            display(&old.command)
+        ));
+    } else if has_work && old.end.is_none() {
+        // The line that a run has printed may be pasted outside its script.
+        old.needs.check(name)?;
+    }
+    if !old.runs_in(&line.directory()) {
+        report.warn_always(&format!(
+            "job {name} has run in {}; a name that has succeeded there counts as done here too",
+            old.directory().display()
+        ));
+    }
+    Ok(())
+}
+
 /// Fails if `--joblog` names a file whose content is not from `job`.
 fn check_joblog(args: &RunArgs, job: Option<&Job>) -> Result<(), Fault> {
     let Some(path) = args.joblog.as_deref().filter(|path| has_content(path)) else {
@@ -260,7 +284,7 @@ fn note_unfinished(report: &Report) -> Result<(), Fault> {
     let is_open = |job: &Job| job.record.end.is_none() && job.has_digests() && !job.is_running();
     if let Some(Job { name, record, .. }) = lookup::jobs_here()?.into_iter().find(is_open) {
         report.note(&format!(
-            "starting a new job; to continue job {name} ({}) with this line instead, give {}",
+            "starting a new job; if this line corrects job {name} ({}), give {} to skip what that has done",
             display(&record.command),
             name.as_option("-q")
         ));

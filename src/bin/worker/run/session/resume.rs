@@ -81,10 +81,9 @@ pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::R
     if args.has_command() {
         work.replace_command(&args.words).map_err(unusable)?;
         job.record.needs = Needs::of(&work);
+        job.record.keeps_ledger = job.has_digests();
     }
-    if let Some(missing) = job.record.needs.missing() {
-        return Err(unusable(format!("job {name} has started with {missing}")).into());
-    }
+    job.record.needs.check(&name)?;
     let worker = work.worker(&[]).map_err(unusable)?;
     let earlier_options = job.record.options.clone();
     job.record.set_work(work);

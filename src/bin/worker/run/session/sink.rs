@@ -1,6 +1,7 @@
 //! Carries out the ledger's decisions: prints or holds each output, records the outcome, and steers the worker.
 
 use super::halting::{Halted, Halting};
+use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Room, Step, Totals};
 use crate::run::job::other_workers::Others;
 use crate::run::job::store::Job;
@@ -9,7 +10,9 @@ use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
 use crate::run::output::summary::Earlier;
 use crate::run::output::{destination, stdout};
-use crate::sink::{Halt, JobSettings, Notice, OutcomeSink, Progress, Receipt, TaskOutcome, Waker};
+use crate::sink::{
+    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -18,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, WhenInterrupted, sleep_until};
 use work_queue::new_task::Record;
-use work_queue::output::{Report, SpillBuffer, Verbosity, stdout_fault};
+use work_queue::output::{Report, Verbosity, stdout_fault};
 
 /// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.
 pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
@@ -36,7 +39,7 @@ struct State {
     journal: Journal,
     joblog: Option<JobLog>,
     /// The lines of running tasks that are not due yet.
-    unprinted: HashMap<Option<u64>, SpillBuffer>,
+    unprinted: HashMap<Option<u64>, Output>,
     failures: Failures,
     halting: Halting,
     /// What the session has had of a list that is not the job's first.
@@ -132,7 +135,7 @@ impl LedgerSink {
         later.earlier.listed += length - records.len() as u64;
         state.update(|state| {
             for entry in &entries {
-                state.journal.append(entry, &SpillBuffer::default())?;
+                state.journal.append(entry, &Output::default())?;
                 state.ledger.apply(entry);
             }
             state.print_due()
@@ -212,7 +215,7 @@ impl LedgerSink {
             let mut stored = Ok(());
             others.enter(&mut state.ledger, &mut |entry| {
                 if stored.is_ok() {
-                    stored = state.journal.append(entry, &SpillBuffer::default());
+                    stored = state.journal.append(entry, &Output::default());
                 }
             });
             stored
@@ -248,9 +251,9 @@ impl OutcomeSink for LedgerSink {
         notices
     }
 
-    fn record(&self, outcome: &TaskOutcome, stdout: &SpillBuffer) -> Receipt {
+    fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt {
         let mut state = self.state();
-        state.update(|state| state.record(outcome, stdout));
+        state.update(|state| state.record(outcome, output));
         if state.is_closed {
             return Receipt::Pending;
         }
@@ -259,16 +262,19 @@ impl OutcomeSink for LedgerSink {
         Receipt::Recorded
     }
 
-    fn report(&self, progress: &Progress, stdout: &SpillBuffer) {
+    fn report(&self, progress: &Progress, output: &Output) {
         let state = &mut *self.state();
         match progress {
             Progress::Added => state.ledger.on_added_task(),
-            Progress::Lines(input) => state.on_lines(*input, stdout),
+            Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Retry(input, failure) => {
                 // Such lines would pile up for all inputs that wait for a retry.
-                state.unprinted.remove(input);
-                if let Some(position) = input {
-                    state.failures.on_retry(*position, failure);
+                let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));
+                for output in earlier.iter().chain([output]) {
+                    stdout::print_stderr(&state.report, &output.stderr);
+                }
+                if let Some((position, failure)) = input.zip(failure.as_ref()) {
+                    state.failures.on_retry(position, failure);
                 }
             }
         }
@@ -293,22 +299,36 @@ impl State {
         self.fail(halt, self.job.cannot_write(&error));
     }
 
-    fn record(&mut self, outcome: &TaskOutcome, output: &SpillBuffer) -> io::Result<()> {
+    fn record(&mut self, outcome: &TaskOutcome, output: &Output) -> io::Result<()> {
         let position = self.ledger.position(outcome.position);
         let earlier = self.unprinted.remove(&outcome.position);
-        let joined = earlier.map(|mut lines| output.copy_to(&mut lines).map(|()| lines));
+        let joined = earlier.map(|mut lines| lines.append(output).map(|()| lines));
         let joined = joined.transpose()?;
         let output = joined.as_ref().unwrap_or(output);
-        let entry = match self.ledger.step(position) {
-            Step::Discard => return Ok(()),
+        let step = self.ledger.step(position);
+        if step == Step::Discard {
+            return Ok(());
+        }
+        let entry = match step {
             Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
-            Step::Print | Step::Hold => Entry::Held(position, Some(outcome.ending)),
+            _ => Entry::Held(position, Some(outcome.ending)),
         };
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
+        // An error must not wait for a next session, which may never come. That one prints it again.
+        if !self.ledger.has_stdout() {
+            stdout::print_stderr(&self.report, &output.stderr);
+        }
         self.ledger.apply(&entry);
-        self.failures
+        let recovered = self
+            .failures
             .on_outcome(position, outcome.failure.as_deref());
+        // Without `--quiet`, the failure had a line of its own.
+        if let Some(text) =
+            recovered.filter(|_| self.report.is_quiet() && outcome.ending.is_success())
+        {
+            self.report.warn_always(&text);
+        }
         self.halting.count(outcome.ending);
         self.print_due()?;
         self.print_due_lines();
@@ -316,13 +336,13 @@ impl State {
     }
 
     /// Prints the lines of a running task if its output is due, and otherwise keeps them.
-    fn on_lines(&mut self, input: Option<u64>, lines: &SpillBuffer) {
+    fn on_lines(&mut self, input: Option<u64>, lines: &Output) {
         match self.ledger.step(self.ledger.position(input)) {
             Step::Discard => {}
             Step::Print if self.print(lines) => {}
             // Only reading the temporary file can fail, which would also have kept them from stdout.
             Step::Print | Step::Hold => {
-                drop(lines.copy_to(self.unprinted.entry(input).or_default()));
+                drop(self.unprinted.entry(input).or_default().append(lines));
             }
         }
     }
@@ -347,39 +367,46 @@ impl State {
     }
 
     /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
-    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &SpillBuffer) {
+    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
         let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
             return;
         };
-        if let Err(fault) = joblog.add(position, attempt, output.size().unwrap_or(0)) {
+        if let Err(fault) = joblog.add(position, attempt, output.stdout.size().unwrap_or(0)) {
             self.fail(Halt::Drain, fault);
         }
     }
 
     /// Returns whether the output is written.
-    fn print(&mut self, output: &SpillBuffer) -> bool {
-        if output.is_empty() {
-            return true;
+    fn print(&mut self, output: &Output) -> bool {
+        if !output.stdout.is_empty() {
+            self.before_output();
+            let is_meter = output.stdout.ends_with_return();
+            if let Err(error) =
+                stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to))
+            {
+                self.lose_stdout(&error);
+                return false;
+            }
         }
-        self.before_output();
-        let printed = stdout::print(&self.report, |to| output.copy_to(to));
-        printed.map_err(|error| self.lose_stdout(&error)).is_ok()
+        stdout::print_stderr(&self.report, &output.stderr);
+        true
     }
 
     fn print_due(&mut self) -> io::Result<()> {
         while let Some((position, ending)) = self.ledger.next_due() {
-            if !self.has_printed && self.journal.held(position)?.1 > 0 {
+            let has_stdout = |size: Size| size.total > size.stderr;
+            if !self.has_printed && has_stdout(self.journal.held(position)?.1) {
                 self.before_output();
             }
             let (mut output, size) = self.journal.held(position)?;
-            let printed = stdout::print(&self.report, |to| io::copy(&mut output, to).map(drop));
+            let printed = stdout::print_held(&self.report, &mut output, size);
             drop(output);
             if let Err(error) = printed {
                 self.lose_stdout(&error);
                 break;
             }
             let entry = Entry::settled(position, ending);
-            self.journal.append(&entry, &SpillBuffer::default())?;
+            self.journal.append(&entry, &Output::default())?;
             self.journal.release(size);
             self.ledger.apply(&entry);
         }

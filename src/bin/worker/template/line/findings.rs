@@ -1,7 +1,7 @@
 //! What the scan of a line finds out.
 
 use super::MARK;
-use super::hole::Hole;
+use super::hole::{Hole, Number};
 use std::collections::{HashMap, HashSet};
 
 /// The variables that the shell itself may fill with a part of the task.
@@ -13,8 +13,10 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first command that would evaluate a value.
     pub evaluator: Option<Evaluator>,
-    /// Whether a part of the task may reach arithmetic, if only after it was edited or printed.
-    pub has_input_in_arithmetic: bool,
+    /// Where a part of the task may reach arithmetic, if only after it was edited or printed.
+    pub exposure: Option<Exposure>,
+    /// The associative arrays that the line has declared.
+    pub maps: HashSet<Vec<u8>>,
     /// For each placeholder, whether it has a part of the task, and not just a number of ours.
     pub are_inputs: Vec<bool>,
     /// The variables that the line has assigned.
@@ -32,6 +34,14 @@ pub(super) struct Findings {
     /// How many pairs of backquotes are open.
     pub backquotes: usize,
     pub depth: usize,
+}
+
+/// Bash carries out the substitutions in a subscript, as in `a[$(command)]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Exposure {
+    /// A value would have to bring its own subscript.
+    Operand,
+    Subscript,
 }
 
 impl Findings {
@@ -56,8 +66,12 @@ impl Findings {
         for (name, _) in self.variables.iter().filter(|(_, value)| value.has_input()) {
             next.suspect(name);
         }
-        next.functions = self.functions;
+        (next.functions, next.maps) = (self.functions, self.maps);
         next
+    }
+
+    pub fn raise(&mut self, exposure: Option<Exposure>) {
+        self.exposure = self.exposure.max(exposure);
     }
 
     /// Records that the variable may get a part of the task in a way that the scan does not follow.
@@ -89,10 +103,30 @@ impl Word {
         // Here `1` is a number, and not the parameter `$1`.
         let names = names.filter(|name| name.first().is_some_and(|it| !it.is_ascii_digit()));
         let variables = names.filter_map(|name| found.variables.get(name));
-        found.has_input_in_arithmetic |= self.has_input() || variables.clone().any(Self::has_input);
+        let has_input = self.has_input() || variables.clone().any(Self::has_input);
+        let has_base = self.text.windows(2).any(|pair| pair == [b'#', MARK]);
+        let number = if has_base {
+            Number::Digits
+        } else {
+            Number::Whole
+        };
         for index in variables.flat_map(|it| &it.holes).chain(&self.holes) {
-            found.holes[*index].is_number = true;
+            found.holes[*index].number = Some(number);
         }
+        let exposure = if self.text.contains(&b'[') {
+            Exposure::Subscript
+        } else {
+            Exposure::Operand
+        };
+        found.raise(has_input.then_some(exposure));
+    }
+
+    /// The name with which the word ends.
+    pub fn last_name(&self) -> &[u8] {
+        self.text
+            .rsplit(|byte| !is_name(*byte))
+            .next()
+            .unwrap_or_default()
     }
 
     pub fn add_holes(&mut self, holes: &[usize]) {
@@ -115,6 +149,8 @@ pub(super) enum Evaluator {
     Eval,
     /// An inner shell.
     Shell,
+    /// The shell of `flock FILE -c`, which takes no arguments.
+    Flock,
     /// The name of a variable, whose subscript bash evaluates.
     Name,
 }
@@ -129,6 +165,10 @@ impl Evaluator {
             Self::Shell => {
                 "a placeholder in the script of an inner shell would run the input as code; pass it as \
                  an argument, as in: sh -c 'wc \"$1\"' sh {} (or allow it with --body-as-code)"
+            }
+            Self::Flock => {
+                "a placeholder after `flock FILE -c` would run the input as code; pass it as an argument, as \
+                 in: flock FILE sh -c 'wc \"$1\"' sh {} (or allow it with --body-as-code)"
             }
             Self::Name => {
                 "a placeholder as the name of a variable could run the input as code; allow it with \

@@ -2,6 +2,8 @@
 
 use work_queue::base::quoted;
 
+const UNSET: &str = "this shell lacks the input - pass it as an argument";
+
 /// The innermost construct around a placeholder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Quoting {
@@ -34,13 +36,35 @@ pub(super) struct Hole {
     /// How many pairs of backquotes enclose the placeholder.
     pub backquotes: usize,
     pub place: Place,
-    /// Whether the value reaches the shell's arithmetic.
-    pub is_number: bool,
+    /// What the value must be, if it reaches the shell's arithmetic.
+    pub number: Option<Number>,
+    pub reader: Option<Reader>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Number {
+    Whole,
+    /// Letters and digits, as after `16#`.
+    Digits,
+}
+
+/// What takes a value for more than a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// Another shell reads the value as a part of its line.
+    Shell,
+    /// The same, within quotes.
+    ShellInQuotes,
+    /// The value is the whole name of a program.
+    Program,
 }
 
 impl Hole {
     /// The text that expands to exactly the value of `variable`. It has no byte that backquotes would change.
+    ///
+    /// A function that the line passes to another shell lacks the variable, and must fail there.
     pub fn reference(&self, variable: &str) -> String {
+        let variable = format!("{variable}?{UNSET}");
         match self.quoting {
             Quoting::None | Quoting::Operand => format!(r#""${{{variable}}}""#),
             Quoting::Double | Quoting::Text | Quoting::Comment => format!("${{{variable}}}"),

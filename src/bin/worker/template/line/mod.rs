@@ -1,16 +1,21 @@
-//! Compiles a line for the shell, so that its input is never code. Nothing here does I/O.
+//! Compiles a line for the shell, so that its input needs no quoting. Nothing here does I/O.
 //!
 //! No value is pasted into the line. Each placeholder becomes a reference to a variable, and the values
 //! are the shell's arguments. `scanner` and `words` follow the line's syntax, to find the `hole` in which
-//! each placeholder stands. `usage` finds the commands that would evaluate a value once more.
+//! each placeholder stands. `usage` and `readers` find the common commands that evaluate a value once more.
+//! No scan can find them all.
 
 mod findings;
 mod hole;
+mod readers;
 mod scanner;
 mod usage;
 mod words;
 
-pub(super) use hole::quoted_value;
+pub(super) use hole::{Reader, quoted_value};
+
+use findings::{Exposure, is_name};
+use hole::Number;
 
 use super::parse::{Segment, Syntax};
 use super::values::Values;
@@ -37,8 +42,8 @@ pub struct Line {
     segments: Vec<Segment>,
     /// A hole for each placeholder, in their order. `None` if each input is itself the line.
     holes: Option<Vec<Hole>>,
-    /// Whether a value may reach the shell's arithmetic in a way that the scan does not follow.
-    has_input_in_arithmetic: bool,
+    /// Where a value may reach the shell's arithmetic in a way that the scan does not follow.
+    exposure: Option<Exposure>,
 }
 
 impl Line {
@@ -48,7 +53,7 @@ impl Line {
             return Ok(Self {
                 segments: syntax.parse(text.trim_ascii()),
                 holes: None,
-                has_input_in_arithmetic: false,
+                exposure: None,
             });
         }
         let segments = syntax.parse(text);
@@ -64,15 +69,14 @@ impl Line {
         let mut found = scanner::scan(&marked, are_inputs)
             .map_err(|why| format!("cannot follow the quoting of COMMAND: {why}"))?;
         match (evaluation, found.evaluator) {
-            (Evaluation::Allowed, _) => found.holes.iter_mut().for_each(|it| it.is_number = false),
+            (Evaluation::Allowed, _) => found.holes.iter_mut().for_each(|it| it.number = None),
             (Evaluation::Refused, Some(evaluator)) => return Err(evaluator.refusal().to_owned()),
             (Evaluation::Refused, None) => {}
         }
         Ok(Self {
             segments,
             holes: Some(found.holes),
-            has_input_in_arithmetic: found.has_input_in_arithmetic
-                && evaluation == Evaluation::Refused,
+            exposure: found.exposure.filter(|_| evaluation == Evaluation::Refused),
         })
     }
 
@@ -105,6 +109,12 @@ impl Line {
         self.parts()
             .filter(|(_, hole)| hole.is_some_and(|it| it.place == Place::PossibleOption))
             .map(|(segment, _)| segment)
+    }
+
+    /// The placeholders whose value is read as more than a name.
+    pub(super) fn readers(&self) -> impl Iterator<Item = (&Segment, Reader)> {
+        self.parts()
+            .filter_map(|(segment, hole)| Some((segment, hole?.reader?)))
     }
 
     /// The shell's arguments after `-c`: the script, its name and the values.
@@ -141,10 +151,10 @@ impl Line {
             let mut words = values.of(segment)?;
             if let Some(hole) = hole {
                 for word in &mut words {
-                    if hole.is_number {
-                        check_number(word)?;
-                    } else if self.has_input_in_arithmetic {
-                        check_substitutions(word)?;
+                    if let Some(number) = hole.number {
+                        check_number(word, number)?;
+                    } else if let Some(exposure) = self.exposure {
+                        check_substitutions(word, exposure)?;
                     }
                     *word = write(hole, std::mem::take(word)).into_bytes();
                 }
@@ -165,21 +175,29 @@ impl Line {
 }
 
 /// Bash evaluates an operand of arithmetic as an expression, which can run commands.
-fn check_number(value: &[u8]) -> Result<(), String> {
+fn check_number(value: &[u8], number: Number) -> Result<(), String> {
     let ([b'-' | b'+', digits @ ..] | digits) = value.trim_ascii();
-    if !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) {
+    let is_digit = |byte: &u8| match number {
+        Number::Whole => byte.is_ascii_digit(),
+        Number::Digits => byte.is_ascii_alphanumeric(),
+    };
+    if !digits.is_empty() && digits.iter().all(is_digit) {
         return Ok(());
     }
     Err(format!(
-        "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`",
+        "the shell's arithmetic needs a whole number, not `{:.MAX_SHOWN$}`; allow it with --body-as-code",
         escape(value)
     ))
 }
 
-/// Bash carries out the substitutions in an operand's subscript, as in `a[$(command)]`.
-fn check_substitutions(value: &[u8]) -> Result<(), String> {
-    let has_backquotes = memchr::memchr_iter(b'`', value).count() > 1;
-    if !has_backquotes && !value.windows(2).any(|it| it == b"$(" || it == b"${") {
+fn check_substitutions(value: &[u8], exposure: Exposure) -> Result<(), String> {
+    let opens = |pair: &[u8]| is_name(pair[0]) && pair[1] == b'[';
+    let subscript = match exposure {
+        Exposure::Operand => &value[value.windows(2).position(opens).unwrap_or(value.len())..],
+        Exposure::Subscript => value,
+    };
+    let has_backquotes = memchr::memchr_iter(b'`', subscript).count() > 1;
+    if !has_backquotes && !subscript.windows(2).any(|it| it == b"$(" || it == b"${") {
         return Ok(());
     }
     Err(format!(

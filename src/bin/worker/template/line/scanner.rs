@@ -217,7 +217,8 @@ impl<'a> Scanner<'a> {
         }
         if document.is_quoted && text.contains(&MARK) {
             return Err(
-                "a here-document with a quoted delimiter cannot hold a placeholder; remove the quotes",
+                "a here-document with a quoted delimiter cannot hold a placeholder; if the braces are meant \
+                 literally, choose another placeholder, as with -I @@; otherwise remove the quotes",
             );
         }
         let mut word = Word::default();

@@ -1,8 +1,9 @@
 //! Examines what a command does with the values in its words.
 
 use super::MARK;
-use super::findings::{Evaluator, Findings, Word, is_name};
+use super::findings::{Evaluator, Exposure, Findings, Word, is_name};
 use super::hole::Place;
+use super::readers::mark_readers;
 use crate::template::Syntax;
 use crate::template::shell::{is_shell, runs_task_anywhere};
 use std::ffi::OsString;
@@ -13,6 +14,9 @@ const KEYWORDS: &str = "! { if then elif else while until do time -p command bui
 
 /// The operators of `[[ … ]]` that evaluate their operands.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
+
+/// Programs for which the name of a shell is only text, as in `grep bash -c FILE`.
+const TEXT_PROGRAMS: &str = "echo grep egrep fgrep rg zgrep";
 
 /// The parameters that `set` fills, and among which `shift` moves values.
 const POSITIONAL: &[u8] = b"123456789@";
@@ -36,6 +40,13 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
             .then_some(Evaluator::Eval),
         b"for" | b"select" => {
             if let Some((name, values)) = arguments.split_first() {
+                // The loop replaces whatever the variable had.
+                found
+                    .variables
+                    .entry(name.text.clone())
+                    .or_default()
+                    .holes
+                    .clear();
                 for value in values {
                     remember(&name.text, value, found);
                 }
@@ -61,6 +72,12 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
                 if has_option("-i -ri -ir") {
                     word.require_numbers(found);
                 }
+                if arguments
+                    .iter()
+                    .any(|it| it.text.starts_with(b"-") && it.text.contains(&b'A'))
+                {
+                    found.maps.insert(name_part(word).to_vec());
+                }
                 assign(word, found);
             }
             arguments
@@ -80,8 +97,14 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
         }
         _ => {
             let is_piped = found.is_input_piped && (reads_script(words) || builds_script(command));
-            let is_script = has_in_script(command, &[MARK]) || hands_input_to_shell(command);
-            (is_piped || is_script).then_some(Evaluator::Shell)
+            let is_handed = hands_input_to_shell(command);
+            let is_script = is_handed || has_in_script(command, &[MARK]);
+            mark_readers(command, is_script, found);
+            if is_handed && command.iter().any(|word| word.text == b"flock") {
+                Some(Evaluator::Flock)
+            } else {
+                (is_piped || is_script).then_some(Evaluator::Shell)
+            }
         }
     };
     found.evaluator = found.evaluator.or(evaluator);
@@ -212,9 +235,16 @@ fn assign(word: &Word, found: &mut Findings) {
     };
     // The subscript of an array is arithmetic. Its holes cannot be told from those of the value.
     let (target, value) = word.text.split_at(name_part(word).len());
-    if target.contains(&MARK) && value.contains(&MARK) {
-        found.has_input_in_arithmetic = true;
-    } else if target.contains(&MARK) {
+    let has_index = target.contains(&MARK);
+    if has_index && found.maps.contains(name) {
+        if value.contains(&MARK) {
+            found.suspect(name);
+        }
+        return;
+    }
+    if has_index && value.contains(&MARK) {
+        found.raise(Some(Exposure::Subscript));
+    } else if has_index {
         word.require_numbers(found);
     }
     remember(name, word, found);
@@ -243,7 +273,10 @@ fn examine_test(command: &[Word], found: &mut Findings) {
 fn has_in_script(command: &[Word], text: &[u8]) -> bool {
     let words = command.iter().map(|it| OsString::from_vec(it.text.clone()));
     let syntax = Syntax::Custom(String::from_utf8_lossy(text).into_owned());
-    runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
+    let takes_text = command
+        .first()
+        .is_some_and(|it| is_one_of(it, TEXT_PROGRAMS));
+    !takes_text && runs_task_anywhere(&words.collect::<Vec<_>>(), &syntax)
 }
 
 /// Whether a program passes a line with a value to a shell of its own, as in `flock FILE -c 'wc {}'`.

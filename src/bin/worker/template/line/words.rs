@@ -1,13 +1,14 @@
 //! Follows the quotes, backslashes and substitutions within a word.
 
 use super::MARK;
-use super::findings::{Word, is_name};
+use super::findings::{Exposure, Word, is_name};
 use super::hole::{Hole, Place, Quoting};
 use super::scanner::{End, Scan, Scanner};
 
 const AFTER_BACKSLASH: &str = "a placeholder follows a backslash; remove it, or write two";
 const AFTER_DOLLAR: &str =
     "a placeholder follows `$`, as if it named a variable; for a dollar sign, write `\\$`";
+const AS_PARAMETER: &str = "a placeholder is no variable; to edit the input, put it in one, as in: f={}; echo \"${f%.txt}\"";
 const IN_RANGE: &str =
     "the shell expands a range such as {1..9} before it has the input; write $(seq 1 {})";
 const UNCLOSED_BRACE: &str = "a `${` is not closed";
@@ -68,7 +69,8 @@ impl<'a> Scanner<'a> {
             quoting,
             backquotes: self.found.backquotes,
             place: Place::Other,
-            is_number: false,
+            number: None,
+            reader: None,
         });
         if word.text.is_empty() {
             word.leading = Some(index);
@@ -179,10 +181,13 @@ impl<'a> Scanner<'a> {
         self.eat("!");
         let name = self.name();
         if self.rest.first() == Some(&MARK) {
-            return Err(AFTER_DOLLAR);
+            return Err(AS_PARAMETER);
         }
         if self.eat("[") {
-            self.arithmetic(b']')?;
+            let subscript = self.expression(b']')?;
+            if !self.found.maps.contains(name) {
+                subscript.require_numbers(self.found);
+            }
         }
         // A length or an edited value is not the value itself.
         let mut operand = Word::default();
@@ -225,8 +230,14 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans an expression up to and including `end`.
+    /// Scans an expression of arithmetic up to and including `end`.
     fn arithmetic(&mut self, end: u8) -> Scan {
+        self.expression(end)?.require_numbers(self.found);
+        Ok(())
+    }
+
+    /// Scans up to and including `end`. The keys of associative arrays are left out of the result.
+    fn expression(&mut self, end: u8) -> Scan<Word> {
         let mut expression = Word::default();
         let mut depth = 0_usize;
         loop {
@@ -236,6 +247,15 @@ impl<'a> Scanner<'a> {
                 .ok_or("an arithmetic expression is not closed")?
             {
                 byte if byte == end && depth == 0 => break,
+                b'[' if self.found.maps.contains(expression.last_name()) => {
+                    self.next();
+                    let key = &mut Word::default();
+                    self.nested(|inner| inner.expression(b']').map(|it| *key = it))?;
+                    // Bash expands a key in arithmetic once more.
+                    self.found
+                        .raise(key.has_input().then_some(Exposure::Subscript));
+                    continue;
+                }
                 b'(' | b'[' => depth += 1,
                 b')' | b']' => depth = depth.saturating_sub(1),
                 _ => {}
@@ -243,8 +263,7 @@ impl<'a> Scanner<'a> {
             self.unquoted_part(&mut expression, Quoting::Text)?;
         }
         self.next();
-        expression.require_numbers(self.found);
-        Ok(())
+        Ok(expression)
     }
 
     /// Scans what follows a backquote. The shell removes one level of backslashes, and then reads commands.

@@ -82,7 +82,9 @@ impl<'a> Capture<'a> {
         outbox: &Outbox,
         control: &'a Control,
     ) -> Self {
-        let fill = |tag: &TagTemplate| Tagger::new(&tag.fill(input(slot, Some(job))));
+        let fill = |tag: &TagTemplate| {
+            Tagger::new(&tag.fill(input(slot, Some(job)))).with_meters(plan.is_live())
+        };
         let tagger = plan.tag().map(fill);
         let relay = |tagger| Relay {
             tagger,
@@ -108,6 +110,10 @@ impl<'a> Capture<'a> {
     /// The worker's stream that serves as the command's stdout, if no pipe is needed.
     pub fn inherited_stdout(&self) -> Option<OutputStream> {
         self.inherits_stdout.then_some(self.plan.destination())
+    }
+
+    pub fn is_for_run(&self) -> bool {
+        self.plan.is_for_run
     }
 
     /// Leaves further lines for the end of the task, which is about to follow.

@@ -5,6 +5,7 @@ use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{Lines, OutputStream};
 use crate::consumer::slots::lock;
 use crate::consumer::slots::process::control::Control;
+use crate::sink::Output;
 use crossbeam_channel::bounded;
 use std::time::{Duration, Instant};
 use work_queue::output::SpillBuffer;
@@ -20,21 +21,26 @@ pub(super) struct LiveOutput<'a> {
 }
 
 impl LiveOutput<'_> {
-    /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`.
+    /// Sends the lines that `bytes` complete, and leaves the start of the next one in `buffer`. A meter ends
+    /// its lines with a carriage return.
     ///
     /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
     /// and no line arrives after the end of its task.
     pub fn push(&self, stream: OutputStream, buffer: &mut SpillBuffer, bytes: &[u8]) {
-        let end = memchr::memrchr(b'\n', bytes).map_or(0, |newline| newline + 1);
+        let end = memchr::memrchr2(b'\n', b'\r', bytes).map_or(0, |end| end + 1);
         let (lines, rest) = bytes.split_at(end);
         if !lines.is_empty() {
             buffer.push(lines);
+            let mut text = Output::default();
+            match stream {
+                OutputStream::Stdout => text.stdout = std::mem::take(buffer),
+                OutputStream::Stderr => text.stderr = std::mem::take(buffer),
+            }
             let sent = Instant::now();
             let (pending, handled) = bounded(0);
             self.outbox.send(Incoming::Lines(Box::new(Lines {
                 job: self.job.clone(),
-                stream,
-                text: std::mem::take(buffer),
+                text,
                 _pending: pending,
             })));
             let _ = handled.recv();

@@ -28,6 +28,7 @@ pub struct OutputPlan {
     /// Whole lines go to the event loop as they come. Only `worker run` asks for that, or for a tag.
     is_live: bool,
     tag: Option<TagTemplate>,
+    pub(super) is_for_run: bool,
 }
 
 impl OutputPlan {
@@ -44,6 +45,7 @@ impl OutputPlan {
             logs: None,
             is_live: false,
             tag: None,
+            is_for_run: false,
         }
     }
 
@@ -60,6 +62,7 @@ impl OutputPlan {
         Self {
             is_live,
             tag,
+            is_for_run: true,
             ..self
         }
     }

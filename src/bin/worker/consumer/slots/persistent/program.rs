@@ -2,7 +2,7 @@
 
 use crate::consumer::core::ExitStatus;
 use crate::consumer::slots::process::activity::{Activity, IdleCalls, State};
-use crate::consumer::slots::process::child::{Child, PIPE_CAPACITY};
+use crate::consumer::slots::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME};
 use crate::consumer::slots::process::readiness::awaits_input;
 use crate::consumer::slots::slot::Slot;
 use rustix::event::PollFlags;
@@ -176,6 +176,8 @@ impl Program {
         self.child.close_stdin();
         let was_killed = self.await_exit(slot, sink);
         let status = self.child.reap(slot.control());
+        self.child.await_late_output(Instant::now() + SPAWN_TIME);
+        self.child.close();
         Exit { status, was_killed }
     }
 

@@ -25,10 +25,7 @@ const MAX_READS: usize = 64;
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long a command that another slot is spawning may hold a copy of this slot's pipes.
-const SPAWN_TIME: Timespec = Timespec {
-    tv_sec: 0,
-    tv_nsec: 20_000_000,
-};
+pub const SPAWN_TIME: Duration = Duration::from_millis(20);
 
 /// The source of a command's stdin.
 #[derive(Clone, Copy)]
@@ -186,14 +183,44 @@ impl Child {
         read_available(&mut self.stderr, buffer, sink);
     }
 
-    /// Reaps the exited process. Later output of its background processes is discarded.
-    pub fn reap(self, control: &Control) -> ExitStatus {
-        let status = control.reap(self.pid);
+    /// Reaps the exited process. [`Self::close`] must follow.
+    pub fn reap(&self, control: &Control) -> ExitStatus {
+        control.reap(self.pid)
+    }
+
+    /// Waits for output of the command's background processes. Returns `false` once the pipes are closed, or at
+    /// the `deadline`.
+    pub fn await_late_output(&mut self, deadline: Instant) -> bool {
+        loop {
+            let limit = deadline.checked_duration_since(Instant::now());
+            let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
+            let Some(limit) = limit.filter(|_| self.has_open_output()) else {
+                return false;
+            };
+            let mut fds = Vec::with_capacity(2);
+            let indexes =
+                [&self.stdout, &self.stderr].map(|it| watch(&mut fds, it.as_ref(), PollFlags::IN));
+            let _ = poll(&mut fds, Some(&limit));
+            let events = indexes.map(|at| at.map_or(PollFlags::empty(), |at| fds[at].revents()));
+            if events.iter().any(|it| it.contains(PollFlags::IN)) {
+                return true;
+            }
+            for (stream, events) in [&mut self.stdout, &mut self.stderr].into_iter().zip(events) {
+                stream.take_if(|_| !events.is_empty());
+            }
+        }
+    }
+
+    pub fn has_open_output(&self) -> bool {
+        self.stdout.is_some() || self.stderr.is_some()
+    }
+
+    /// Discards any further output of the command's background processes.
+    pub fn close(self) {
         self.stdout
             .iter()
             .chain(&self.stderr)
             .for_each(discard_in_background);
-        status
     }
 }
 
@@ -242,7 +269,7 @@ fn read_available(stream: &mut Option<File>, buffer: &mut [u8], mut sink: impl F
 /// The reader is `cat`, because that process may outlive the worker.
 fn discard_in_background(pipe: &File) {
     let mut fds = [PollFd::new(pipe, PollFlags::empty())];
-    let is_closed = poll(&mut fds, Some(&SPAWN_TIME)).is_ok_and(|count| count > 0);
+    let is_closed = poll(&mut fds, Some(&Timespec::default())).is_ok_and(|count| count > 0);
     if is_closed || fcntl_setfl(pipe, OFlags::empty()).is_err() {
         return;
     }

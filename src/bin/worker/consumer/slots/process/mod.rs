@@ -11,7 +11,7 @@ pub mod control;
 pub mod deadline;
 pub mod input_wait;
 pub mod readiness;
-mod session;
+pub mod session;
 pub mod spawn;
 pub mod suspension;
 pub mod watchdog;

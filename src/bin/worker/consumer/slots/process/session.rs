@@ -3,17 +3,25 @@
 //! No system call signals a session, and programs such as `timeout` move their children into another
 //! process group. So the members are looked up in `/proc`. Without it, only the leader's group is reached.
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use std::collections::HashSet;
-use std::fs;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 /// How often KILL or STOP is repeated for process groups that were created during the previous scan.
 const KILL_ROUNDS: usize = 8;
+
+/// A run with hosts needs 750 ms to stop. One that has no commands yet does not stop by itself.
+const RUN_STOP_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Sends `signal` once to every process group in the sessions of `leaders`.
 pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
     if leaders.is_empty() {
         return;
+    }
+    if signal == Signal::STOP {
+        suspend_runs(leaders);
     }
     // A handler of TERM may start processes to clean up, which must not get TERM in turn.
     let rounds = if [Signal::KILL, Signal::STOP].contains(&signal) {
@@ -33,6 +41,32 @@ pub fn signal(leaders: &HashSet<Pid>, signal: Signal) {
             let _ = kill_process_group(*group, signal);
         }
         signalled.extend(groups);
+    }
+}
+
+/// Lets each `worker run` among the members suspend its own commands, which have other sessions, and stop itself.
+fn suspend_runs(leaders: &HashSet<Pid>) {
+    let is_run = |pid: &Pid| {
+        let words = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let mut words = words.split(|byte| *byte == 0);
+        let program = words
+            .next()
+            .unwrap_or_default()
+            .rsplit(|byte| *byte == b'/')
+            .next();
+        program == Some(b"worker") && words.any(|word| word == b"run")
+    };
+    let is_running = |pid: &Pid| {
+        let stat = fs::read_to_string(format!("/proc/{pid}/stat"));
+        stat.is_ok_and(|stat| !stat.contains(") T ") && !stat.contains(") Z "))
+    };
+    let runs: Vec<Pid> = members(leaders).filter(is_run).collect();
+    for run in &runs {
+        let _ = kill_process(*run, Signal::TSTP);
+    }
+    let deadline = Instant::now() + RUN_STOP_TIMEOUT;
+    while runs.iter().any(is_running) && Instant::now() < deadline {
+        thread::sleep(POLL_INTERVAL);
     }
 }
 

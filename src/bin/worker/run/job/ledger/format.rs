@@ -3,6 +3,7 @@
 //! ```text
 //! ENDING FIRST END            the tasks from FIRST up to END, exclusive, are settled
 //! held POSITION SIZE ENDING   SIZE bytes of output and a newline follow
+//! held POSITION SIZE ENDING N likewise, and the last N of those bytes are stderr
 //! list COUNT                  a further list begins, after COUNT inputs
 //! listed FIRST END            these inputs come next in that list
 //! ```
@@ -15,22 +16,33 @@ use crate::sink::Ending;
 use std::io::{self, BufRead, Read as _, Seek, SeekFrom};
 
 /// More than the first line of any entry.
-const MAX_LINE: u64 = 80;
+const MAX_LINE: u64 = 100;
 
 const UNKNOWN: &str = "unknown";
 
 /// Follows held output. A power cut may leave zeros in place of the last bytes of a file.
 pub const END_OF_OUTPUT: &[u8] = b"\n";
 
+/// The size of held output in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    pub total: u64,
+    /// These follow those of stdout.
+    pub stderr: u64,
+}
+
 /// The first line of `entry`. `size` is that of its output, if it is held.
-pub fn line(entry: &Entry, size: u64) -> String {
+pub fn line(entry: &Entry, size: Size) -> String {
     match entry {
         Entry::Settled(range, ending) => {
             format!("{} {} {}\n", ending.as_ref(), range.start, range.end)
         }
         Entry::Held(position, ending) => {
             let ending = ending.as_ref().map_or(UNKNOWN, Ending::as_ref);
-            format!("held {position} {size} {ending}\n")
+            match size {
+                Size { total, stderr: 0 } => format!("held {position} {total} {ending}\n"),
+                Size { total, stderr } => format!("held {position} {total} {ending} {stderr}\n"),
+            }
         }
         Entry::NewList(inputs) => format!("list {inputs}\n"),
         Entry::Listed(range) => format!("listed {} {}\n", range.start, range.end),
@@ -38,7 +50,7 @@ pub fn line(entry: &Entry, size: u64) -> String {
 }
 
 /// Reads the first line of an entry, and returns the entry with the size of its output.
-pub fn read_line(from: &mut impl BufRead) -> io::Result<Option<(Entry, u64)>> {
+pub fn read_line(from: &mut impl BufRead) -> io::Result<Option<(Entry, Size)>> {
     Ok(read_text(from)?.as_deref().and_then(parse))
 }
 
@@ -50,16 +62,20 @@ pub(super) fn read_text(from: &mut impl BufRead) -> io::Result<Option<String>> {
     Ok(String::from_utf8(line).ok().filter(|_| is_whole))
 }
 
-fn parse(line: &str) -> Option<(Entry, u64)> {
+fn parse(line: &str) -> Option<(Entry, Size)> {
     match line.split(' ').collect::<Vec<_>>()[..] {
-        ["held", position, size, ending] => {
+        ["held", position, total, ending, ref stderr @ ..] if stderr.len() < 2 => {
             let ending = (ending != UNKNOWN).then(|| ending.parse()).transpose();
             let entry = Entry::Held(position.parse().ok()?, ending.ok()?);
-            Some((entry, size.parse().ok()?))
+            let (total, stderr) = (
+                total.parse().ok()?,
+                stderr.first().unwrap_or(&"0").parse().ok()?,
+            );
+            (stderr <= total).then_some((entry, Size { total, stderr }))
         }
         ["list", inputs] => {
             let inputs = inputs.parse().ok().filter(|it| *it <= MAX_DIGESTS)?;
-            Some((Entry::NewList(inputs), 0))
+            Some((Entry::NewList(inputs), Size::default()))
         }
         [word, first, end] => {
             let (first, end): (u64, u64) = (first.parse().ok()?, end.parse().ok()?);
@@ -67,7 +83,7 @@ fn parse(line: &str) -> Option<(Entry, u64)> {
                 "listed" => Entry::Listed(first..end),
                 ending => Entry::Settled(first..end, ending.parse().ok()?),
             };
-            (end.checked_sub(first)? <= MAX_RANGE).then_some((entry, 0))
+            (end.checked_sub(first)? <= MAX_RANGE).then_some((entry, Size::default()))
         }
         _ => None,
     }
@@ -83,7 +99,7 @@ pub fn replay(
     from.rewind()?;
     let mut offset = 0;
     while let Some(text) = read_text(from)? {
-        let Some((entry, size)) = parse(&text) else {
+        let Some((entry, Size { total: size, .. })) = parse(&text) else {
             break;
         };
         let mut end = offset + text.len() as u64 + 1;

@@ -1,8 +1,10 @@
 //! The file of a ledger. It is only appended to, or replaced as a whole.
 
+use super::format::Size;
 use super::reserve::{allocate, write_in_place};
 use super::syncer::Syncer;
 use super::{Entry, Ledger, digests, format, legacy};
+use crate::sink::Output;
 use crate::table::Table;
 use rustix::io::Errno;
 use std::fs::File;
@@ -11,7 +13,6 @@ use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
-use work_queue::output::SpillBuffer;
 
 const FILE: &str = "ledger";
 
@@ -69,6 +70,10 @@ impl Journal {
         if !path.try_exists()? && legacy::exists(directory) {
             replace(directory, |to| {
                 legacy::read(directory, batch, |entry, size, output| {
+                    let size = Size {
+                        total: size,
+                        stderr: 0,
+                    };
                     write_entry(to, entry, size, |to| io::copy(output, to).map(drop))
                 })
             })?;
@@ -99,7 +104,7 @@ impl Journal {
         for entry in ledger.entries() {
             if let Entry::Held(position, _) = entry {
                 let (_, size) = journal.held(position)?;
-                journal.held_bytes += size;
+                journal.held_bytes += size.total;
             }
         }
         Ok(journal)
@@ -114,20 +119,27 @@ impl Journal {
     }
 
     /// Appends an entry. `output` is stored if the entry says that it is held.
-    pub fn append(&mut self, entry: &Entry, output: &SpillBuffer) -> io::Result<()> {
+    pub fn append(&mut self, entry: &Entry, output: &Output) -> io::Result<()> {
         let size = match entry {
             Entry::Held(position, _) => {
-                let (size, mut file) = (output.size()?, &*self.file);
+                let (stderr, mut file) = (output.stderr.size()?, &*self.file);
+                let size = Size {
+                    total: output.stdout.size()? + stderr,
+                    stderr,
+                };
                 file.seek(SeekFrom::Start(self.end))?;
                 let mut to = BufWriter::new(file);
-                write_entry(&mut to, entry, size, |to| output.copy_to(to))?;
+                write_entry(&mut to, entry, size, |to| {
+                    output.stdout.copy_to(to)?;
+                    output.stderr.copy_to(to)
+                })?;
                 to.flush()?;
                 self.offsets.set(*position, self.end + 1);
-                self.held_bytes += size;
-                format::line(entry, size).len() as u64 + size + 1
+                self.held_bytes += size.total;
+                format::line(entry, size).len() as u64 + size.total + 1
             }
             Entry::Settled(..) | Entry::NewList(_) | Entry::Listed(_) => {
-                let line = format::line(entry, 0);
+                let line = format::line(entry, Size::default());
                 self.file.write_all_at(line.as_bytes(), self.end)?;
                 line.len() as u64
             }
@@ -138,19 +150,19 @@ impl Journal {
     }
 
     /// The output that is held for `position`, and its size.
-    pub fn held(&self, position: u64) -> io::Result<(impl Read + use<'_>, u64)> {
+    pub fn held(&self, position: u64) -> io::Result<(impl Read + use<'_>, Size)> {
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, "held output is missing");
         let offset = self.offsets.get(position).checked_sub(1);
         let mut file = &*self.file;
         file.seek(SeekFrom::Start(offset.ok_or_else(damaged)?))?;
         let mut reader = BufReader::new(file);
         let (_, size) = format::read_line(&mut reader)?.ok_or_else(damaged)?;
-        Ok((reader.take(size), size))
+        Ok((reader.take(size.total), size))
     }
 
     /// Records that a held output of this size is printed.
-    pub fn release(&mut self, size: u64) {
-        self.held_bytes = self.held_bytes.saturating_sub(size);
+    pub fn release(&mut self, size: Size) {
+        self.held_bytes = self.held_bytes.saturating_sub(size.total);
     }
 
     /// Keeps the file small, and allocates room for the next entries. `ledger` has applied all entries.
@@ -198,7 +210,7 @@ impl Journal {
                     let (mut output, size) = self.held(position)?;
                     write_entry(to, &entry, size, |to| io::copy(&mut output, to).map(drop))
                 }
-                _ => to.write_all(format::line(&entry, 0).as_bytes()),
+                _ => to.write_all(format::line(&entry, Size::default()).as_bytes()),
             })
         })?;
         self.file = Arc::new(file);
@@ -218,9 +230,9 @@ impl Journal {
             offset += format::line(&entry, size).len() as u64;
             if let Entry::Held(position, _) = entry {
                 self.offsets.set(position, start + 1);
-                self.held_bytes += size;
-                offset += size + 1;
-                reader.seek_relative((size + 1).try_into().map_err(io::Error::other)?)?;
+                self.held_bytes += size.total;
+                offset += size.total + 1;
+                reader.seek_relative((size.total + 1).try_into().map_err(io::Error::other)?)?;
             }
         }
         Ok(())
@@ -230,7 +242,7 @@ impl Journal {
 fn write_entry<W: Write>(
     to: &mut W,
     entry: &Entry,
-    size: u64,
+    size: Size,
     write_output: impl FnOnce(&mut W) -> io::Result<()>,
 ) -> io::Result<()> {
     to.write_all(format::line(entry, size).as_bytes())?;

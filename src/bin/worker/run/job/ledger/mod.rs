@@ -195,6 +195,10 @@ impl Ledger {
         self.totals.is_shared = true;
     }
 
+    pub fn has_stdout(&self) -> bool {
+        self.has_stdout
+    }
+
     /// Holds all further output for the next session.
     pub fn on_stdout_lost(&mut self) {
         self.has_stdout = false;

@@ -1,8 +1,8 @@
 use super::*;
+use crate::sink::Output;
 use std::fs;
 use std::io::Read as _;
 use tempfile::TempDir;
-use work_queue::output::SpillBuffer;
 use work_queue::task::{TaskOptions, Template};
 
 /// A job whose stdout is a string.
@@ -39,8 +39,8 @@ impl Job {
     }
 
     fn end(&mut self, input: Option<u64>, ending: Ending, text: &str) {
-        let mut output = SpillBuffer::default();
-        output.push(text.as_bytes());
+        let mut output = Output::default();
+        output.stdout.push(text.as_bytes());
         let position = self.ledger.position(input);
         let entry = match self.ledger.step(position) {
             Step::Discard => return,
@@ -65,9 +65,7 @@ impl Job {
             output.read_to_string(&mut self.printed).unwrap();
             drop(output);
             let entry = Entry::settled(position, ending);
-            self.journal
-                .append(&entry, &SpillBuffer::default())
-                .unwrap();
+            self.journal.append(&entry, &Output::default()).unwrap();
             self.journal.release(size);
             self.ledger.apply(&entry);
         }

@@ -53,7 +53,8 @@ impl Job {
     }
 
     fn write(&mut self, entry: &Entry) {
-        self.journal.extend(format::line(entry, 0).bytes());
+        self.journal
+            .extend(format::line(entry, format::Size::default()).bytes());
         if matches!(entry, Entry::Held(..)) {
             self.journal.extend(format::END_OF_OUTPUT);
         }

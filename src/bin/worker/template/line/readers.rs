@@ -1,0 +1,62 @@
+//! Finds the placeholders whose value is read as more than a name. That leads to a warning, never to a refusal.
+
+use super::MARK;
+use super::findings::{Findings, Word};
+use super::hole::Reader;
+use crate::template::shell::is_wrapper;
+
+/// The letters of the options of ssh that take a value.
+const SSH_OPTIONS: &[u8] = b"BbcDEeFIiJLlmOoPpQRSWw";
+
+/// Examines one command, which `has_script` for another shell or not.
+pub(super) fn mark_readers(command: &[Word], has_script: bool, found: &mut Findings) {
+    let is_bare = |word: &Word| word.text == [MARK];
+    let read: Vec<&Word> = match remote_command(command) {
+        // An input that is the whole line is meant as code.
+        Some([word]) if is_bare(word) => Vec::new(),
+        Some(words) => words.iter().collect(),
+        None if has_script => command.iter().filter(|word| !is_bare(word)).collect(),
+        None => Vec::new(),
+    };
+    for word in read {
+        let before = word
+            .text
+            .split(|byte| *byte == MARK)
+            .next()
+            .unwrap_or_default();
+        let is_open = |quote| memchr::memchr_iter(quote, before).count() % 2 == 1;
+        let reader = if is_open(b'\'') || is_open(b'"') {
+            Reader::ShellInQuotes
+        } else {
+            Reader::Shell
+        };
+        for index in &word.holes {
+            found.holes[*index].reader = Some(reader);
+        }
+    }
+    if let Some(index) = command
+        .first()
+        .filter(|it| is_bare(it))
+        .and_then(|it| it.leading)
+    {
+        found.holes[index].reader = Some(Reader::Program);
+    }
+}
+
+/// The words that ssh joins to a line for the host's shell.
+fn remote_command(command: &[Word]) -> Option<&[Word]> {
+    let is_ssh = |word: &Word| word.text == b"ssh" || word.text.ends_with(b"/ssh");
+    let at = command.iter().position(is_ssh);
+    let at = at.filter(|at| *at == 0 || is_wrapper(&command[0].text))?;
+    let (_host, rest) = after_options(&command[at + 1..]).split_first()?;
+    Some(after_options(rest))
+}
+
+fn after_options(mut words: &[Word]) -> &[Word] {
+    while let Some([b'-', letters @ ..]) = words.first().map(|word| &word.text[..]) {
+        let valued = letters.iter().position(|it| SSH_OPTIONS.contains(it));
+        let takes_next = valued.is_some_and(|at| at + 1 == letters.len());
+        words = words.get(1 + usize::from(takes_next)..).unwrap_or_default();
+    }
+    words
+}

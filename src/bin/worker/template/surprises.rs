@@ -1,0 +1,72 @@
+//! Warnings for an input that a command of `worker run` will not take as GNU parallel's users expect.
+
+use super::line::{Evaluation, Line, Reader};
+use super::parse::{Segment, Syntax};
+use super::values::{Input, Values};
+use std::ffi::OsString;
+use work_queue::base::quoted;
+
+const OTHER_SHELL: &str = "an input with spaces or shell syntax reaches another shell, which splits or runs it; \
+    quote it for that shell in a line, as in: 'ssh HOST \"wc -l $(printf %q {})\"'";
+
+const NO_PROGRAM: &str = "an input has spaces and is no program, but the line takes it for the name of one; to run \
+    it as a command, write as in: --body-as-code 'eval {} | tee log'";
+
+const PADDED: &str =
+    "a column begins or ends with a space, which is kept; to drop it, add it to --colsep";
+
+const NO_PATTERN: &str =
+    "an input does not contain the text of --colsep, which is no regular expression";
+
+pub struct Surprises {
+    line: Line,
+    syntax: Syntax,
+}
+
+impl Surprises {
+    /// `words` are the command, which `is_line` for a shell or not. Returns `None` if no input can surprise.
+    pub fn new(words: &[OsString], is_line: bool, syntax: &Syntax) -> Option<Self> {
+        let word = |it: &OsString| match it.as_encoded_bytes() {
+            bytes if is_line => bytes.to_vec(),
+            bytes => quoted(bytes).into_bytes(),
+        };
+        let text = words.iter().map(word).collect::<Vec<_>>().join(&b' ');
+        let line = Line::compile(&text, syntax, Evaluation::Allowed).ok()?;
+        let may_surprise = line.readers().next().is_some() || syntax.column_separator().is_some();
+        let syntax = syntax.clone();
+        may_surprise.then_some(Self { line, syntax })
+    }
+
+    pub fn warning(
+        &self,
+        input: Input<'_>,
+        is_program: impl Fn(&[u8]) -> bool,
+    ) -> Option<&'static str> {
+        let values = Values::new(input, &self.syntax).ok()?;
+        let of = |segment| values.of(segment).unwrap_or_default();
+        for (segment, reader) in self.line.readers() {
+            let has = |value: &[u8], bytes: &[u8]| value.iter().any(|it| bytes.contains(it));
+            let warning = of(segment).into_iter().find_map(|value| match reader {
+                Reader::Shell => has(&value, b" \t\n;&|<>()$`'\"\\*?[").then_some(OTHER_SHELL),
+                Reader::ShellInQuotes => has(&value, b"$`'\"\\").then_some(OTHER_SHELL),
+                Reader::Program => {
+                    (value.contains(&b' ') && !is_program(&value)).then_some(NO_PROGRAM)
+                }
+            });
+            if warning.is_some() {
+                return warning;
+            }
+        }
+        let separator = self.syntax.column_separator()?;
+        let is_pattern =
+            separator.len() > 1 && separator.contains(['[', '+', '*', '?', '|', '(', '{']);
+        if is_pattern && memchr::memmem::find(input.body, separator.as_bytes()).is_none() {
+            return Some(NO_PATTERN);
+        }
+        let used = self.line.segments().iter().filter(|it| it.is_input());
+        let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
+        used.flat_map(|it: &Segment| of(it))
+            .any(is_padded)
+            .then_some(PADDED)
+    }
+}

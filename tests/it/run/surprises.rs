@@ -1,0 +1,140 @@
+use super::User;
+
+/// Runs each line with an `ssh` that is a local shell, and checks for its one warning, or for none.
+fn check(cases: &[(&str, &str)]) {
+    let user = User::new();
+    user.write(
+        "ssh",
+        "#!/bin/sh\nwhile [ \"$1\" != host ]; do shift; done; shift; exec sh -c \"$*\"\n",
+    );
+    for (line, warning) in cases {
+        let ended = user
+            .bash(&format!("chmod +x ssh; PATH=$PWD:$PATH; worker run {line}"))
+            .expect(0);
+        let warnings: Vec<_> = ended
+            .stderr
+            .lines()
+            .filter(|it| it.starts_with("warning"))
+            .collect();
+        let is_right = match warnings[..] {
+            [] => warning.is_empty(),
+            [only] => !warning.is_empty() && only.contains(warning),
+            _ => false,
+        };
+        assert!(is_right, "{ended}");
+    }
+}
+
+#[test]
+fn a_name_that_another_shell_would_split_gets_a_warning() {
+    check(&[
+        (r#"'ssh host "echo {}"' ::: 'a b' 'c d'"#, "another shell"),
+        ("ssh -p 22 host echo ::: 'a b'", "another shell"),
+        (
+            r#"--body-as-code 'bash -c "echo {}"' ::: 'a b'"#,
+            "another shell",
+        ),
+        (r#"'ssh host "test $(printf %q {}) = a\\ b"' ::: 'a b'"#, ""),
+        (r#""ssh host \"echo '{}'\"" ::: 'a b'"#, ""),
+        ("ssh host echo ::: plain.txt", ""),
+        ("ssh -o {} host true ::: 'a b'", ""),
+        ("ssh host {} ::: 'echo a b'", ""),
+    ]);
+}
+
+#[test]
+fn a_command_that_is_taken_for_a_program_gets_a_warning() {
+    check(&[
+        ("'{} | cat' ::: 'echo a' 'echo b'", "is no program"),
+        ("--body-as-code 'eval {} | grep -x a' ::: 'echo a'", ""),
+        ("'{} | cat' ::: pwd", ""),
+    ]);
+}
+
+#[test]
+fn a_spelling_with_another_meaning_gets_a_warning() {
+    check(&[
+        ("-C , echo {2} ::: 'a, b'", "with a space"),
+        ("-C , echo {1} ::: 'a, b'", ""),
+        ("-C ' +' echo {1} ::: 'a  b'", "no regular expression"),
+        ("-C '||' echo {1} ::: 'a||b'", ""),
+        ("-C , echo {1} {-1} ::: a,b", "from the first value"),
+        ("-r echo ::: a ''", "even with -r"),
+        ("--bar echo ::: a ''", ""),
+        ("'echo {} $PARALLEL_SEQ' ::: a", "write {#}"),
+        ("'echo {} $PARALLEL_JOBSLOT' ::: a", "write {%}"),
+        ("'echo ~{}' ::: root", "stays as it is"),
+        ("--tagstring '{= s/a/b/ =}' echo ::: a", "in a tag"),
+    ]);
+}
+
+#[test]
+fn ordinary_inputs_pass_the_check_for_arithmetic() {
+    let user = User::new();
+    for (line, input, output) in [
+        (
+            "declare -A n=([a]=2); k={}; n[$k]=3; echo ${n[{}]} $((n[$k] * 2))",
+            "a",
+            "3 6\n",
+        ),
+        ("echo $((16#{}))", "ff", "255\n"),
+        (
+            "n=$(echo {} | wc -l); echo $((n + 1))",
+            "${a} `b` [c]",
+            "2\n",
+        ),
+        ("grep bash -c <<< {}", "bash", "1\n"),
+    ] {
+        let ended = user.bash(&format!("worker run --retries 0 '{line}' ::: '{input}'"));
+        assert_eq!(ended.expect(0).stdout, output);
+    }
+    for line in ["echo $((16#{}))", "declare -A n; echo $((n[{}]))"] {
+        let refused = user.bash(&format!("worker run '{line}' ::: '$(touch ran)'"));
+        refused.expect(1).says("--body-as-code");
+    }
+    assert_eq!(user.ran(), "");
+}
+
+#[test]
+fn a_placeholder_never_becomes_empty() {
+    let ended = User::new()
+        .bash("worker run --retries 0 'f() { echo {}/tmp; }; export -f f; bash -c f' ::: a");
+    assert_eq!(
+        ended.expect(1).says("this shell lacks the input").stdout,
+        ""
+    );
+}
+
+#[test]
+fn the_advice_of_a_refusal_works() {
+    let user = User::new();
+    user.write("a.txt", "x\n");
+    for (refused, advice, followed) in [
+        (
+            r#""flock lock -c 'cat {}'""#,
+            "flock FILE sh -c",
+            r#""flock lock sh -c 'cat \"\$1\"' sh {}""#,
+        ),
+        (
+            r"$'cat {} - <<\'E\'\n{}\nE'",
+            "-I @@",
+            r"-I @@ $'cat @@ - <<\'E\'\n{}\nE'",
+        ),
+        (
+            "'cat ${{}%.txt}.txt'",
+            "f={};",
+            r#"'f={}; cat "${f%.txt}.txt"'"#,
+        ),
+    ] {
+        user.bash(&format!("worker run {refused} ::: a.txt"))
+            .expect(2)
+            .says(advice);
+        let ended = user
+            .bash(&format!("worker run {followed} ::: a.txt"))
+            .expect(0);
+        assert!(ended.stdout.starts_with("x\n"), "{ended}");
+    }
+    user.bash("f() { :; }; worker run f ::: a")
+        .expect(78)
+        .says("export -f f");
+}
