@@ -23,7 +23,7 @@ const MAX_BACKLOG: u32 = 1_000_000;
 pub struct List {
     config: Config,
     source: ListSource,
-    list: TaskList,
+    input: TaskList,
     /// The totals of what [`Self::read`] has returned.
     read: Chunk,
 }
@@ -52,14 +52,14 @@ impl List {
         Ok(Self {
             source: files.source.clone(),
             config,
-            list,
+            input: list,
             read: Chunk::default(),
         })
     }
 
     /// Takes the next records off the list, and prints the warnings about them. Returns `None` at the end.
     pub fn read(&mut self, report: &Report) -> Result<Option<VecDeque<Record>>, Fault> {
-        let Some(chunk) = self.list.read()? else {
+        let Some(chunk) = self.input.read()? else {
             return Ok(None);
         };
         self.read.absorb(chunk);
@@ -84,7 +84,7 @@ impl List {
 
     /// Whether the list comes from a pipe or a terminal, and so may never end.
     pub fn may_stall(&self) -> bool {
-        self.list.size().is_none()
+        self.input.size().is_none()
     }
 
     pub fn is_typed(&self) -> bool {
@@ -107,8 +107,8 @@ impl List {
         (self.config.send.queue, self.config.reporter.queue) = (queue.clone(), queue);
         self.config.task.batch = Some(batch);
         let config = &self.config;
-        let (size, group_guard) = (self.list.size(), self.list.group_guard());
-        let chunks = self.list.unread(self.read).read_in_background(Selection {
+        let (size, group_guard) = (self.input.size(), self.input.group_guard());
+        let chunks = self.input.unread(self.read).read_in_background(Selection {
             filter: Some(filter),
             ..Selection::default()
         });

@@ -8,7 +8,7 @@ const TASK: &str =
 /// An interactive shell in which `line` is typed, once its task runs. Also returns the task's process ID.
 fn typed(user: &User, line: &str) -> (Terminal, String) {
     user.write("task", TASK);
-    let setup = r#"chmod +x task; PATH=${0%/*}:$PATH PS1='prompt> ' exec bash --norc"#;
+    let setup = r"chmod +x task; PATH=${0%/*}:$PATH PS1='prompt> ' exec bash --norc";
     let mut terminal = Terminal::run(
         &user.wrapped(&["bash", "-c", setup], &user.command("")),
         80,

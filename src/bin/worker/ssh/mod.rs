@@ -25,6 +25,7 @@
 mod abandoned;
 mod agent;
 mod args;
+mod client;
 mod clock;
 mod fleet;
 mod gate;
@@ -39,7 +40,6 @@ mod output;
 mod protocol;
 mod renewal;
 mod session;
-mod ssh;
 mod supervisor;
 mod tunnel;
 mod uplink;

@@ -222,10 +222,10 @@ impl<'a> Output<'a> {
             match piece {
                 Piece::Output(bytes) => match (stream, &mut from.task) {
                     (Stream::Stdout, Some((_, output, Stream::Stdout))) => {
-                        output.stdout.push(&bytes)
+                        output.stdout.push(&bytes);
                     }
                     (Stream::Stdout, Some((_, output, Stream::Stderr))) => {
-                        output.stderr.push(&bytes)
+                        output.stderr.push(&bytes);
                     }
                     _ => self.print(stream, from.pending[stream as usize].push(&bytes)),
                 },

@@ -1,5 +1,6 @@
 //! One attempt to run a worker on one host: an `ssh` process, and the threads that talk to it.
 
+use super::client::{self, SshConfig};
 use super::gate::Pass;
 use super::host::Host;
 use super::install::read_line;
@@ -7,7 +8,6 @@ use super::job::Job;
 use super::notice::{Listener, Notice};
 use super::protocol::{Frame, PING_INTERVAL, Packet, Predecessor, READY, Request};
 use super::renewal::Renewals;
-use super::ssh::{self, SshConfig};
 use super::supervisor::{Failure, LOGIN_HINT};
 use super::tunnel::Emit;
 use crate::helper::Role;
@@ -173,7 +173,7 @@ impl Link {
         let (mut stdin, mut stdout) = self.start_agent()?;
         let messages: Vec<_> = self.messages.try_iter().collect();
         // ssh may log in all the same, but would forward no port to such a host.
-        if let Some(failure) = ssh::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
+        if let Some(failure) = client::changed_key(&messages).filter(|_| self.job.has_tunnel()) {
             return Err(failure.into());
         }
         let mut assignment =
@@ -217,7 +217,7 @@ impl Link {
         (self.listener)(Notice::Connecting(
             config.connect_timeout.unwrap_or_default(),
         ));
-        let (mut stdin, mut stdout) = self.spawn(ssh::command(&self.host.name, timeout))?;
+        let (mut stdin, mut stdout) = self.spawn(client::command(&self.host.name, timeout))?;
         installer.start_agent(&mut stdin, &mut stdout, &self.listener, || {
             self.has_logged_in = true;
             pass = None;
@@ -276,7 +276,7 @@ impl Link {
         let deadline = Instant::now() + STDERR_TIMEOUT;
         let lines = std::iter::from_fn(|| self.messages.recv_deadline(deadline).ok());
         let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
-        if let Some(failure) = ssh::refusal(&lines, &self.host.name) {
+        if let Some(failure) = client::refusal(&lines, &self.host.name) {
             return failure;
         }
         let text = lines.last().map_or("the connection was closed", |line| {

@@ -31,7 +31,7 @@ impl EventLoop<'_> {
         self.report_pending_events();
         match &self.outcomes {
             Some(outcomes) if self.reporter.prints_only_output() => {
-                outcomes.on_lines(&lines.job, &lines.text)
+                outcomes.on_lines(&lines.job, &lines.text);
             }
             _ => {
                 self.reporter.lines_on_stderr(&lines.text.stdout);

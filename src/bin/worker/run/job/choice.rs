@@ -120,7 +120,7 @@ pub fn latest(
         }
         match job.record.sent {
             _ if leftovers.is_none() && !has_ended => {
-                skipped.push((job.name.clone(), "its queue is gone"))
+                skipped.push((job.name.clone(), "its queue is gone"));
             }
             Some(_) => finished_since = finished_since.or(Some(job.name.clone())),
             None => skipped.push((job.name.clone(), INCOMPLETE)),

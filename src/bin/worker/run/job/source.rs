@@ -73,7 +73,10 @@ impl Source {
         Self {
             options: options.into_iter().map(|it| it.word.into()).collect(),
             lists: lists.join(" "),
-            files: Vec::from_iter(paths.iter().filter_map(|it| Stamp::new(directory, it))),
+            files: paths
+                .iter()
+                .filter_map(|it| Stamp::new(directory, it))
+                .collect(),
         }
     }
 
@@ -88,7 +91,9 @@ impl Source {
     /// The options that say how a list is split into inputs, wherever it comes from.
     pub fn reading_options(&self) -> Vec<GivenOption> {
         let options = self.options.iter().map(Word::to_option);
-        Vec::from_iter(options.filter(|it| !FILE_OPTIONS.contains(&&*it.name)))
+        options
+            .filter(|it| !FILE_OPTIONS.contains(&&*it.name))
+            .collect()
     }
 
     /// Equal for lists that are split in the same way.

@@ -89,8 +89,12 @@ impl JobLog {
             }
             Err(error) => error.into_bytes(),
         };
-        let with_tabs =
-            |line: &[u8]| Vec::from_iter(line.split(|byte| *byte == b'\t').map(escape)).join("\t");
-        Some(Vec::from_iter(line.split(|byte| *byte == b'\n').map(with_tabs)).join("\0"))
+        let pieces = line.split_inclusive(|byte| b"\t\n".contains(byte));
+        let pieces = pieces.map(|piece| match piece {
+            [text @ .., b'\t'] => escape(text) + "\t",
+            [text @ .., b'\n'] => escape(text) + "\0",
+            text => escape(text),
+        });
+        Some(pieces.collect())
     }
 }

@@ -168,9 +168,9 @@ impl LaterList {
         let code = failure
             .as_ref()
             .map_or(figures.state.exit_code(), Fault::exit_code);
-        failure
-            .into_iter()
-            .for_each(|fault| report.error(&fault.into()));
+        if let Some(fault) = failure {
+            report.error(&fault.into());
+        }
         let summary = Summary {
             job,
             broker,

@@ -32,7 +32,7 @@ pub struct Matcher {
 
 enum Known {
     Values(Values),
-    Groups(Groups),
+    Groups(Box<Groups>),
 }
 
 impl Default for Known {
@@ -48,7 +48,7 @@ impl Matcher {
         let numbered = (1..).zip(digests.inspect(|_| recorded += 1));
         let numbered = numbered.filter(|(_, digest)| *digest != LOST);
         let known = match group {
-            Some(size) => Known::Groups(Groups::new(numbered.collect(), size)),
+            Some(size) => Known::Groups(Groups::new(numbered.collect(), size).into()),
             None => Known::Values(Values::new(numbered, ledger)),
         };
         Self {
@@ -78,7 +78,9 @@ impl Matcher {
                     is_new.then(|| truncated(digest(&SHA256, &record.body)))
                 }
             };
-            found.into_iter().for_each(|it| self.keep(it, records));
+            for group in found {
+                self.keep(group, records);
+            }
             if let Some(digest) = digest {
                 self.new.push(digest);
                 self.inputs += 1;
