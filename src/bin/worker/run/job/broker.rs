@@ -239,7 +239,7 @@ fn is_private(url: &str, report: &Report) -> bool {
 
 /// The options with which the user has reached the broker, each after a space.
 fn access_options(given: &[GivenOption]) -> String {
-    let is_for_access = |name: &str| name == "url" || Scope::of(name) == Scope::Credentials;
+    let is_for_access = |name: &str| name == "url" || Scope::Credentials.has(name);
     let options = given.iter().filter(|option| is_for_access(&option.name));
     let words = options.flat_map(|option| {
         let value = without_password(&option.value().to_string_lossy());

@@ -1,7 +1,7 @@
 //! The command lines of `worker run` and `worker jobs`.
 
 use super::options::RunOptions;
-use super::scope::{LIST_OPTIONS, find};
+use super::scope::{Scope, find};
 use super::{advice, spellings};
 use crate::consumer::WorkerArgs;
 use clap::builder::Resettable::Reset;
@@ -175,7 +175,7 @@ impl JobsArgs {
 fn borrowed_options() -> Vec<Arg> {
     let of_sender = NewTaskArgs::augment_args(Command::new("new_task"));
     let of_worker = WorkerArgs::augment_args(Command::new("worker"));
-    let is_for_list = |arg: &&Arg| LIST_OPTIONS.contains(&arg.get_long().unwrap_or_default());
+    let is_for_list = |arg: &&Arg| Scope::List.has(arg.get_long().unwrap_or_default());
     let for_list = of_sender.get_arguments().filter(is_for_list);
     let for_tasks = of_worker.get_arguments().filter(|arg| {
         // The worker's --dry-run takes a body.

@@ -1,7 +1,7 @@
 //! The options that a run carries out itself, or hands to its workers as settings. A job records them.
 
 use crate::sink::{Batches, JobSettings, Live, Tag};
-use clap::{Args, Command};
+use clap::Args;
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{Halt, HaltMode};
 
@@ -39,14 +39,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// The long names.
-    pub fn names() -> Vec<String> {
-        let command = Self::augment_args(Command::new("run"));
-        let names = command.get_arguments().filter_map(|arg| arg.get_long());
-        names.map(str::to_owned).collect()
-    }
-
-    /// `options` must be among [`Self::names`]. Fails with a usage error.
+    /// `options` must have the scope `Run`. Fails with a usage error.
     pub fn parse(options: &[GivenOption]) -> Result<Self, String> {
         parse_options(options, &[])
     }

@@ -183,8 +183,7 @@ impl Work {
             self.options.retain(|old| old.name != "workdir");
         }
         if !hosts.is_empty() {
-            self.options
-                .retain(|old| Scope::of(&old.name) != Scope::Hosts);
+            self.options.retain(|old| !Scope::Hosts.has(&old.name));
         }
         self.options.extend(given);
     }

@@ -1,23 +1,39 @@
-//! What each option of `worker run` applies to, which follows from where the option is declared.
+//! What each option of `worker run` applies to, and so whether a job records it, passes it on or fixes it.
 
-use super::options::RunOptions;
-use crate::consumer::WorkerArgs;
-use clap::{Arg, Args as _, Command, ValueHint};
-use std::collections::HashMap;
-use std::sync::LazyLock;
-use work_queue::cli::{Common, GivenOption};
+use work_queue::cli::GivenOption;
 
-/// The sender's options for reading a list.
-pub const LIST_OPTIONS: [&str; 9] = [
-    "file",
-    "csv",
-    "csv-separator",
-    "csv-header",
-    "csv-columns",
-    "csv-no-quotes",
-    "group",
-    "keep-empty",
-    "null",
+/// The long names of all options, by their scope. Moving one changes what jobs store.
+const SCOPES: [(Scope, &str); 9] = [
+    (
+        Scope::List,
+        "file csv csv-separator csv-header csv-columns csv-no-quotes group keep-empty null",
+    ),
+    (
+        Scope::Creation,
+        "arg-file link dry-run keep-order queue queue-type job",
+    ),
+    (
+        Scope::Format,
+        "stdin colsep fields replace lines json-lines internal-shell internal-lists",
+    ),
+    (Scope::Hosts, "sshlogin sshloginfile"),
+    (
+        Scope::Tasks,
+        "concurrency rate prefetch max-load min-memory max-tasks grace workdir env \
+         body-as-code pass-url process-slot-var log-dir metrics internal-hosted \
+         ok-exit fatal-exit timeout kill-after on-failure retries backoff backoff-max \
+         circuit-breaker max-redeliveries",
+    ),
+    (Scope::Run, "tag tagstring line-buffer halt"),
+    (Scope::Credentials, "password-file cacert cert key"),
+    (
+        Scope::Call,
+        "url retry-for connect-timeout heartbeat log-format quiet verbose color generate generate-to",
+    ),
+    (
+        Scope::Nothing,
+        "resume joblog no-run-if-empty bar until-done fail history",
+    ),
 ];
 
 /// The worker's options that always apply.
@@ -45,8 +61,6 @@ pub enum Scope {
     Nothing,
 }
 
-static DECLARED_SCOPES: LazyLock<HashMap<String, Scope>> = LazyLock::new(declared_scopes);
-
 impl Scope {
     /// The scopes that a job passes to its workers.
     pub const OF_WORKERS: [Self; 3] = [Self::Format, Self::Hosts, Self::Tasks];
@@ -57,18 +71,11 @@ impl Scope {
     /// The scopes that cannot change when a job is resumed.
     pub const FIXED: [Self; 3] = [Self::List, Self::Creation, Self::Format];
 
-    /// The scope of the option with this long name.
-    pub fn of(name: &str) -> Self {
-        match name {
-            _ if LIST_OPTIONS.contains(&name) => Self::List,
-            _ if IMPLIED_OPTIONS.contains(&name) => Self::Nothing,
-            "resume" | "joblog" | "no-run-if-empty" | "bar" => Self::Nothing,
-            "dry-run" => Self::Creation,
-            "retry-for" => Self::Call,
-            "stdin" | "internal-shell" | "internal-lists" => Self::Format,
-            // The other options of `worker run` itself describe a new job.
-            _ => DECLARED_SCOPES.get(name).copied().unwrap_or(Self::Creation),
-        }
+    /// Whether the option with this long name has this scope.
+    pub fn has(self, name: &str) -> bool {
+        let own = SCOPES.iter().filter(|(scope, _)| *scope == self);
+        own.flat_map(|(_, names)| names.split(' '))
+            .any(|it| it == name)
     }
 }
 
@@ -76,7 +83,7 @@ impl Scope {
 pub fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOption> {
     let chosen = options
         .iter()
-        .filter(|option| scopes.contains(&Scope::of(&option.name)));
+        .filter(|option| scopes.iter().any(|scope| scope.has(&option.name)));
     chosen.cloned().collect()
 }
 
@@ -84,53 +91,21 @@ pub fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOptio
     options.iter().find(|option| option.name == name)
 }
 
-fn declared_scopes() -> HashMap<String, Scope> {
-    let common = Common::augment_args(Command::new("common"));
-    let mut worker = WorkerArgs::augment_args(Command::new("worker"));
-    // Building adds each option to its groups.
-    worker.build();
-    let is_in = |group: &str, arg: &Arg| {
-        let group = worker.get_groups().find(|it| it.get_id() == group);
-        group.is_some_and(|it| it.get_args().any(|id| id == arg.get_id()))
-    };
-    let scope = |arg: &Arg| match common.get_arguments().find(|it| *it == arg) {
-        Some(arg) if arg.get_help_heading() == Some("Queue") => Scope::Creation,
-        Some(arg) if arg.get_value_hint() == ValueHint::FilePath => Scope::Credentials,
-        Some(_) => Scope::Call,
-        None if is_in("task_format", arg) => Scope::Format,
-        None if is_in("hosts", arg) => Scope::Hosts,
-        None => Scope::Tasks,
-    };
-    let options = worker.get_arguments();
-    options
-        .filter_map(|arg| Some((arg.get_long()?.to_owned(), scope(arg))))
-        .chain(
-            RunOptions::names()
-                .into_iter()
-                .map(|name| (name, Scope::Run)),
-        )
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::entry::EntryArgs;
+    use clap::{Arg, CommandFactory as _};
 
     #[test]
-    fn an_option_has_the_scope_of_its_declaration() {
-        for (scope, names) in [
-            (Scope::List, "file null group"),
-            (Scope::Creation, "keep-order queue queue-type"),
-            (Scope::Format, "fields colsep replace lines json-lines"),
-            (Scope::Hosts, "sshlogin sshloginfile"),
-            (Scope::Tasks, "concurrency workdir log-dir retries"),
-            (Scope::Credentials, "password-file cacert cert key"),
-            (Scope::Call, "url heartbeat retry-for log-format quiet"),
-            (Scope::Nothing, "history fail resume"),
-        ] {
-            for name in names.split(' ') {
-                assert_eq!(Scope::of(name), scope, "{name}");
-            }
-        }
+    fn each_option_has_one_declared_scope() {
+        let worker = EntryArgs::command();
+        let options = worker.find_subcommand("run").unwrap().get_arguments();
+        let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
+        let names = SCOPES.iter().flat_map(|(_, names)| names.split(' '));
+        let mut declared: Vec<_> = names.collect();
+        accepted.sort_unstable();
+        declared.sort_unstable();
+        assert_eq!(accepted, declared);
     }
 }

@@ -177,7 +177,7 @@ fn restart_in_directory(
         // With `--workdir`, the logs are below that directory.
         "log-dir" => find(&work.options, "workdir").is_none(),
         "sshloginfile" | "joblog" => true,
-        _ => Scope::of(name) == Scope::Credentials,
+        _ => Scope::Credentials.has(name),
     };
     let restart = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);
