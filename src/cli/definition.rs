@@ -19,7 +19,7 @@ pub trait CommandLine: Parser {
     /// The long options that subcommands accept in addition to those of [`Common`].
     const GLOBAL_OPTIONS: &[&str] = &[];
 
-    /// The subcommands that connect to no queue, so that their help lists no shared options.
+    /// The subcommands whose help lists only their own options.
     const STANDALONE_SUBCOMMANDS: &[&str] = &[];
 
     /// Preformatted sections that follow the options in `--help` and in the manual page.
@@ -27,6 +27,11 @@ pub trait CommandLine: Parser {
 
     /// The options that both binaries share.
     fn common(&self) -> &Common;
+
+    /// Completes `command` for the help, the manual page and the completions. Parsing does not use this.
+    fn describe(command: Command) -> Command {
+        command
+    }
 
     /// The `arguments` as clap is to read them. `parse` tries any others. Fails with a usage error.
     fn disambiguate(
@@ -70,7 +75,7 @@ pub(super) fn command<P: CommandLine>() -> Command {
 
 /// The command for printing help: `-h` and the help of subcommands leave out most options.
 pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Command {
-    let command = command::<P>();
+    let command = P::describe(command::<P>());
     let style = *command.get_styles().get_header();
     let sections = P::HELP.lines().map(|line| match line {
         heading if is_heading(heading) => format!("{style}{heading}{style:#}\n"),
@@ -82,12 +87,14 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     let command = command.about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"));
     // One screen leaves no room for headings between the options.
     let has_headings = arguments.iter().any(|word| word == "--help");
-    let command = command.mut_args(|arg| {
-        let arg = if has_headings {
+    let placed = |arg: Arg| {
+        if has_headings {
             arg
         } else {
             arg.help_heading(None)
-        };
+        }
+    };
+    let command = command.mut_args(placed).mut_args(|arg| {
         let is_common = P::COMMON_OPTIONS.split(' ').any(|id| id == arg.get_id());
         arg.hide_short_help(!is_common)
     });
@@ -98,15 +105,17 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
         command.get_name()
     );
     command.mut_subcommands(|subcommand| {
+        let is_own = |arg: &Arg| {
+            subcommand
+                .get_arguments()
+                .any(|own| own.get_id() == arg.get_id())
+        };
+        let mut missing = inherited.clone();
+        missing.retain(|arg| !is_own(arg));
         if P::STANDALONE_SUBCOMMANDS.contains(&subcommand.get_name()) {
-            subcommand.args(inherited.iter().map(|arg| arg.clone().hide(true)))
+            let hidden = missing.into_iter().map(|arg| arg.hide(true));
+            subcommand.mut_args(placed).args(hidden)
         } else {
-            let is_own = |arg: &Arg| {
-                subcommand
-                    .get_arguments()
-                    .any(|own| own.get_id() == arg.get_id())
-            };
-            let missing: Vec<_> = inherited.iter().filter(|arg| !is_own(arg)).collect();
             subcommand.args(missing).after_help(&hint)
         }
     })

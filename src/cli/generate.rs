@@ -41,7 +41,7 @@ fn text<C: CommandLine>(what: Generate) -> io::Result<String> {
         Generate::CompleteBash => Shell::Bash,
         Generate::CompleteZsh => Shell::Zsh,
         Generate::CompleteFish => Shell::Fish,
-        Generate::Man => return manual(C::command(), C::HELP),
+        Generate::Man => return manual(C::describe(C::command()), C::HELP),
     };
-    Ok(completions(shell, command::<C>()))
+    Ok(completions(shell, C::describe(command::<C>())))
 }

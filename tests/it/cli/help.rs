@@ -172,3 +172,25 @@ fn manual_pages_and_completions_are_installed() {
         .expect(74)
         .says("cannot write /dev/null/share");
 }
+
+#[test]
+fn the_help_of_a_run_is_complete_and_in_its_own_terms() {
+    let short = output("worker", &["run", "-h"]);
+    assert!(short.lines().count() <= 52, "{short}");
+    assert_eq!(short.lines().nth(2), Some("Examples:"), "{short}");
+    let (opening, _) = short.split_once("Usage:").unwrap();
+    for word in ["{}", "{.}", "{/}", "{//}", "{#}", "{%}", ":::", "--resume"] {
+        assert!(opening.contains(word), "{word}: {short}");
+    }
+    let long = output("worker", &["run", "--help"]);
+    for option in ["dry-run\n", "ok-exit", "workdir", "quiet", "env", "cacert"] {
+        assert!(long.contains(&format!("  --{option}")), "{option}: {long}");
+    }
+    let headings = long.lines().filter_map(|line| line.strip_suffix(':'));
+    let headings: Vec<_> = headings.filter(|it| !it.starts_with(' ')).collect();
+    let expected = "Job, Inputs, Command, Output, Failures, Speed and load, Hosts, Broker";
+    assert!(headings.join(", ").ends_with(expected), "{long}");
+    for word in [" task", " body", "dead letter", "workers", "worker --help"] {
+        assert!(!long.contains(word), "{word}: {long}");
+    }
+}

@@ -5,7 +5,7 @@ use crate::broker::BrokerArgs;
 use crate::consumer::WorkerArgs;
 use crate::run::{self, JobsArgs, RunArgs};
 use crate::ssh::HOST_LIST_TIP;
-use clap::{Arg, Parser, Subcommand, value_parser};
+use clap::{Arg, Command, Parser, Subcommand, value_parser};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};
 use work_queue::queues::QueueName;
@@ -51,15 +51,12 @@ pub struct EntryArgs {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum WorkerCommand {
-    /// Run a command for each input of a list, as a new job
+    /// Run a command for each input of a list, as a job that can be resumed
     ///
     /// The input replaces `{}` or another placeholder, or else is the last argument. A quoted line
-    /// runs in a shell. Each job has a new queue and a history, so it can be interrupted and resumed.
-    /// Stdout has only the output of the commands. The exit code is 0 if every task succeeded, 1 if
-    /// some failed, and 75 if the job is unfinished. The options of `worker --help` for running tasks
-    /// apply too.
-    // The help of `run` leaves out --job, because --resume takes a name itself.
-    #[command(arg = Arg::new("job").long("job").value_parser(value_parser!(QueueName)).hide(true))]
+    /// runs in a shell. Stdout has only the output of the commands. The exit code is 0 if every input
+    /// has succeeded, 1 if some have failed, and 75 if the job is unfinished.
+    #[command(arg = Arg::new("job").long("job").value_name("NAME").value_parser(value_parser!(QueueName)))]
     Run(RunArgs),
 
     /// List the jobs of `worker run`
@@ -95,11 +92,18 @@ impl CommandLine for EntryArgs {
         "backoff",
         "backoff-max",
     ];
-    const STANDALONE_SUBCOMMANDS: &[&str] = &["broker"];
+    const STANDALONE_SUBCOMMANDS: &[&str] = &["broker", "run"];
     const HELP: &'static str = include_str!("help.txt");
 
     fn common(&self) -> &Common {
         &self.worker.common
+    }
+
+    fn describe(command: Command) -> Command {
+        command.mut_subcommands(|it| match it.get_name() {
+            "run" => run::describe(it),
+            _ => it,
+        })
     }
 
     fn disambiguate(

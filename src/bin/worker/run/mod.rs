@@ -19,6 +19,7 @@ pub use job::list::list_jobs;
 pub use job::lookup::{has_jobs, is_job, select_job};
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;
+pub use line::help::describe;
 pub use line::spellings::tip;
 
 use line::form::Form;

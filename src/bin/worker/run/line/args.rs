@@ -18,51 +18,7 @@ use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
        worker run [OPTIONS] < COMMANDS
-       worker run [OPTIONS] --resume [NAME]
-       worker run [OPTIONS] --resume COMMAND [ARG]... ::: INPUT...";
-
-/// The options that the help shows, with the text that replaces their own, if any.
-const SHOWN_OPTIONS: [(&str, Option<&str>); 15] = [
-    (
-        "concurrency",
-        Some("Run up to N tasks at once, on each host [default: one per CPU]"),
-    ),
-    (
-        "sshlogin",
-        Some("Run the tasks on HOSTS through ssh, as in `node1,8/node2`"),
-    ),
-    (
-        "file",
-        Some("Read the inputs from FILE, one per line [default: stdin]"),
-    ),
-    (
-        "csv",
-        Some("Read the inputs from the rows of a CSV file; `{name}` is a column"),
-    ),
-    (
-        "null",
-        Some("Inputs end with NUL, as from `find -print0`; with --lines, replies do too"),
-    ),
-    (
-        "group",
-        Some("With --stdin: give each command up to N inputs"),
-    ),
-    ("stdin", Some("Give COMMAND its input on stdin")),
-    ("colsep", None),
-    ("lines", None),
-    ("timeout", None),
-    ("retries", None),
-    ("log-dir", None),
-    ("rate", None),
-    (
-        "url",
-        Some("URL of the broker [default: the private broker, started if necessary]"),
-    ),
-    (
-        "queue",
-        Some("Name the job, and so its queue; without --resume, NAME must be unused"),
-    ),
-];
+       worker run [OPTIONS] --resume [NAME]";
 
 #[derive(Args, Clone, Debug)]
 #[command(override_usage = USAGE, args = borrowed_options())]
@@ -75,7 +31,7 @@ pub struct RunArgs {
     #[arg(short, long)]
     pub keep_order: bool,
 
-    /// Run what has not succeeded yet; with COMMAND, start the job if there is none
+    /// Run what has not succeeded; with COMMAND, start the job if there is none
     ///
     /// With COMMAND and a list, this continues the job that -q names, or else this directory's latest job with
     /// the same command. Inputs are matched by value: one that has succeeded counts as done, even if its file,
@@ -98,23 +54,23 @@ pub struct RunArgs {
     pub joblog: Option<PathBuf>,
 
     /// Read a list from FILE, as after `::::`
-    #[arg(short, long, alias = "argfile", value_name = "FILE", hide = true)]
+    #[arg(short, long, alias = "argfile", value_name = "FILE")]
     pub arg_file: Vec<PathBuf>,
 
     /// Pair the values of all lists, instead of combining them
-    #[arg(long, alias = "xapply", hide = true)]
+    #[arg(long, alias = "xapply")]
     pub link: bool,
 
     /// Print the commands instead of running them
-    #[arg(long, alias = "dryrun", hide = true)]
+    #[arg(long, alias = "dryrun")]
     pub dry_run: bool,
 
     /// Skip empty lines, which is the default
-    #[arg(short = 'r', long, action = ArgAction::Count, hide = true)]
+    #[arg(short = 'r', long, action = ArgAction::Count)]
     pub no_run_if_empty: u8,
 
     /// Options of GNU parallel that change nothing here
-    #[arg(long, aliases = ["eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count, hide = true)]
+    #[arg(long, aliases = ["eta", "progress", "will-cite", "no-notice", "gnu"], action = ArgAction::Count)]
     bar: u8,
 
     #[arg(skip)]
@@ -188,18 +144,11 @@ fn borrowed_options() -> Vec<Arg> {
 }
 
 fn adapted(arg: Arg) -> Arg {
-    let is_this = |(long, _): &(&str, _)| arg.get_long() == Some(long);
-    let position = SHOWN_OPTIONS.iter().position(is_this);
-    let arg = arg.requires(Reset).conflicts_with(Reset).group(Reset);
-    let arg = spellings::extended(arg).help_heading(None).long_help(None);
-    let Some(position) = position else {
-        return arg.hide(true);
-    };
-    let arg = arg.display_order(position);
-    match SHOWN_OPTIONS[position] {
-        ("queue", Some(help)) => arg.help(help).default_value(None).env(None),
-        (_, Some(help)) => arg.help(help).default_value(None),
-        (_, None) => arg,
+    let arg = spellings::extended(arg.requires(Reset).conflicts_with(Reset).group(Reset));
+    match arg.get_long() {
+        // A job has a queue of its own.
+        Some("queue") => arg.default_value(None).env(None),
+        _ => arg,
     }
 }
 

@@ -1,6 +1,7 @@
 //! What the user typed.
 //!
-//! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`.
+//! - `args` has the command lines, `spellings` adds those of GNU parallel, and each option has a `scope`
+//!   and a place in the `help`.
 //! - `form` tells a new job from the two forms of `--resume`.
 //! - `options` has what only a run offers: halting, tags and live output.
 //! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it.
@@ -11,6 +12,7 @@ pub(super) mod args;
 pub(super) mod command;
 pub(super) mod dry_run;
 pub(super) mod form;
+pub(super) mod help;
 pub(super) mod inputs;
 pub(super) mod options;
 pub(super) mod plan;

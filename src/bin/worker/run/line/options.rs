@@ -8,7 +8,7 @@ use work_queue::new_task::{Halt, HaltMode};
 #[derive(Args, Clone, Debug)]
 pub struct RunOptions {
     /// Start each line of output with the input and a tab
-    #[arg(long, display_order = 20)]
+    #[arg(long)]
     tag: bool,
 
     /// Like --tag, with STR, which may have placeholders
@@ -16,25 +16,23 @@ pub struct RunOptions {
         long,
         alias = "tag-string",
         value_name = "STR",
-        hide_short_help = true,
-        display_order = 20,
         allow_hyphen_values = true
     )]
     tagstring: Option<String>,
 
     /// Print lines as they come, also those of failed attempts
     ///
-    /// A task that is interrupted prints again when it is resumed. With -k, only the oldest running task is
-    /// live. This is the default with one slot on a terminal.
-    #[arg(long, aliases = ["lb", "linebuffer", "line-buffered", "ungroup"], display_order = 20)]
+    /// A command that is interrupted prints again when it is resumed. With -k, only the oldest running command
+    /// is live. This is the default with one slot on a terminal.
+    #[arg(long, aliases = ["lb", "linebuffer", "line-buffered", "ungroup"])]
     line_buffer: bool,
 
-    /// Stop early, as in `soon,fail=1`; `now` also ends running tasks
+    /// Stop early, as in `soon,fail=1`; `now` also ends running commands
     ///
     /// WHEN is `soon` or `now`, followed by `,fail=N`, `,success=N` or `,done=N`. N may be a percentage. `1`
     /// and `2` stand for `soon,fail=1` and `now,fail=1`. The other inputs stay for --resume. The default of
     /// --retries becomes 0.
-    #[arg(long, alias = "halt-on-error", value_name = "WHEN", display_order = 20)]
+    #[arg(long, alias = "halt-on-error", value_name = "WHEN")]
     halt: Option<Halt>,
 }
 

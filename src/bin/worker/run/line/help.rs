@@ -1,0 +1,102 @@
+//! The help of `worker run`, which describes the options that it borrows in its own terms.
+
+use clap::builder::Styles;
+use clap::{Arg, Command};
+
+/// The headings, each with its options. `*` marks those that `-h` shows too. Indented lines replace an option's
+/// own text: the first is the summary, and any other a paragraph for `--help`.
+const OPTIONS: &str = include_str!("help.txt");
+
+const TEMPLATE: &str = "{about-with-newline}\n{before-help}{usage-heading} {usage}\n\n{all-args}";
+
+const EXAMPLES: &str = "  worker run gzip -kf ::: *.log
+  find . -name '*.wav' | worker run -j 4 'flac -c {} > {.}.flac'
+  worker run --resume ./import {} ::: *.csv >> log   # start, or do what is left";
+
+const PLACEHOLDERS: &str =
+    "  {} the input    {.} without extension    {/} file name    {//} directory
+  {/.} both       {#} its number           {%} the slot     {1} {2} columns";
+
+/// Arranges the options of `run`, and hides those that [`OPTIONS`] lacks.
+pub fn describe(run: Command) -> Command {
+    let style = *Styles::default().get_header();
+    let opening = format!(
+        "{style}Examples:{style:#}\n{EXAMPLES}\n\n{style}Placeholders:{style:#}\n{PLACEHOLDERS}"
+    );
+    let run = run.help_template(TEMPLATE).before_help(opening);
+    let mut run = run.mut_args(|arg| {
+        let is_option = !arg.is_positional();
+        arg.hide(is_option).help_heading(None)
+    });
+    for (position, entry) in entries().iter().enumerate() {
+        let is_this = |arg: &&Arg| arg.get_long() == Some(entry.name);
+        let id = run.get_arguments().find(is_this).map(Arg::get_id).cloned();
+        if let Some(id) = id {
+            // This moves the option to the end, which also orders the headings.
+            run = run.mut_arg(id, |arg| entry.apply(arg).display_order(position));
+        }
+    }
+    run
+}
+
+struct Entry {
+    name: &'static str,
+    heading: &'static str,
+    is_common: bool,
+    paragraphs: Vec<&'static str>,
+}
+
+impl Entry {
+    fn apply(&self, arg: Arg) -> Arg {
+        let arg = arg.hide(false).hide_short_help(!self.is_common);
+        let arg = arg.help_heading(self.heading);
+        match self.paragraphs.first() {
+            Some(summary) => arg
+                .help(*summary)
+                .long_help(self.paragraphs.join("\n\n"))
+                .hide_default_value(summary.contains("[default: "))
+                .hide_possible_values(self.name == "on-failure"),
+            None => arg,
+        }
+    }
+}
+
+fn entries() -> Vec<Entry> {
+    let (mut entries, mut heading) = (Vec::<Entry>::new(), "");
+    for line in OPTIONS.lines() {
+        match (line.split_once(' '), entries.last_mut()) {
+            (Some((mark @ ("*" | "-"), name)), _) => entries.push(Entry {
+                name,
+                heading,
+                is_common: mark == "*",
+                paragraphs: Vec::new(),
+            }),
+            (Some(("", text)), Some(entry)) => entry.paragraphs.push(text.trim_start()),
+            _ => heading = line.trim_end_matches(':'),
+        }
+    }
+    entries
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::EntryArgs;
+    use clap::CommandFactory as _;
+
+    /// These change nothing in a run.
+    const UNLISTED: &str = "no-run-if-empty bar until-done fail history generate generate-to";
+
+    #[test]
+    fn each_option_that_applies_is_listed_once() {
+        let worker = EntryArgs::command();
+        let options = worker.find_subcommand("run").unwrap().get_arguments();
+        let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
+        accepted.retain(|name| !name.starts_with("internal-"));
+        let listed = entries().into_iter().map(|entry| entry.name);
+        let mut declared: Vec<_> = listed.chain(UNLISTED.split(' ')).collect();
+        accepted.sort_unstable();
+        declared.sort_unstable();
+        assert_eq!(accepted, declared);
+    }
+}
