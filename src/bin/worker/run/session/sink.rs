@@ -1,30 +1,28 @@
-//! Carries out the ledger's decisions: prints or holds each output, records the outcome, and steers the worker.
+//! The ledger of a running session, as the sender and the workers use it. `state` carries out its decisions.
+
+mod state;
+
+pub use state::SIGNAL_DELAY;
 
 use super::halting::{Halted, Halting};
-use crate::run::job::ledger::format::Size;
-use crate::run::job::ledger::{Entry, Journal, Ledger, Room, Step, Totals};
+use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
 use crate::run::job::other_workers::Others;
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
+use crate::run::output::stdout;
 use crate::run::output::summary::Earlier;
-use crate::run::output::{destination, stdout};
 use crate::sink::{
     Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{HashMap, VecDeque};
-use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind, WhenInterrupted, sleep_until};
+use work_queue::base::{Fault, WhenInterrupted};
 use work_queue::new_task::Record;
-use work_queue::output::{Report, Verbosity, stdout_fault};
-
-/// Ctrl+C also ends the other programs of a pipeline, and may reach this one so much later.
-pub const SIGNAL_DELAY: Duration = Duration::from_millis(100);
+use work_queue::output::{Report, Verbosity};
 
 /// The ledger of a running session. The sender's thread has a clone.
 #[derive(Clone)]
@@ -277,196 +275,6 @@ impl OutcomeSink for LedgerSink {
                     state.failures.on_retry(position, failure);
                 }
             }
-        }
-    }
-}
-
-impl State {
-    /// Runs `change`, whose errors are those of the journal, and halts the job if the disk is full.
-    fn update(&mut self, change: impl FnOnce(&mut Self) -> io::Result<()>) {
-        if self.is_closed {
-            return;
-        }
-        let (error, halt) = match change(self).map(|()| self.journal.maintain(&self.ledger)) {
-            Ok(Room::Enough) => return,
-            Ok(Room::Low(error)) => (error, Halt::Drain),
-            Err(error) => {
-                self.is_closed = true;
-                self.notify(Notice::Closed);
-                (error, Halt::Terminate)
-            }
-        };
-        self.fail(halt, self.job.cannot_write(&error));
-    }
-
-    fn record(&mut self, outcome: &TaskOutcome, output: &Output) -> io::Result<()> {
-        let position = self.ledger.position(outcome.position);
-        let earlier = self.unprinted.remove(&outcome.position);
-        let joined = earlier.map(|mut lines| lines.append(output).map(|()| lines));
-        let joined = joined.transpose()?;
-        let output = joined.as_ref().unwrap_or(output);
-        let step = self.ledger.step(position);
-        if step == Step::Discard {
-            return Ok(());
-        }
-        let entry = match step {
-            Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
-            _ => Entry::Held(position, Some(outcome.ending)),
-        };
-        self.log(position, outcome, output);
-        self.journal.append(&entry, output)?;
-        // An error must not wait for a next session, which may never come. That one prints it again.
-        if !self.ledger.has_stdout() {
-            stdout::print_stderr(&self.report, &output.stderr);
-        }
-        self.ledger.apply(&entry);
-        let recovered = self
-            .failures
-            .on_outcome(position, outcome.failure.as_deref());
-        // Without `--quiet`, the failure had a line of its own.
-        if let Some(text) =
-            recovered.filter(|_| self.report.is_quiet() && outcome.ending.is_success())
-        {
-            self.report.warn_always(&text);
-        }
-        self.halting.count(outcome.ending);
-        self.print_due()?;
-        self.print_due_lines();
-        Ok(())
-    }
-
-    /// Prints the lines of a running task if its output is due, and otherwise keeps them.
-    fn on_lines(&mut self, input: Option<u64>, lines: &Output) {
-        match self.ledger.step(self.ledger.position(input)) {
-            Step::Discard => {}
-            Step::Print if self.print(lines) => {}
-            // Only reading the temporary file can fail, which would also have kept them from stdout.
-            Step::Print | Step::Hold => {
-                drop(self.unprinted.entry(input).or_default().append(lines));
-            }
-        }
-    }
-
-    /// Catches up with a running task whose turn has come.
-    fn print_due_lines(&mut self) {
-        let is_due =
-            |input: &&Option<u64>| self.ledger.step(self.ledger.position(**input)) == Step::Print;
-        if let Some(input) = self.unprinted.keys().find(is_due).copied() {
-            let lines = self.unprinted.remove(&input).unwrap_or_default();
-            self.on_lines(input, &lines);
-        }
-    }
-
-    /// A job that is complete ends as any other does.
-    fn check_halting(&mut self) {
-        let listed = |all| self.later.as_ref().map_or(all, |later| later.length);
-        let halt = self.halting.check(self.ledger.length().map(listed));
-        if let Some(halt) = halt.filter(|_| !self.is_complete()) {
-            self.halt(halt);
-        }
-    }
-
-    /// Precedes the ledger's entry, so that a crash may repeat a line of the job log, but never skips one.
-    fn log(&mut self, position: u64, outcome: &TaskOutcome, output: &Output) {
-        let Some((joblog, attempt)) = self.joblog.as_mut().zip(outcome.attempt.as_ref()) else {
-            return;
-        };
-        if let Err(fault) = joblog.add(position, attempt, output.stdout.size().unwrap_or(0)) {
-            self.fail(Halt::Drain, fault);
-        }
-    }
-
-    /// Returns whether the output is written.
-    fn print(&mut self, output: &Output) -> bool {
-        if !output.stdout.is_empty() {
-            self.before_output();
-            let is_meter = output.stdout.ends_with_return();
-            if let Err(error) =
-                stdout::print(&self.report, is_meter, |to| output.stdout.copy_to(to))
-            {
-                self.lose_stdout(&error);
-                return false;
-            }
-        }
-        stdout::print_stderr(&self.report, &output.stderr);
-        true
-    }
-
-    fn print_due(&mut self) -> io::Result<()> {
-        while let Some((position, ending)) = self.ledger.next_due() {
-            let has_stdout = |size: Size| size.total > size.stderr;
-            if !self.has_printed && has_stdout(self.journal.held(position)?.1) {
-                self.before_output();
-            }
-            let (mut output, size) = self.journal.held(position)?;
-            let printed = stdout::print_held(&self.report, &mut output, size);
-            drop(output);
-            if let Err(error) = printed {
-                self.lose_stdout(&error);
-                break;
-            }
-            let entry = Entry::settled(position, ending);
-            self.journal.append(&entry, &Output::default())?;
-            self.journal.release(size);
-            self.ledger.apply(&entry);
-        }
-        Ok(())
-    }
-
-    fn before_output(&mut self) {
-        if !std::mem::replace(&mut self.has_printed, true) {
-            destination::remember(&self.job, self.ledger.totals());
-            if self.warns_about_overwriting {
-                destination::warn_about_overwriting(&self.report);
-            }
-        }
-    }
-
-    /// A closed terminal stops nothing: SIGHUP decides that. A closed pipe ends the run at once, unless the
-    /// same Ctrl+C has asked for a drain.
-    fn lose_stdout(&mut self, error: &io::Error) {
-        self.ledger.on_stdout_lost();
-        let fault = stdout_fault(error);
-        if self.report.is_terminal() {
-            return;
-        }
-        if fault.kind != Kind::StdoutClosed {
-            self.fail(Halt::Drain, fault);
-        } else if sleep_until(Instant::now() + SIGNAL_DELAY, &self.signal).is_ok() {
-            self.fail(Halt::Terminate, fault);
-        }
-    }
-
-    fn fail(&mut self, halt: Halt, fault: Fault) {
-        // The error itself comes only after the running tasks.
-        if halt == Halt::Drain && self.halt.is_none() {
-            let text = format!("{fault}; starting no further task");
-            self.report.warn_always(&text);
-        }
-        self.fault.get_or_insert(fault);
-        self.halt(halt);
-    }
-
-    fn halt(&mut self, halt: Halt) {
-        if Some(halt) > self.halt {
-            self.halt = Some(halt);
-            self.notify(Notice::Halt(halt));
-        }
-    }
-
-    fn is_complete(&self) -> bool {
-        self.may_end_job && self.ledger.is_complete() && !self.ledger.totals().is_shared
-    }
-
-    fn announce_if_complete(&mut self) {
-        if self.is_complete() && !std::mem::replace(&mut self.was_complete, true) {
-            self.notify(Notice::Complete);
-        }
-    }
-
-    fn notify(&self, notice: Notice) {
-        if let Some((subscriber, _)) = &self.subscriber {
-            let _ = subscriber.send(notice);
         }
     }
 }
