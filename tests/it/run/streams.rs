@@ -141,3 +141,38 @@ fn gnu_parallel_can_retry_a_command_of_several_lines() {
         .expect(0);
     assert!(user.path("a.out").exists());
 }
+
+#[test]
+fn a_suspension_does_not_use_up_the_wait_for_late_output() {
+    let user = User::new();
+    let mut command = user.command("run --quiet");
+    let late = "exec > >(cat; touch waiting; until [ -e go ]; do sleep 0.02; done; sleep 0.1; echo end); echo {}";
+    command.args([late, ":::", "a"]);
+    let run = env::spawn(command);
+    env::wait_for("the late writer", || {
+        user.path("waiting").exists().then_some(())
+    });
+    run.signal(rustix::process::Signal::STOP);
+    std::thread::sleep(std::time::Duration::from_millis(1200));
+    user.write("go", "");
+    run.signal(rustix::process::Signal::CONT);
+    assert_eq!(run.ended().expect(0).stdout, "a\nend\n");
+}
+
+#[test]
+fn an_error_is_printed_although_its_turn_never_comes() {
+    let user = User::new();
+    let line = "'[ {} = b ] || sleep 60; echo out; echo first >&2; echo last >&2; exit 3'";
+    let ended = user.bash(&format!(
+        "worker run --quiet -k -j 2 --halt now,fail=1 {line} ::: a b"
+    ));
+    assert_eq!(ended.says("first\nlast\n").stdout, "");
+}
+
+#[test]
+fn live_lines_with_crlf_stay_whole() {
+    let line = r#"'seq -f {}%g 100000 | sed "s/$/\r/"'"#;
+    let ended = User::new().bash(&format!("worker run --lb -j 2 {line} ::: a b"));
+    let stdout = ended.expect(0).stdout;
+    assert_eq!(stdout.matches("\r\n").count(), 200_000);
+}

@@ -97,12 +97,12 @@ fn ordinary_inputs_pass_the_check_for_arithmetic() {
 
 #[test]
 fn a_placeholder_never_becomes_empty() {
-    let ended = User::new()
-        .bash("worker run --retries 0 'f() { echo {}/tmp; }; export -f f; bash -c f' ::: a");
-    assert_eq!(
-        ended.expect(1).says("this shell lacks the input").stdout,
-        ""
-    );
+    let user = User::new();
+    for path in ["{}/tmp", r#""$(dirname {})/tmp""#] {
+        let line = format!("'f() {{ echo {path}; }}; export -f f; bash -c f'");
+        let ended = user.bash(&format!("worker run --retries 0 {line} ::: a/b"));
+        assert_eq!(ended.expect(1).says("shell lacks the input").stdout, "");
+    }
 }
 
 #[test]

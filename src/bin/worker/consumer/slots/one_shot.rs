@@ -33,6 +33,9 @@ const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_OUTPUT: &str = "a command has left a process behind that can still write to its output; such later \
     output is dropped, so `wait` for that process, or redirect its output";
 
+const NEEDLESS_WAIT: &str = "a command has left a process behind, whose output is awaited for up to a second; \
+    to avoid that, redirect its stdout and stderr";
+
 const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does not interpret; send the \
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
@@ -190,14 +193,23 @@ fn check_command_line(slot: &Slot, body: &[u8], outcome: &Outcome) -> Result<(),
 fn read_late_output(slot: &Slot, mut child: Child, buffer: &mut [u8], capture: &mut Capture<'_>) {
     let has_warned = slot.has_warned(LATE_OUTPUT);
     let waits = capture.is_for_run() && !has_warned && !slot.control().is_interrupted();
-    let deadline = Instant::now()
-        + if waits {
-            LATE_OUTPUT_TIMEOUT
-        } else {
-            SPAWN_TIME
-        };
-    while child.await_late_output(deadline) && capture.make_room().is_ok() {
-        read_output(&mut child, buffer, capture);
+    let limit = if waits {
+        LATE_OUTPUT_TIMEOUT
+    } else {
+        SPAWN_TIME
+    };
+    let (mut waited, mut has_output) = (Duration::ZERO, false);
+    while child.has_open_output() && waited < limit && capture.make_room().is_ok() {
+        let start = Instant::now();
+        if child.await_late_output(SPAWN_TIME) {
+            has_output = true;
+            read_output(&mut child, buffer, capture);
+        }
+        // A longer step has been suspended, and so have the processes that it waits for.
+        waited += start.elapsed().min(2 * SPAWN_TIME);
+    }
+    if !has_output && !child.has_open_output() && waited > LATE_OUTPUT_TIMEOUT / 2 {
+        slot.warn_once(NEEDLESS_WAIT);
     }
     // On a busy machine, a short wait alone is no evidence.
     let has_leftovers = || session::members(&[child.pid()].into()).next().is_some();

@@ -53,9 +53,10 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
         return Err(Fault::new(Kind::Other, "it has been started meanwhile"));
     };
     let count = |connection: &mut _| Leftovers::count(connection, &job.name);
-    let has_tasks = |it: Leftovers| it.tasks + it.dead > 0;
+    // An earlier list may have left retries and dead letters.
+    let has_stale = job.record.queues.has_stale_tasks;
+    let has_tasks = |it: Leftovers| it.tasks > it.delayed || (!has_stale && it.tasks + it.dead > 0);
     if job.record.has_succeeded()
-        && !job.record.queues.has_stale_tasks
         && with_connection(connector, report, count)?.is_some_and(has_tasks)
     {
         let text = "its queue has tasks that were added later; `worker delete` deletes those too";

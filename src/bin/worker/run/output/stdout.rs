@@ -66,6 +66,13 @@ pub fn print_held(report: &Report, output: &mut impl Read, size: Size) -> io::Re
     Ok(())
 }
 
+/// Like [`print_held`], without stdout.
+pub fn print_held_stderr(report: &Report, output: &mut impl Read, size: Size) {
+    let _ = io::copy(&mut output.take(size.total - size.stderr), &mut io::sink());
+    let total = size.stderr;
+    let _ = print_held(report, output, Size { total, ..size });
+}
+
 /// Removes the start of an output from the end of a full file, so that `--resume >> FILE` completes the file.
 fn take_back(mut file: File, written: u64) -> io::Result<()> {
     let end = file.stream_position()?;

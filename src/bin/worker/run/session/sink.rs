@@ -17,7 +17,7 @@ use crate::sink::{
     Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use work_queue::base::{Fault, WhenInterrupted};
@@ -38,6 +38,8 @@ struct State {
     joblog: Option<JobLog>,
     /// The lines of running tasks that are not due yet.
     unprinted: HashMap<Option<u64>, Output>,
+    /// The inputs that have failed in this session, and whose stderr is held.
+    held_errors: BTreeSet<u64>,
     failures: Failures,
     halting: Halting,
     /// What the session has had of a list that is not the job's first.
@@ -88,6 +90,7 @@ impl LedgerSink {
             journal,
             joblog,
             unprinted: HashMap::new(),
+            held_errors: BTreeSet::new(),
             failures: Failures::default(),
             halting: Halting::new(options.halt()),
             report: report.for_thread(Verbosity::Verbose),
@@ -223,6 +226,7 @@ impl LedgerSink {
     /// Waits for the disk, and returns what has gone wrong during the session.
     pub fn close(&self) -> Option<Fault> {
         let state = &mut *self.state();
+        state.print_remaining_errors();
         let closed = state.journal.close(&state.ledger);
         let failure = closed.err().map(|error| state.job.cannot_write(&error));
         state.fault.take().or(failure)

@@ -62,9 +62,14 @@ pub enum Reader {
 impl Hole {
     /// The text that expands to exactly the value of `variable`. It has no byte that backquotes would change.
     ///
-    /// A function that the line passes to another shell lacks the variable, and must fail there.
-    pub fn reference(&self, variable: &str) -> String {
-        let variable = format!("{variable}?{UNSET}");
+    /// A function that the line passes to another shell lacks the variable, and must fail there. In a pipeline or
+    /// `$(…)`, the expansion's own error would end only a subshell.
+    pub fn reference(&self, variable: &str, has_functions: bool) -> String {
+        let variable = if has_functions {
+            format!("{variable}?$(echo {UNSET} >&2; kill $$)")
+        } else {
+            format!("{variable}?{UNSET}")
+        };
         match self.quoting {
             Quoting::None | Quoting::Operand => format!(r#""${{{variable}}}""#),
             Quoting::Double | Quoting::Text | Quoting::Comment => format!("${{{variable}}}"),

@@ -44,6 +44,7 @@ pub struct Line {
     holes: Option<Vec<Hole>>,
     /// Where a value may reach the shell's arithmetic in a way that the scan does not follow.
     exposure: Option<Exposure>,
+    has_functions: bool,
 }
 
 impl Line {
@@ -54,6 +55,7 @@ impl Line {
                 segments: syntax.parse(text.trim_ascii()),
                 holes: None,
                 exposure: None,
+                has_functions: false,
             });
         }
         let segments = syntax.parse(text);
@@ -77,6 +79,7 @@ impl Line {
             segments,
             holes: Some(found.holes),
             exposure: found.exposure.filter(|_| evaluation == Evaluation::Refused),
+            has_functions: !found.functions.is_empty(),
         })
     }
 
@@ -95,7 +98,9 @@ impl Line {
     pub fn skeleton(&self) -> Vec<u8> {
         let parts = self.parts().map(|part| match part {
             (Segment::Text(text), _) => text.clone(),
-            (_, hole) => hole.map_or_else(Vec::new, |it| it.reference(VARIABLE).into_bytes()),
+            (_, hole) => hole.map_or_else(Vec::new, |it| {
+                it.reference(VARIABLE, self.has_functions).into_bytes()
+            }),
         });
         parts.flatten().collect()
     }
@@ -122,7 +127,7 @@ impl Line {
         let mut passed = Vec::new();
         let line = self.render(values, |hole, value| {
             passed.push(value);
-            hole.reference(&format!("{VARIABLE}{}", passed.len()))
+            hole.reference(&format!("{VARIABLE}{}", passed.len()), self.has_functions)
         })?;
         if passed.is_empty() {
             return Ok(vec![line]);

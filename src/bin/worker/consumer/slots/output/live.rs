@@ -14,6 +14,9 @@ use work_queue::output::SpillBuffer;
 /// prints forever.
 const USUAL_WAIT: Duration = Duration::from_millis(20);
 
+/// A meter writes fewer bytes at once.
+const BULK_SIZE: usize = 512;
+
 pub(super) struct LiveOutput<'a> {
     pub control: &'a Control,
     pub job: Job,
@@ -27,8 +30,7 @@ impl LiveOutput<'_> {
     /// The call waits for the event loop. So a slow reader holds up the command instead of filling the memory,
     /// and no line arrives after the end of its task.
     pub fn push(&self, stream: OutputStream, buffer: &mut SpillBuffer, bytes: &[u8]) {
-        let end = memchr::memrchr2(b'\n', b'\r', bytes).map_or(0, |end| end + 1);
-        let (lines, rest) = bytes.split_at(end);
+        let (lines, rest) = bytes.split_at(end_of_lines(bytes));
         if !lines.is_empty() {
             buffer.push(lines);
             let mut text = Output::default();
@@ -47,5 +49,24 @@ impl LiveOutput<'_> {
             *lock(&self.control.blocked) += sent.elapsed().saturating_sub(USUAL_WAIT);
         }
         buffer.push(rest);
+    }
+}
+
+/// How many of `bytes` belong to whole lines. In data, a read may end between the two bytes of CRLF.
+fn end_of_lines(bytes: &[u8]) -> usize {
+    let is_data = || bytes.len() >= BULK_SIZE || memchr::memmem::find(bytes, b"\r\n").is_some();
+    let known = bytes.strip_suffix(b"\r").filter(|_| is_data());
+    memchr::memrchr2(b'\n', b'\r', known.unwrap_or(bytes)).map_or(0, |end| end + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_meter_ends_a_line_and_half_of_crlf_does_not() {
+        assert_eq!(end_of_lines(b"start\n5%\r"), 9);
+        assert_eq!(end_of_lines(b"a\r\nb\r"), 3);
+        assert_eq!(end_of_lines(&[&[b'x'; BULK_SIZE][..], b"\r"].concat()), 0);
     }
 }

@@ -176,7 +176,12 @@ impl Program {
         self.child.close_stdin();
         let was_killed = self.await_exit(slot, sink);
         let status = self.child.reap(slot.control());
-        self.child.await_late_output(Instant::now() + SPAWN_TIME);
+        // Each call may find only one of the two pipes closed.
+        for _ in 0..2 {
+            if self.child.has_open_output() {
+                self.child.await_late_output(SPAWN_TIME);
+            }
+        }
         self.child.close();
         Exit { status, was_killed }
     }

@@ -188,27 +188,21 @@ impl Child {
         control.reap(self.pid)
     }
 
-    /// Waits for output of the command's background processes. Returns `false` once the pipes are closed, or at
-    /// the `deadline`.
-    pub fn await_late_output(&mut self, deadline: Instant) -> bool {
-        loop {
-            let limit = deadline.checked_duration_since(Instant::now());
-            let limit = limit.and_then(|limit| Timespec::try_from(limit).ok());
-            let Some(limit) = limit.filter(|_| self.has_open_output()) else {
-                return false;
-            };
-            let mut fds = Vec::with_capacity(2);
-            let indexes =
-                [&self.stdout, &self.stderr].map(|it| watch(&mut fds, it.as_ref(), PollFlags::IN));
-            let _ = poll(&mut fds, Some(&limit));
-            let events = indexes.map(|at| at.map_or(PollFlags::empty(), |at| fds[at].revents()));
-            if events.iter().any(|it| it.contains(PollFlags::IN)) {
-                return true;
-            }
-            for (stream, events) in [&mut self.stdout, &mut self.stderr].into_iter().zip(events) {
-                stream.take_if(|_| !events.is_empty());
-            }
+    /// Waits for up to `limit` for output of the command's background processes, and returns whether there is
+    /// some. Closes the pipes that have ended.
+    pub fn await_late_output(&mut self, limit: Duration) -> bool {
+        let mut fds = Vec::with_capacity(2);
+        let indexes =
+            [&self.stdout, &self.stderr].map(|it| watch(&mut fds, it.as_ref(), PollFlags::IN));
+        let _ = poll(
+            &mut fds,
+            Some(&Timespec::try_from(limit).unwrap_or_default()),
+        );
+        let events = indexes.map(|at| at.map_or(PollFlags::empty(), |at| fds[at].revents()));
+        for (stream, events) in [&mut self.stdout, &mut self.stderr].into_iter().zip(events) {
+            stream.take_if(|_| !events.is_empty() && !events.contains(PollFlags::IN));
         }
+        events.iter().any(|it| it.contains(PollFlags::IN))
     }
 
     pub fn has_open_output(&self) -> bool {

@@ -50,6 +50,12 @@ impl State {
         // An error must not wait for a next session, which may never come. That one prints it again.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
+        } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
+            if failure.has_stderr {
+                self.held_errors.insert(position);
+                let text = format!("{}; the whole output follows in its turn", failure.error);
+                self.report.note(&text);
+            }
         }
         self.ledger.apply(&entry);
         let recovered = self
@@ -137,12 +143,25 @@ impl State {
                 self.lose_stdout(&error);
                 break;
             }
+            self.held_errors.remove(&position);
             let entry = Entry::settled(position, ending);
             self.journal.append(&entry, &Output::default())?;
             self.journal.release(size);
             self.ledger.apply(&entry);
         }
         Ok(())
+    }
+
+    /// Prints the stderr whose turn will never come, because the next session runs those inputs again.
+    pub(super) fn print_remaining_errors(&mut self) {
+        for position in std::mem::take(&mut self.held_errors) {
+            if let Ok((mut output, size)) = self.journal.held(position) {
+                stdout::print_held_stderr(&self.report, &mut output, size);
+            }
+        }
+        for (_, lines) in self.unprinted.drain() {
+            stdout::print_stderr(&self.report, &lines.stderr);
+        }
     }
 
     fn before_output(&mut self) {
