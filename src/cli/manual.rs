@@ -27,7 +27,6 @@ pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
     // The headings of `--help` become subsections of `OPTIONS`.
     let options = String::from_utf8_lossy(&options).replace("\n.SH ", "\n.SS ");
     let options = options.replacen("\n.SS OPTIONS", "\n.SH OPTIONS", 1);
-    let options = options.replace(r"\(bu", "-");
     let mut end = Roff::new();
     for line in sections.lines() {
         if is_heading(line) {
@@ -46,7 +45,8 @@ pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
         &subcommands,
         &end.render(),
     ]
-    .concat();
+    .concat()
+    .replace(r"\(bu", "-");
     Ok(page.split_inclusive('\n').map(with_code).collect())
 }
 
@@ -72,7 +72,9 @@ fn subcommand_sections(parent: &Command, path: &str) -> io::Result<String> {
         man.render_description_section(&mut section)?;
         man.render_options_section(&mut section)?;
         let section = String::from_utf8_lossy(&section).replace(".SH OPTIONS\n", "");
-        page += &section.replace(".SH DESCRIPTION", &format!(".SS \"{path}\""));
+        let section = section.replace(".SH DESCRIPTION", &format!(".SS \"{path}\""));
+        // There is no heading below a subsection.
+        page += &section.replace("\n.SH ", "\n.PP\n.I ");
         page += &subcommand_sections(subcommand, &path)?;
     }
     Ok(page)

@@ -21,6 +21,7 @@
 //! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`job_control`]: handles Ctrl+Z.
+//! - [`terms`]: the words of a queue and those of a job.
 //! - [`table`]: a small value for each of many numbers.
 
 mod admin;
@@ -39,6 +40,7 @@ mod ssh;
 mod stderr;
 mod table;
 mod template;
+mod terms;
 
 #[cfg(test)]
 #[path = "../../base/fuzz.rs"]

@@ -35,7 +35,7 @@ fn each_slot_has_a_row_and_ctrl_c_leaves_none() {
     let status = "done 0 · failed 0 · running 2 · prefetched 1 · in queue 0";
     assert_eq!(rows[at + 2], status, "{screen}");
     terminal.interrupt();
-    terminal.shows("stopping after 2 running tasks; Ctrl+C again returns them to the queue");
+    terminal.shows("stopping after 2 running tasks; Ctrl+C again terminates and requeues them");
     env::wait_for("the prefetched task to be requeued", || {
         let screen = terminal.screen();
         (screen.contains("running 2") && !screen.contains("prefetched")).then_some(())

@@ -1,5 +1,8 @@
 //! `worker broker` and `worker -S`. `scripts/check-launch` has the slow checks, and those of conda-forge's RabbitMQ.
 
+/// Subcommands that name neither a broker nor a queue.
+mod bare_subcommands;
+
 /// `worker broker`, with the installed RabbitMQ.
 mod broker;
 

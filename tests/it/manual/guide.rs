@@ -67,7 +67,7 @@ fn a_failed_task_is_resumed() {
     let texts = [
         "warning: input `b.txt` failed (attempt 1: exit code 1; retry in 1s)\n",
         ": 1 done, 1 failed, after ",
-        "1 task: exit code 1: wc: b.txt: No such file or directory\n",
+        "1 input: exit code 1: wc: b.txt: No such file or directory\n",
     ];
     assert_printed(FAILURES, &output, &texts);
     assert!(output.stdout.contains("\n1 b.txt\n"), "{output:#?}");

@@ -70,9 +70,14 @@ fn the_end_names_failed_inputs_and_their_first_errors() {
         ));
         command.args([script, ":::", "a", "b", "c", "d"]);
         let ended = env::spawn(command).ended().expect(1);
-        let list = "4 inputs failed:\n    a\n        first error: exit code 1: disk full\n    b\n    c\n    and 1 more\n";
+        let list = ": exit code 1: exists\n    a\n        first error: exit code 1: disk full\n    b\n    c\n    and 1 more\n";
         let ended = ended
             .says(list)
+            .says(if options.is_empty() {
+                "4 inputs:"
+            } else {
+                "4 inputs on "
+            })
             .says("input `d` failed (attempt 2: exit code 1; giving up)");
         assert!(
             !ended.stderr.contains("dead letter") && !ended.stderr.contains("--ok-exit"),

@@ -13,10 +13,7 @@ fn jobs_are_listed_until_they_are_deleted() {
     user.worker("jobs").expect(0).says("there are no jobs");
     user.worker("run --retries 0 test {} = a ::: a b").expect(1);
     let name = user.latest_name();
-    let listed = user
-        .worker("jobs")
-        .expect(0)
-        .says("worker delete --yes --job NAME");
+    let listed = user.worker("jobs").expect(0);
     let listed = listed.says("other work queues cannot be listed");
     let row: Vec<_> = listed
         .stdout
@@ -201,7 +198,7 @@ fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
     let failed = private(user.script("--retries 1", "::: a bad")).expect(1);
     failed
         .says("starting RabbitMQ")
-        .says("  worker dead --job sh-");
+        .says("details: worker dead list --job sh-");
     // The job's broker replaces that of `AMQP_URL`, but not that of `--url`.
     let dead = user.worker("dead --job last").expect(0);
     assert!(dead.stdout.contains("cannot read bad"), "{dead}");

@@ -119,7 +119,7 @@ fn a_full_output_file_is_completed_by_the_line_to_copy() {
     );
     let resume = format!("worker run --resume {} >> 'my out'\n", user.latest_name());
     full.expect(74)
-        .says("starting no further task")
+        .says("starting no further input")
         .says(&resume);
     assert_eq!(user.ran(), "a b");
     let mut command = user.command("run --resume");
@@ -165,7 +165,7 @@ rm disk/filler; "$1" run --resume full-$PPID >> out && "$1" delete --yes -q full
     let ended = env::spawn(user.wrapped(&wrapper, &inner)).ended().expect(0);
     let ended = ended
         .says("disk/work-queue/jobs/")
-        .says("starting no further task")
+        .says("starting no further input")
         .says("6000 done");
     assert!(
         ended.stdout.starts_with("74 ") && ended.stdout != "74 6000\n",

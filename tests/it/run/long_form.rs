@@ -31,7 +31,7 @@ fn the_same_line_runs_what_is_left_of_its_list() {
         assert_eq!((jobs.len(), &jobs[0]["state"]), (1, &"done".into()));
         user.worker("dead --job last")
             .expect(0)
-            .says("0 dead letters");
+            .says("0 failed inputs");
     }
 }
 

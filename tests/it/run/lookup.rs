@@ -10,7 +10,7 @@ fn subcommands_find_a_job_by_its_name_or_as_the_last_one() {
     let older = user.latest_name();
     let run = user.start("--retries 0", "a bad").ended().expect(1);
     let name = user.latest_name();
-    run.says(&format!("  worker dead --job {name}\n"));
+    run.says(&format!("details: worker dead list --job {name}\n"));
     fs::create_dir(user.path("other")).unwrap();
     let elsewhere = |arguments: &str| {
         let mut command = user.command(arguments);

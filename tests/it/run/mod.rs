@@ -42,6 +42,9 @@ mod terminal;
 /// Lines that GNU parallel reads in another way.
 mod surprises;
 
+/// What the end of a run, and the commands after it, tell the user to do.
+mod next_steps;
+
 /// What a job prints, and its exit code.
 mod output;
 

@@ -12,7 +12,6 @@ fn stdout_has_each_output_in_one_piece_and_nothing_else() {
     user.write("go", "");
     let ended = run.ended().expect(0).says("2 done");
     assert_eq!(ended.stdout, outputs("a slow"));
-    ended.says(&format!("worker history --job {}", user.latest_name()));
 }
 
 #[test]
@@ -49,20 +48,15 @@ fn failures_end_with_their_causes_and_with_commands_that_work() {
     let ended = user.start("--retries 0", "a bad1 bad2").ended().expect(1);
     let ended = ended
         .says("1 done, 2 failed")
-        .says("2 tasks: exit code 3: cannot read");
+        .says("2 inputs: exit code 3: cannot read");
     user.write("fixed", "");
     let hints = ended
         .stderr
         .lines()
-        .filter_map(|line| line.strip_prefix("  worker "));
+        .filter_map(|line| Some(line.split_once(" worker ")?.1));
     let mut hints: Vec<_> = hints.collect();
     hints.rotate_left(1);
-    let expected = [
-        "dead 2",
-        "cannot read",
-        "sent 3, done 1, dead 2",
-        "end bad1",
-    ];
+    let expected = ["cannot read", "end bad1"];
     assert_eq!(hints.len(), expected.len(), "{ended}");
     for (hint, text) in hints.into_iter().zip(expected) {
         let ended = user.worker(hint).expect(0);
@@ -223,5 +217,5 @@ fn output_that_went_elsewhere_is_reported() {
     let other = format!("--history --max-tasks 1 -q {} -- true", user.latest_name());
     user.worker(&other).expect(0);
     let resumed = user.worker("run --resume").expect(0).says("2 done");
-    resumed.says("the output of 1 successful task is missing");
+    resumed.says("the output of 1 successful input is missing");
 }

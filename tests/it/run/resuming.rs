@@ -12,7 +12,7 @@ fn an_interrupted_job_continues_where_it_was() {
     let mut run = user.start("-j 1", "a slow b c");
     user.wait_until_ran("a slow");
     run.signal(Signal::INT);
-    run.message("stopping after 1 running task");
+    run.message("stopping after 1 running input");
     user.write("go", "");
     let first = run.ended().expect(75).says("2 done, 2 left");
     let name = user.latest_name();
@@ -24,7 +24,7 @@ fn an_interrupted_job_continues_where_it_was() {
 
     // The same line is a new job, and a later one that is done does not hide this one.
     let again = user.start("-j 1", "d").ended().expect(0);
-    again.says(&format!("job {name} still has 2 tasks"));
+    again.says(&format!("job {name} still has 2 inputs"));
     assert_eq!(user.ran(), "a d slow");
 
     let resumed = user.worker("run --resume -j 3").expect(0).says("4 done");

@@ -33,7 +33,7 @@ fn lesson_7_the_first_ctrl_c_finishes_the_task() {
                 Ok((admin, ended))
             }
         });
-        let ended = ended.says("Ctrl+C again returns it");
+        let ended = ended.says("Ctrl+C again terminates and requeues it");
         assert_eq!(ended.bodies("done"), ["running."]);
         assert_eq!(ended.events("stopped")[0]["reason"], "signal");
         admin.wait_for_ready(1);

@@ -25,6 +25,8 @@ pub struct Config {
     pub retry_delays: Vec<Duration>,
     pub connector: Connector,
     pub management: Option<Management>,
+    /// For a job of `worker run`: where the output is, if there is no log file.
+    pub instead_of_log: Option<String>,
 }
 
 impl Config {
@@ -44,6 +46,7 @@ impl Config {
             retry_delays: queues.retry_delays,
             management: management.transpose()?,
             connector,
+            instead_of_log: None,
         })
     }
 

@@ -20,7 +20,7 @@ pub use crate::completion::core::OnUnknown;
 pub use args::{AdminCommand, AdminFlags};
 pub use cancel::{CancelSyntax, CancelTarget, is_batch_id};
 pub use config::{Config, Consent, RETRY_FOR, Refresh};
-pub use dead::{Selection, Terminator, causes};
+pub use dead::{CauseSummary, Selection, Terminator, causes};
 pub use delete::delete_if_empty;
 pub use history::{Filter, Period, attempts};
 pub use status::{ProgressDisplay, columns, terminal_size};
@@ -50,6 +50,23 @@ pub enum Action {
     PrintLog(Vec<u8>),
     Purge(Consent),
     Delete(Consent),
+}
+
+impl Action {
+    /// Whether this only shows something. A wait does not count, because a script acts on its end.
+    pub fn only_shows(&self) -> bool {
+        matches!(
+            self,
+            Self::Status(_)
+                | Self::SummarizeDead(_)
+                | Self::ListDead(_)
+                | Self::ListDeadBodies(..)
+                | Self::SummarizeHistory(_)
+                | Self::ListHistory(_)
+                | Self::ListHistoryAsCsv(_)
+                | Self::PrintLog(_)
+        )
+    }
 }
 
 /// Carries out `action`.

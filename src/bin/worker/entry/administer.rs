@@ -1,10 +1,11 @@
-//! Runs an administrative command, and points to the user's jobs if it finds nothing.
+//! Runs an administrative command on a queue, or on a job of `worker run`.
 
 use super::args::EntryArgs;
+use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
 use crate::admin::{self, Action, Config, Refresh};
-use crate::run;
-use work_queue::amqp::Connection;
+use crate::run::{self, Job};
+use crate::terms;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
 use work_queue::cli::Common;
@@ -13,25 +14,44 @@ use work_queue::output::Report;
 const JOBS_NOTE: &str =
     "for a job of `worker run`, add `--job last` or `--job NAME`; `worker jobs` lists them";
 
-/// `common` has the queue and the broker, which `--job` may have chosen.
 pub(super) fn administer(
     action: Action,
     args: &EntryArgs,
-    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    let common = &args.worker.common;
+    let name = match (&args.job, likely_job::guess(&action, args, report)) {
+        (Some(name), _) => name.clone(),
+        (None, Guess::Job(name)) => name,
+        (None, guess) => return Ok(on_queue(action, args, guess == Guess::Hinted, report)?),
+    };
+    if let Action::Delete(consent) = action {
+        if run::delete_if_elsewhere(&name, consent, common, report)? {
+            return Ok(ExitCode::DONE);
+        }
+    }
+    let (job, common) = run::select_job(&name, common, &args.given, report)?;
+    terms::use_for_job(report);
+    Ok(on_job(action, &job, args, &common, report)?)
+}
+
+/// Points to the user's jobs if the command finds nothing, unless the user `has_hint` already.
+fn on_queue(
+    action: Action,
+    args: &EntryArgs,
+    has_hint: bool,
     report: &mut Report,
 ) -> Result<ExitCode, Fault> {
+    let common = &args.worker.common;
     let config = config(args, common, &action, report)?;
-    let may_mean_job = || args.job.is_none() && run::has_jobs();
+    let may_mean_job = || !has_hint && run::has_jobs();
     // A command that retries for ever has no error for the note to follow.
     let never_fails = matches!(config.connector.retry_for, RetryFor::Forever);
-    if never_fails && !common.has_url() && may_mean_job() && lacks_broker(&config) {
+    let lacks_broker = || Presence::of(&config.queue.name, &config.connector) == Presence::NoBroker;
+    if never_fails && !common.has_url() && may_mean_job() && lacks_broker() {
         report.note(JOBS_NOTE);
     }
-    let result = match action {
-        Action::Delete(consent) => run::delete_queue(&config, consent, common, report),
-        action => admin::run(action, &config, report),
-    };
-    match result {
+    match carry_out(action, &config, common, report) {
         Err(fault) if (fault.is_outage() || fault.kind == Kind::Queue) && may_mean_job() => {
             let code = fault.exit_code();
             report.error(&fault.into());
@@ -42,14 +62,46 @@ pub(super) fn administer(
     }
 }
 
-fn lacks_broker(config: &Config) -> bool {
-    let close = |mut connection: Connection| {
-        let _ = connection.close();
-        Ok(())
+/// `common` has the job's queue and broker.
+fn on_job(
+    action: Action,
+    job: &Job,
+    args: &EntryArgs,
+    common: &Common,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    let mut config = config(args, common, &action, report)?;
+    config.instead_of_log = Some(run::instead_of_log(job));
+    let next_step = |has_queue, report: &Report| {
+        run::note_next_step(job, has_queue, common, &args.given, report)
     };
-    let connector = config.connector.without_retries();
-    let attempt = connector.connect_with(None, close, |_| {});
-    attempt.is_err_and(|fault| fault.is_outage())
+    if matches!(action, Action::Status(Refresh::Watch)) {
+        next_step(true, report)?;
+    }
+    let is_status = matches!(action, Action::Status(Refresh::Once));
+    let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
+    match carry_out(action, &config, common, report) {
+        Ok(code) if is_status => next_step(true, report).map(|()| code),
+        Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
+            next_step(false, report)?;
+            let (name, hint) = (&job.name, job.name.hint("worker", "jobs"));
+            let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
+            Err(Fault::new(Kind::Queue, text))
+        }
+        result => result,
+    }
+}
+
+fn carry_out(
+    action: Action,
+    config: &Config,
+    common: &Common,
+    report: &mut Report,
+) -> Result<ExitCode, Fault> {
+    match action {
+        Action::Delete(consent) => run::delete_queue(config, consent, common, report),
+        action => admin::run(action, config, report),
+    }
 }
 
 /// The settings for `action`. Installs the signal handlers, and reads the password file.

@@ -5,7 +5,7 @@ use crate::broker::BrokerArgs;
 use crate::consumer::WorkerArgs;
 use crate::run::{self, JobsArgs, RunArgs};
 use crate::ssh::HOST_LIST_TIP;
-use clap::{Arg, Command, Parser, Subcommand, value_parser};
+use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};
 use work_queue::queues::QueueName;
@@ -44,7 +44,7 @@ pub struct EntryArgs {
     #[arg(long, value_name = "NAME", help_heading = "Queue")]
     pub(super) job: Option<QueueName>,
 
-    /// With --job: the options of this call.
+    /// The options of this call.
     #[arg(skip)]
     pub(super) given: Vec<GivenOption>,
 }
@@ -56,7 +56,6 @@ pub(super) enum WorkerCommand {
     /// The input replaces `{}` or another placeholder, or else is the last argument. A quoted line
     /// runs in a shell. Stdout has only the output of the commands. The exit code is 0 if every input
     /// has succeeded, 1 if some have failed, and 75 if the job is unfinished.
-    #[command(arg = Arg::new("job").long("job").value_name("NAME").value_parser(value_parser!(QueueName)))]
     Run(RunArgs),
 
     /// List the jobs of `worker run`
@@ -132,10 +131,15 @@ impl CommandLine for EntryArgs {
             options.any(|it| (it[0] == "-S" || it[0] == "--sshlogin") && it[2] == word);
         let is_host =
             follows_hosts && !word.starts_with('-') && arguments.iter().any(|it| it == "--");
+        let is_job = || word == "last" || word.parse().is_ok_and(|name| run::is_job(&name));
         let tip = match subcommand {
             Some("run") => run::tip(word, arguments),
             // clap would only suggest --job.
             None if word == "--jobs" => Some("for N tasks at once, write -j N"),
+            Some("resume") if is_job() => {
+                Some("to continue a job, write: worker run --resume NAME")
+            }
+            Some(_) if is_job() => return Some(format!("for this job, write --job {word}")),
             _ => is_host.then_some(HOST_LIST_TIP),
         };
         tip.map(str::to_owned)
@@ -145,9 +149,7 @@ impl CommandLine for EntryArgs {
         let mut given = options();
         // `entry` resolves --job, so no program gets it as an option.
         given.retain(|option| option.name != "job");
-        if self.job.is_some() {
-            self.given.clone_from(&given);
-        }
+        self.given.clone_from(&given);
         match &mut self.subcommand {
             Some(WorkerCommand::Run(args)) => args.keep_options(given, self.job.clone()),
             Some(WorkerCommand::Jobs(args)) => args.keep_options(given),

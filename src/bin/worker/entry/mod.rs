@@ -3,11 +3,12 @@
 mod administer;
 mod args;
 mod helpers;
+mod likely_job;
 
 pub use args::EntryArgs;
 pub use helpers::run_if_helper;
 
-use crate::admin::{Action, Config, ProgressDisplay};
+use crate::admin::{Config, ProgressDisplay};
 use crate::consumer::{self, WorkerArgs};
 use crate::{broker, run};
 use administer::administer;
@@ -32,20 +33,20 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     if let Some(WorkerCommand::Run(run)) = &args.subcommand {
         return run::run(run, &args.worker.common, report);
     }
-    if let (Some(name), Some(Action::Delete(consent))) = (&args.job, args.admin_action()) {
-        if run::delete_if_elsewhere(name, consent, &args.worker.common, report)? {
-            return Ok(ExitCode::DONE);
-        }
+    if let Some(action) = args.admin_action() {
+        return administer(action, args, report);
     }
-    let select = |name| run::select_job(name, &args.worker.common, &args.given, report);
-    let selected = args.job.as_ref().map(select).transpose()?;
-    let job = selected.as_ref().map(|common| common.work_queue().name);
-    let common = selected.as_ref().unwrap_or(&args.worker.common);
-    match (&args.subcommand, args.admin_action()) {
-        (Some(WorkerCommand::Jobs(args)), _) => run::list_jobs(args, job.as_ref(), common, report),
-        (Some(WorkerCommand::Broker(args)), _) => broker::run(args, report),
-        (_, Some(action)) => Ok(administer(action, args, common, report)?),
-        (_, None) => {
+    match &args.subcommand {
+        Some(WorkerCommand::Jobs(own)) => {
+            let common = &args.worker.common;
+            let select = |name| run::select_job(name, common, &args.given, report);
+            match args.job.as_ref().map(select).transpose()? {
+                Some((job, common)) => run::list_jobs(own, Some(&job.name), &common, report),
+                None => run::list_jobs(own, None, common, report),
+            }
+        }
+        Some(WorkerCommand::Broker(args)) => broker::run(args, report),
+        _ => {
             let _progress = progress_of_hosts(&args.worker, report);
             consumer::run(&args.worker, report)
         }

@@ -15,13 +15,17 @@ mod output;
 mod session;
 
 pub use job::delete::{delete_if_elsewhere, delete_queue};
+pub use job::destination::instead_of_log;
 pub use job::list::list_jobs;
-pub use job::lookup::{has_jobs, is_job, select_job};
+pub use job::lookup::{has_jobs, is_job, latest_here, select_job};
+pub use job::next_step::note_next_step;
+pub use job::store::Job;
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;
 pub use line::help::describe;
 pub use line::spellings::tip;
 
+use crate::terms;
 use line::form::Form;
 use line::spellings;
 use session::{long_form, resume, start};
@@ -33,7 +37,8 @@ use work_queue::output::Report;
 pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     // Until a job exists, a signal simply ends this process.
     keep_hangup_ignored();
-    output::destination::note_size();
+    terms::use_for_job(report);
+    job::destination::note_size();
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }

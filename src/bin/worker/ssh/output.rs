@@ -6,6 +6,7 @@
 use super::supervisor::{Change, Reason};
 use super::uplink::Message;
 use crate::sink;
+use crate::terms::{TASK, TERMINATES};
 use memchr::memrchr;
 use serde_json::json;
 use std::io::{self, Write};
@@ -204,7 +205,7 @@ impl<'a> Output<'a> {
     pub fn on_stop(&mut self) {
         self.stops += 1;
         let text = match self.stops {
-            1 => "stopping after the running tasks; Ctrl+C again returns them to the queue",
+            1 => &format!("stopping after the running {TASK}s; Ctrl+C again {TERMINATES} them"),
             2 => "terminating the running commands; Ctrl+C again kills them",
             _ => "killing the running commands",
         };

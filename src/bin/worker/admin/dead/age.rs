@@ -21,6 +21,7 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
         retry_delays: Vec::new(),
         connector: config.connector.without_retries(),
         management: None,
+        instead_of_log: None,
     };
     let ages = read_ages(&config, count, report);
     let unknown = |fault: &Fault| report.detail(&format!("cannot read the dead letters: {fault}"));

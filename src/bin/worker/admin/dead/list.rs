@@ -3,6 +3,7 @@
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Purpose;
 use super::session::Session;
+use super::summary::note_total;
 use crate::admin::config::Config;
 use crate::admin::status::columns::without_middle;
 use crate::admin::status::terminal_size;
@@ -52,8 +53,7 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
     if matches!(detail, Detail::LastLines { .. }) && entries.iter().any(|(_, it)| it.has_more()) {
         report.note("for all of a letter's stderr and its log file, add --id ID");
     }
-    let total = counted(letters.total().into(), "dead letter");
-    report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    note_total(config, letters.total(), report);
     letters.finish(report)
 }
 

@@ -25,5 +25,5 @@ pub use letter::Selection;
 pub(super) use list::list;
 pub(super) use owner::OwnerCheck;
 pub(super) use replay::replay;
-pub use summary::causes;
 pub(super) use summary::summarize;
+pub use summary::{CauseSummary, causes};

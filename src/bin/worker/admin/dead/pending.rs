@@ -2,6 +2,7 @@
 
 use crate::admin::config::Config;
 use crate::observe::Observer;
+use crate::terms::Term;
 use work_queue::base::counted;
 use work_queue::output::Report;
 
@@ -21,7 +22,13 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     };
     // A worker that has left takes its count with it, so 0 proves nothing.
     let reason = match snapshot.total(|worker| worker.failed) {
-        0 => "a failed task becomes a dead letter only after its last retry".to_owned(),
+        0 => format!(
+            "{} only after its last retry",
+            Term(
+                "a failed task becomes a dead letter",
+                "an input counts as failed"
+            )
+        ),
         failed => format!("{} may still be retried", counted(failed, "failed attempt")),
     };
     let status = config.queue.name.hint("worker", "status");

@@ -6,6 +6,7 @@ use super::letters::{Letters, Purpose};
 use super::pending::point_to_retries;
 use super::session::Session;
 use crate::admin::config::Config;
+use crate::terms;
 use serde_json::json;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -19,6 +20,8 @@ const MAX_CAUSES: usize = 20;
 
 /// The text shows this many hosts per cause; JSON has all of them.
 const MAX_HOSTS: usize = 4;
+
+const MAX_EXAMPLES: usize = 3;
 
 /// Prints the causes of the selected dead letters, the most frequent first.
 pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) -> Result<(), Fault> {
@@ -37,21 +40,43 @@ pub fn summarize(config: &Config, selection: &Selection, report: &mut Report) ->
             .dead_letter_hint(&config.dead_letters, "dead list");
         report.note(&format!("not shown: {tasks} with {causes}; see `{hint}`"));
     }
-    let total = counted(letters.into(), "dead letter");
-    report.note(&format!("{total} in queue `{}`", config.dead_letters));
+    note_total(config, letters, report);
     if letters == 0 {
         point_to_retries(config, report);
     }
     Ok(())
 }
 
-/// The causes of all dead letters as text, the most frequent first.
-pub fn causes(
-    config: &Config,
-    report: &mut Report,
-) -> Result<impl Iterator<Item = String> + use<>, Fault> {
+/// The dead letters with one cause. The texts are escaped.
+pub struct CauseSummary {
+    pub count: u64,
+    pub title: String,
+    pub hosts: String,
+    /// The first bodies.
+    pub examples: Vec<String>,
+}
+
+/// The causes of all dead letters, the most frequent first.
+pub fn causes(config: &Config, report: &mut Report) -> Result<Vec<CauseSummary>, Fault> {
     let (groups, _) = read_groups(config, &Selection::default(), report)?;
-    Ok(groups.into_iter().map(|group| group.text()))
+    let summary = |group: Group| CauseSummary {
+        count: group.count,
+        title: line(group.title().as_bytes()),
+        hosts: group.hosts_text(),
+        examples: group.examples,
+    };
+    Ok(groups.into_iter().map(summary).collect())
+}
+
+/// Says how many dead letters there are.
+pub(super) fn note_total(config: &Config, letters: u32, report: &Report) {
+    report.note(&if terms::is_job() {
+        let total = counted(letters.into(), "failed input");
+        format!("{total} in job {}", config.queue.name)
+    } else {
+        let total = counted(letters.into(), "dead letter");
+        format!("{total} in queue `{}`", config.dead_letters)
+    });
 }
 
 /// The groups of the selected letters, and the number of all letters.
@@ -128,8 +153,8 @@ struct Group {
     count: u64,
     /// The tasks by host, in the order of the names. A map would take hundreds of bytes.
     hosts: Vec<(String, u64)>,
-    /// The example's body, escaped and shortened.
-    example: Box<str>,
+    /// The first bodies, escaped and shortened.
+    examples: Vec<String>,
 }
 
 impl Group {
@@ -143,7 +168,7 @@ impl Group {
             exit_code: exit_code(task),
             count: 1,
             hosts: host.map_or_else(Vec::new, |host| vec![(host, 1)]),
-            example: task.line().into(),
+            examples: vec![task.line()],
         }
     }
 
@@ -162,6 +187,8 @@ impl Group {
 
     fn absorb(&mut self, other: &mut Self) {
         self.count += other.count;
+        let room = MAX_EXAMPLES - self.examples.len();
+        self.examples.extend(other.examples.drain(..).take(room));
         for (host, count) in other.hosts.drain(..) {
             match self.hosts.binary_search_by(|(known, _)| known.cmp(&host)) {
                 Ok(position) => self.hosts[position].1 += count,
@@ -187,7 +214,7 @@ impl Group {
             counted(self.count, "task"),
             line(self.title().as_bytes()),
             self.hosts_text(),
-            self.example,
+            self.examples[0],
         )
     }
 
@@ -212,7 +239,7 @@ impl Group {
             "exit_code": self.exit_code,
             "count": self.count,
             "hosts": self.hosts.iter().cloned().collect::<BTreeMap<_, _>>(),
-            "example": self.example,
+            "example": self.examples[0],
             "example_id": self.cause.task_id(),
         })
     }

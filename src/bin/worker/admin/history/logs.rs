@@ -8,6 +8,7 @@ use crate::admin::status::{task_label, terminal_size};
 use crate::observe::history::Gap;
 use crate::requests::WorkerStatus;
 use crate::stderr::visible_lines;
+use crate::terms::{TASK, Term};
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File};
@@ -145,7 +146,7 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
     let add = |_: &mut Report, header: &Header, attempt: &Attempt<'_>| search.add(header, attempt);
     let reading =
         read(config, &Period::default(), report, add).map_err(|fault| match fault.kind {
-            Kind::Queue => Fault::new(
+            Kind::Queue if config.instead_of_log.is_none() => Fault::new(
                 fault.kind,
                 format!("{fault}; workers also need --log-dir DIR"),
             ),
@@ -166,15 +167,16 @@ pub fn print_log(config: &Config, text: &[u8], report: &mut Report) -> Result<()
             if !report.is_json() {
                 report.event("log", || Some(table(several).join("\n")), || json!({}));
             }
-            let tasks = counted(several.len() as u64, "task");
-            format!("{tasks} match `{text}`; give an ID, or more of the body")
+            let tasks = counted(several.len() as u64, TASK.as_str());
+            let body = Term("body", "input");
+            format!("{tasks} match `{text}`; give an ID, or more of the {body}")
         }
     };
     Err(Fault::new(Kind::Other, problem))
 }
 
 fn not_found(text: &str, has_cut_bodies: bool, gaps: &[Gap]) -> String {
-    let mut parts = vec![format!("no task that has run matches `{text}`")];
+    let mut parts = vec![format!("no {TASK} that has run matches `{text}`")];
     if has_cut_bodies {
         parts.push("a long body matches only as a whole, or within its first 256 bytes".to_owned());
     }
@@ -225,7 +227,7 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
         found.state()
     );
     let Some(path) = found.log.clone() else {
-        return print_stored_stderr(found, &name, report);
+        return print_stored_stderr(found, &name, config.instead_of_log.as_deref(), report);
     };
     if report.is_json() {
         return Ok(());
@@ -256,9 +258,15 @@ fn print(config: &Config, found: &Found, report: &mut Report) -> Result<(), Faul
 }
 
 /// Always fails, because a script takes exit code 0 to mean that it has the whole log.
-fn print_stored_stderr(found: &Found, name: &str, report: &mut Report) -> Result<(), Fault> {
+fn print_stored_stderr(
+    found: &Found,
+    name: &str,
+    advice: Option<&str>,
+    report: &mut Report,
+) -> Result<(), Fault> {
     let Some(stderr) = &found.stderr else {
-        let text = format!("{name} has no log file; give the workers --log-dir DIR");
+        let advice = advice.unwrap_or("give the workers --log-dir DIR");
+        let text = format!("{name} has no log file; {advice}");
         return Err(Fault::new(Kind::Other, text));
     };
     if !report.is_json() {
@@ -266,9 +274,8 @@ fn print_stored_stderr(found: &Found, name: &str, report: &mut Report) -> Result
         let text = lines.collect::<Vec<_>>().join("\n");
         report.event("log", || Some(text), || json!({}));
     }
-    let text = format!(
-        "{name} has no log file, only this end of its stderr; --log-dir DIR keeps all output"
-    );
+    let advice = advice.unwrap_or("--log-dir DIR keeps all output");
+    let text = format!("{name} has no log file, only this end of its stderr; {advice}");
     Err(Fault::new(Kind::Other, text))
 }
 

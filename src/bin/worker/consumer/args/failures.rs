@@ -14,7 +14,7 @@ pub struct FailureArgs {
 
     /// Retry a failed task up to N times
     #[arg(long, alias = "retry", value_name = "N", default_value = "3")]
-    retries: u32,
+    pub(super) retries: u32,
 
     /// Wait DUR before the first retry; the delay doubles with each further one
     #[arg(long, value_name = "DUR", default_value = "1s", value_parser = retry_delay)]

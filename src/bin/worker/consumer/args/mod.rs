@@ -77,6 +77,10 @@ impl WorkerArgs {
         self.command.pass_url
     }
 
+    pub fn retries(&self) -> u32 {
+        self.work.failures.retries
+    }
+
     pub fn has_command(&self) -> bool {
         self.command.is_given()
     }

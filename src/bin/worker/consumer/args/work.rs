@@ -83,7 +83,7 @@ pub struct WorkArgs {
     grace: Option<Duration>,
 
     #[command(flatten, next_help_heading = "Failures")]
-    failures: FailureArgs,
+    pub(super) failures: FailureArgs,
 
     /// Put dead letters in queue NAME [default: QUEUE.dead]
     #[arg(long, value_name = "NAME")]

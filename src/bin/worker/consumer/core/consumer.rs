@@ -17,6 +17,7 @@ use super::prefetch::Estimator;
 use super::readiness::Readiness;
 use super::tasks::{POSTPONED, STARTABLE, Stage, WAITING};
 use super::{Ack, Action, ConsumeOn, Event, PrefetchMode, Worker};
+use crate::terms::TASK;
 use std::num::NonZeroU16;
 use std::time::Duration;
 use strum::VariantArray as _;
@@ -289,8 +290,8 @@ impl Worker {
             });
             self.warn(match self.running() {
                 0 => format!("{fault}; reconnecting"),
-                1 => format!("{fault}; reconnecting; 1 running task continues"),
-                count => format!("{fault}; reconnecting; {count} running tasks continue"),
+                1 => format!("{fault}; reconnecting; 1 running {TASK} continues"),
+                count => format!("{fault}; reconnecting; {count} running {TASK}s continue"),
             });
             self.act(Action::Connect);
         } else {

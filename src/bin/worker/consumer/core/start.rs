@@ -8,6 +8,7 @@ use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
 use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
 use crate::requests::TerminatedTask;
+use crate::terms::WORKER;
 use std::ops::ControlFlow;
 use std::time::Duration;
 use work_queue::base::Fault;
@@ -124,7 +125,7 @@ impl Worker {
     fn defer(&mut self, held: Held) {
         let deferrals = headers::count(&held.job.task, headers::DEFERRALS);
         if deferrals == IMMEDIATE_DEFERRALS {
-            let text = "keeping the last attempt for another worker, which is busy";
+            let text = format!("keeping the last attempt for another {WORKER}, which is busy");
             self.report(Event::Note(format!("{text}: {}", held.job.task.line())));
         }
         let delay = (deferrals >= IMMEDIATE_DEFERRALS).then(|| self.settings.policy.delay_after(1));

@@ -4,6 +4,7 @@
 use super::consumer::Phase;
 use super::tasks::{Held, IN_SLOT, POSTPONED, SETTLING, Stage, WAITING};
 use super::{Ack, Action, Disposition, Event, Exit, StopReason, StopSignal, Worker};
+use crate::terms::{TASK, TERMINATES, Term};
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, counted};
 
@@ -157,15 +158,15 @@ impl Worker {
         self.stop.signals += 1;
         match self.stop.escalation {
             Escalation::None if self.stop.signals == 1 => {
-                let again = "Ctrl+C again returns";
+                let again = format!("Ctrl+C again {TERMINATES}");
                 self.report(Event::Note(match self.running() {
                     0 => "stopping".to_owned(),
                     n if self.settings.ack == Ack::Auto => format!(
                         "stopping after {}; Ctrl+C again loses all unfinished tasks (--ack auto)",
                         counted(n as u64, "running task")
                     ),
-                    1 => format!("stopping after 1 running task; {again} it to the queue"),
-                    n => format!("stopping after {n} running tasks; {again} them to the queue"),
+                    1 => format!("stopping after 1 running {TASK}; {again} it"),
+                    n => format!("stopping after {n} running {TASK}s; {again} them"),
                 }));
                 self.stop(StopReason::Signal);
             }
@@ -176,7 +177,7 @@ impl Worker {
 
     pub(super) fn on_drain(&mut self) {
         if !self.is_stopping() {
-            let tasks = counted(self.running() as u64, "running task");
+            let tasks = counted(self.running() as u64, &format!("running {TASK}"));
             self.report(Event::Note(format!(
                 "stopping after {tasks}, as requested by `worker stop`"
             )));
@@ -301,13 +302,13 @@ impl Worker {
     }
 
     fn announce_interruption(&mut self, kill_after: Option<Duration>) {
-        let tasks = counted(self.running() as u64, "unfinished task");
+        let tasks = counted(self.running() as u64, &format!("unfinished {TASK}"));
         self.report(Event::Note(
             match kill_after.map(humantime::format_duration) {
                 Some(time) => format!(
                     "terminating the commands; Ctrl+C again kills them at once, otherwise in {time}"
                 ),
-                None => format!("returning {tasks} to the queue"),
+                None => format!("returning {tasks} to the {}", Term("queue", "job")),
             },
         ));
     }

@@ -38,6 +38,7 @@ use super::reporter::{self, Reporter};
 use super::slots::Slots;
 use super::watcher::Watcher;
 use crate::sink::OutcomeSink;
+use crate::terms;
 use crossbeam_channel::Receiver;
 use observe::Statistics;
 use std::num::NonZeroU16;
@@ -95,6 +96,9 @@ impl<'a> EventLoop<'a> {
             core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
         }
         let is_live = executor.slots().is_some_and(Slots::has_live_output);
+        if sink.is_some() {
+            terms::use_for_job(report);
+        }
         let outcomes =
             sink.map(|sink| Outcomes::new(sink, &config.core.host, is_live, outbox.clone()));
         if let Some(outcomes) = &outcomes {

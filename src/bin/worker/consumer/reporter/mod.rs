@@ -9,6 +9,7 @@ use super::counters::Counters;
 use super::run_output::{OutputStream, RunOutput};
 use super::simulator::simulated_duration;
 use crate::requests::WorkerState;
+use crate::terms::{A_TASK, TASK};
 use humantime::format_duration;
 use rustix::pipe::PIPE_BUF;
 use serde_json::json;
@@ -86,11 +87,11 @@ impl<'a> Reporter<'a> {
             Event::Draining { running } => self.json("draining", json!({ "running": running })),
             Event::Paused { reason } => {
                 self.json("paused", json!({ "reason": reason }));
-                self.note(&format!("{reason}; taking no tasks meanwhile"));
+                self.note(&format!("{reason}; taking no {TASK}s meanwhile"));
             }
             Event::Resumed => {
                 self.json("resumed", json!({}));
-                self.note("taking tasks again");
+                self.note(&format!("taking {TASK}s again"));
             }
             Event::CircuitOpened { reason, error } => {
                 self.json(
@@ -98,7 +99,7 @@ impl<'a> Reporter<'a> {
                     json!({ "reason": reason, "error": error }),
                 );
                 self.warn(&format!(
-                    "{reason}; backing off until a task succeeds; last error: {error}"
+                    "{reason}; backing off until {A_TASK} succeeds; last error: {error}"
                 ));
             }
             Event::CircuitClosed { reason } => {
@@ -110,7 +111,7 @@ impl<'a> Reporter<'a> {
                 self.json("concurrency", json!({ "slots": slots }));
                 self.note(&format!(
                     "running up to {} at once",
-                    counted(slots as u64, "task")
+                    counted(slots as u64, TASK.as_str())
                 ));
             }
             // The task is reported as cancelled when its command has exited.

@@ -1,6 +1,7 @@
 //! Formats the events of a task as text and as JSON.
 
 use super::Settings;
+use crate::admin::columns::without_middle;
 use crate::consumer::core::{Ack, Disposition, ExitStatus, Job, TaskEvent};
 use anstyle::Style;
 use humantime::format_duration;
@@ -11,6 +12,9 @@ use work_queue::task::headers;
 
 /// The user of `worker run` need not know what a dead letter is.
 const GIVING_UP: &str = "giving up";
+
+/// A warning has at most a line of the input.
+const INPUT_WIDTH: usize = 80;
 
 /// The event's line on stdout, if it has one.
 pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
@@ -62,6 +66,7 @@ pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<Stri
             status.describe(),
             match disposition {
                 Disposition::DeadLetter => GIVING_UP.to_owned(),
+                Disposition::Requeue | Disposition::FreeRetry => "it will run again".to_owned(),
                 other => consequence(settings.ack, *other),
             }
         ),
@@ -70,7 +75,8 @@ pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<Stri
         }
         _ => return None,
     };
-    Some(format!("input `{}` failed ({reason})", job.task.line()))
+    let input = without_middle(&job.task.line(), INPUT_WIDTH);
+    Some(format!("input `{input}` failed ({reason})"))
 }
 
 /// Describes what happens to a failed task.

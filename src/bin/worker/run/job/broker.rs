@@ -1,7 +1,8 @@
 //! The broker of a call: how to reach it, and where its jobs are recorded.
 
+use super::destination;
 use super::store::{Job, Store, file_name};
-use super::whole_line::whole_line;
+use super::whole_line::{redirection, whole_line};
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
 use crate::run::line::scope::{Scope, find, within};
@@ -67,15 +68,11 @@ impl Broker {
         } else {
             common.url()
         };
-        Self::at(&url, common, given, report)
+        Ok(Self::at(&url, common, given, report)?)
     }
 
     /// Chooses the broker for its store and its hints only, and starts nothing.
-    pub fn offline(
-        common: &Common,
-        given: &[GivenOption],
-        report: &Report,
-    ) -> anyhow::Result<Self> {
+    pub fn offline(common: &Common, given: &[GivenOption], report: &Report) -> Result<Self, Fault> {
         Self::at(&common.url(), common, given, report)
     }
 
@@ -84,7 +81,7 @@ impl Broker {
         common: &Common,
         given: &[GivenOption],
         report: &Report,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, Fault> {
         let is_private = chooses_private(common, report);
         let mut options = within(given, &[Scope::Credentials, Scope::Call]);
         options.retain(|option| option.name != "url");
@@ -136,7 +133,15 @@ impl Broker {
 
     /// The line that finishes a job from its list, unless the job has no digests.
     pub fn whole_line(&self, job: &Job) -> Option<String> {
-        whole_line(job, &self.access_options)
+        whole_line(job, &self.access_options, &redirection())
+    }
+
+    /// The line that continues a job, for a call whose own stdout is not the job's.
+    pub fn next_line(&self, job: &Job, has_queue: bool) -> String {
+        let redirection = destination::redirection(job);
+        let needs_list = job.record.sent.is_none() || !has_queue;
+        let whole = whole_line(job, &self.access_options, &redirection).filter(|_| needs_list);
+        whole.unwrap_or_else(|| self.resume_hint(&job.name) + &redirection)
     }
 
     /// The refusal of a second call.

@@ -109,7 +109,7 @@ pub fn latest(
         if !has_ended && (has_tasks || job.read_ledger()?.totals().held > 0) {
             for (name, reason) in skipped {
                 report.warn_always(&format!(
-                    "skipping the newer job {name}, which has no tasks left: {reason}"
+                    "skipping the newer job {name}, which has no inputs left: {reason}"
                 ));
             }
             return Ok(Choice {

@@ -25,7 +25,7 @@ pub fn delete_jobs(
     }
     if consent == Consent::Missing {
         let jobs = counted(jobs.len() as u64, "job");
-        let text = format!("nothing was deleted; to delete {jobs} with all tasks, add --yes");
+        let text = format!("nothing was deleted; to delete {jobs} with all inputs, add --yes");
         return Err(Fault::new(Kind::Other, text));
     }
     let mut code = ExitCode::DONE;

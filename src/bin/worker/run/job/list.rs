@@ -4,6 +4,7 @@ use super::broker::{Broker, admin_config, with_connection};
 use super::counts::{Figures, Progress, State};
 use super::delete::delete_jobs;
 use super::lookup::jobs_elsewhere;
+use super::next_step;
 use super::other_workers::Others;
 use super::prune::{KEPT_JOBS, is_pruned};
 use super::store::Job;
@@ -17,6 +18,7 @@ use crate::run::line::args::JobsArgs;
 use crate::run::line::scope::find;
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
@@ -25,6 +27,12 @@ use work_queue::output::{Report, Verbosity};
 use work_queue::queues::{Auxiliary, QueueName};
 
 const NO_JOBS: &str = "there are no jobs; `worker run` starts one";
+
+/// The age of the jobs that a note suggests deleting.
+const OLD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+
+/// So many of the latest jobs that have stopped get a note each.
+const MAX_EXPLAINED: usize = 3;
 
 const COLUMNS: [(&str, Column); 7] = [
     ("NAME", Column::Text(usize::MAX)),
@@ -35,6 +43,12 @@ const COLUMNS: [(&str, Column); 7] = [
     ("FAILED", Column::Number),
     ("COMMAND", Column::Text(12)),
 ];
+
+struct Row {
+    job: Job,
+    figures: Figures,
+    has_queue: bool,
+}
 
 /// `only` is the job that `--job` has selected.
 pub fn list_jobs(
@@ -75,7 +89,7 @@ pub fn list_jobs(
     print(&jobs, &queues, report);
     report.result()?;
     if args.delete_older_than.is_some() {
-        let jobs: Vec<&Job> = jobs.iter().map(|(job, _)| job).collect();
+        let jobs: Vec<&Job> = jobs.iter().map(|row| &row.job).collect();
         let consent = if args.yes {
             Consent::Given
         } else {
@@ -84,16 +98,16 @@ pub fn list_jobs(
         return Ok(delete_jobs(&jobs, consent, &connector, report)?);
     }
     note_other_jobs(jobs.len(), common, report)?;
-    if jobs
-        .iter()
-        .any(|(_, it)| !matches!(it.state, State::Done | State::Running))
-    {
+    note_stopped_jobs(&jobs, &broker, report);
+    let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
+    if jobs.iter().any(is_old) {
         report.note(&format!(
-            "a job that is done is deleted after {KEPT_JOBS} newer ones; to delete any other:"
+            "only a job that is done is deleted, after {KEPT_JOBS} newer ones; to delete all old jobs:"
         ));
-        for arguments in ["delete --yes --job NAME", "jobs --delete-older-than 30d"] {
-            report.line_on_stderr(&format!("  {}", broker.hint(arguments)));
-        }
+        report.line_on_stderr(&format!(
+            "  {}",
+            broker.hint("jobs --delete-older-than 30d")
+        ));
     }
     match names {
         Err(fault) if api.is_some() || fault.kind == Kind::Interrupted => return Err(fault.into()),
@@ -101,6 +115,19 @@ pub fn list_jobs(
         Ok(_) => {}
     }
     Ok(ExitCode::DONE)
+}
+
+fn note_stopped_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
+    let has_work = |row: &&Row| matches!(row.figures.state, State::Unfinished | State::Incomplete);
+    let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
+    let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
+    for row in latest {
+        next_step::note(&row.job, row.has_queue, broker, report);
+    }
+    if !older.is_empty() && !report.is_json() {
+        let hint = broker.hint("jobs --job NAME");
+        report.note(&format!("for an older job, see `{hint}`"));
+    }
 }
 
 /// Names the jobs that the table lacks, or says that there are none at all.
@@ -144,11 +171,15 @@ fn with_figures(
     connector: &Connector,
     connection: &mut Connection,
     report: &Report,
-) -> Result<Vec<(Job, Figures)>, Fault> {
+) -> Result<Vec<Row>, Fault> {
     let mut jobs = Vec::new();
     for job in recorded.into_iter().rev() {
         match figures(&job, connector, connection, report) {
-            Ok(figures) => jobs.extend(figures.map(|figures| (job, figures))),
+            Ok(figures) => jobs.extend(figures.map(|(figures, has_queue)| Row {
+                job,
+                figures,
+                has_queue,
+            })),
             Err(_) if connection.is_alive() && is_pruned(&job) => {}
             Err(fault) => return Err(fault),
         }
@@ -156,17 +187,17 @@ fn with_figures(
     Ok(jobs)
 }
 
-/// Returns `None` if nothing is left of the job.
+/// The job's figures and whether it has its queue, or `None` if nothing is left of it.
 fn figures(
     job: &Job,
     connector: &Connector,
     connection: &mut Connection,
     report: &Report,
-) -> Result<Option<Figures>, Fault> {
+) -> Result<Option<(Figures, bool)>, Fault> {
     // A run also holds the lock of an old job that it deletes.
     let is_running = !job.record.has_succeeded() && job.is_running();
     let Some(leftovers) = Leftovers::count(connection, &job.name)? else {
-        return figures_without_queue(job, is_running, report);
+        return Ok(figures_without_queue(job, is_running, report)?.map(|it| (it, false)));
     };
     let mut ledger = job.read_ledger()?;
     if Figures::lacks_outcomes(&job.record, ledger.totals(), leftovers) {
@@ -179,12 +210,8 @@ fn figures(
         _ if leftovers.has_no_tasks() => Progress::Exhausted,
         _ => Progress::Stopped,
     };
-    Ok(Some(Figures::new(
-        &job.record,
-        ledger.totals(),
-        leftovers,
-        progress,
-    )))
+    let figures = Figures::new(&job.record, ledger.totals(), leftovers, progress);
+    Ok(Some((figures, true)))
 }
 
 /// A ledger outlives its queue, unless its job has ended and no line will ask for it.
@@ -218,11 +245,11 @@ fn figures_without_queue(
 /// The queues that are neither a job's nor an auxiliary queue, as far as the user may count them.
 fn other_queues<'a>(
     names: impl Iterator<Item = &'a String>,
-    jobs: &[(Job, Figures)],
+    jobs: &[Row],
     connection: &mut Connection,
 ) -> Result<Vec<(QueueName, Leftovers)>, Fault> {
     let names: BTreeSet<&str> = names.map(String::as_str).collect();
-    let own: BTreeSet<&str> = jobs.iter().map(|(job, _)| job.name.as_str()).collect();
+    let own: BTreeSet<&str> = jobs.iter().map(|row| row.job.name.as_str()).collect();
     let is_auxiliary = |name| Auxiliary::possible_owners(name).any(|owner| names.contains(owner));
     let others = names.difference(&own).filter(|name| !is_auxiliary(name));
     let mut queues = Vec::new();
@@ -236,7 +263,7 @@ fn other_queues<'a>(
     Ok(queues)
 }
 
-fn print(jobs: &[(Job, Figures)], queues: &[(QueueName, Leftovers)], report: &mut Report) {
+fn print(jobs: &[Row], queues: &[(QueueName, Leftovers)], report: &mut Report) {
     let mut rows = Vec::new();
     for (name, Leftovers { tasks, dead, .. }) in queues {
         report.json_event(
@@ -254,7 +281,8 @@ fn print(jobs: &[(Job, Figures)], queues: &[(QueueName, Leftovers)], report: &mu
         ];
         rows.push(cells.map(str::to_owned));
     }
-    for (Job { record, .. }, figures) in jobs {
+    for Row { job, figures, .. } in jobs {
+        let record = &job.record;
         report.json_event("job", || figures.fields(record));
         rows.push([
             record.name.clone(),

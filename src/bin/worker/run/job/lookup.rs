@@ -1,6 +1,7 @@
 //! Finds a job among those of all brokers, for `--job` and the long form of `--resume`.
 
 use super::broker::store_of;
+use super::destination;
 use super::record::Record;
 use super::store::{Job, Store};
 use super::whole_line::whole_line;
@@ -24,20 +25,20 @@ pub enum Reach {
     NeedsUrl,
 }
 
-/// `common` with the queue and the broker of the job `name`. Starts the private broker if the job is there.
+/// The job `name`, and `common` with its queue and its broker. Starts the private broker if the job is there.
 pub fn select_job(
     name: &QueueName,
     common: &Common,
     given: &[GivenOption],
     report: &Report,
-) -> anyhow::Result<Common> {
+) -> anyhow::Result<(Job, Common)> {
     let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
     announce(name, &job, report);
-    let common = reach_job(&job, reach, common, given, report)?;
+    let mut common = reach_job(&job, reach, common, given, report)?;
     if reach == Reach::Private {
-        return Ok(common.for_queue(job.name, private::running_url(report)?));
+        common = common.for_queue(job.name.clone(), private::running_url(report)?);
     }
-    Ok(common)
+    Ok((job, common))
 }
 
 /// The job of `--job`.
@@ -106,7 +107,9 @@ pub fn reach_job(
 pub fn on_other_machine(job: &Job, kind: Kind) -> Fault {
     let (name, host) = (&job.name, &job.record.host);
     let text = format!("job {name} is in the private broker of {host}");
-    match whole_line(job, "").filter(|_| !job.record.has_succeeded()) {
+    match whole_line(job, "", &destination::redirection(job))
+        .filter(|_| !job.record.has_succeeded())
+    {
         Some(line) => {
             Fault::new(kind, text + "; to continue it on this machine:").with_commands(vec![line])
         }
@@ -155,6 +158,11 @@ pub fn jobs_here() -> Result<Vec<Job>, Fault> {
     jobs.retain(|job| job.record.belongs_to(&directory));
     jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
     Ok(jobs)
+}
+
+/// The name of this directory's latest job.
+pub fn latest_here() -> Option<QueueName> {
+    Some(jobs_here().ok()?.into_iter().next()?.name)
 }
 
 /// Whether the user has a job on any broker.

@@ -5,17 +5,20 @@
 //!   `whole_line` is written again. A `line_lock` keeps two calls from starting the same job.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. `relocation` follows a moved directory.
+//! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
 
 pub(super) mod broker;
 pub(super) mod choice;
 pub(super) mod counts;
 pub(super) mod delete;
+pub(super) mod destination;
 pub mod ledger;
 pub(super) mod line_lock;
 pub(super) mod list;
 pub(super) mod lookup;
 pub(super) mod needs;
+pub(super) mod next_step;
 pub(super) mod other_workers;
 pub(super) mod prune;
 pub(super) mod record;

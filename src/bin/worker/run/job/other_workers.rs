@@ -60,7 +60,7 @@ impl Others {
         if count > 0 {
             report.warn_always(&format!(
                 "the output of {} is missing; another worker has printed it",
-                counted(count, "successful task")
+                counted(count, "successful input")
             ));
         }
     }

@@ -3,12 +3,13 @@
 use super::store::Job;
 use super::word::display;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use work_queue::base::{quoted, working_directory};
 use work_queue::output::stdout_file;
 
-/// `access_options` reach the broker, each after a space. Returns `None` if the job has no digests.
-pub fn whole_line(job: &Job, access_options: &str) -> Option<String> {
+/// `access_options` reach the broker, each after a space, and `redirection` ends the line. Returns `None` if the job
+/// has no digests.
+pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<String> {
     let record = &job.record;
     let source = record.source.as_ref().filter(|_| job.has_digests())?;
     let mut options = record.typed_options();
@@ -23,10 +24,10 @@ pub fn whole_line(job: &Job, access_options: &str) -> Option<String> {
     parts.retain(|part| !part.is_empty());
     let line = parts.join(" ");
     Some(if working_directory().is_ok_and(|it| record.runs_in(&it)) {
-        line + &redirection()
+        line + redirection
     } else {
         let directory = display(std::slice::from_ref(&record.directory));
-        format!("(cd {directory} && {line}){}", redirection())
+        format!("(cd {directory} && {line}){redirection}")
     })
 }
 
@@ -35,9 +36,12 @@ pub fn redirection() -> String {
     if stdout_file().is_none() {
         return String::new();
     }
-    let path = stdout_path().unwrap_or_else(|| "FILE".into());
+    appending_to(&stdout_path().unwrap_or_else(|| "FILE".into()))
+}
+
+pub fn appending_to(path: &Path) -> String {
     let directory = std::env::current_dir().unwrap_or_default();
-    let name = path.strip_prefix(directory).unwrap_or(&path);
+    let name = path.strip_prefix(directory).unwrap_or(path);
     format!(" >> {}", quoted(name.as_os_str().as_encoded_bytes()))
 }
 

@@ -30,11 +30,11 @@ const TIPS: [(&str, &str); 13] = [
     ),
     (
         "--resume-failed --retry-failed",
-        "`worker run --resume` also runs the failed tasks again",
+        "`worker run --resume` also runs the failed inputs again",
     ),
     (
         "--results --result --res",
-        "keep the output of each task in a file, as in: worker run --log-dir logs wc -l < list",
+        "keep the output of each input in a file, as in: worker run --log-dir logs wc -l < list",
     ),
     (
         "--delay",

@@ -6,7 +6,7 @@ use super::{advice, spellings};
 use crate::consumer::WorkerArgs;
 use clap::builder::Resettable::Reset;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
-use clap::{Arg, ArgAction, Args, Command, ValueEnum as _, ValueHint};
+use clap::{Arg, ArgAction, Args, Command, ValueEnum as _, ValueHint, value_parser};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -140,7 +140,11 @@ fn borrowed_options() -> Vec<Arg> {
             .filter(|long| !is_for_list(arg) && *long != "dry-run");
         long.is_some_and(|long| advice::tip(&format!("--{long}")).is_none())
     });
-    for_list.chain(for_tasks).cloned().map(adapted).collect()
+    let job = Arg::new("job").long("job").value_name("NAME");
+    let borrowed = for_list.chain(for_tasks).cloned().map(adapted);
+    borrowed
+        .chain([job.value_parser(value_parser!(QueueName))])
+        .collect()
 }
 
 fn adapted(arg: Arg) -> Arg {

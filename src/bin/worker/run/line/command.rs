@@ -7,7 +7,8 @@ use super::plan::Work;
 use super::scope::{Scope, find, within};
 use crate::consumer::{CommandArgs, exported_function, find_program};
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use work_queue::cli::{GivenOption, parse_options};
 
@@ -72,8 +73,15 @@ impl Work {
         line.is_ok_and(|line| line.is_some_and(|line| line.is_input()))
     }
 
-    /// The word after which the job is named.
+    /// The program after which the job is named.
     pub fn program(&self) -> OsString {
+        match self.command_args().and_then(|command| command.line()) {
+            Ok(Some(line)) => OsStr::from_bytes(line.program().unwrap_or_default()).into(),
+            _ => self.first_word(),
+        }
+    }
+
+    pub fn first_word(&self) -> OsString {
         let first = self.command.first().cloned().unwrap_or_default();
         match first.to_string_lossy().split_whitespace().next() {
             Some(word) if self.runs_in_shell() => word.into(),

@@ -81,16 +81,16 @@ fn entries() -> Vec<Entry> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::EntryArgs;
-    use clap::CommandFactory as _;
+    use crate::run::RunArgs;
+    use clap::Args as _;
 
     /// These change nothing in a run.
     const UNLISTED: &str = "no-run-if-empty bar until-done fail history generate generate-to";
 
     #[test]
     fn each_option_that_applies_is_listed_once() {
-        let worker = EntryArgs::command();
-        let options = worker.find_subcommand("run").unwrap().get_arguments();
+        let run = RunArgs::augment_args(Command::new("run"));
+        let options = run.get_arguments();
         let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
         accepted.retain(|name| !name.starts_with("internal-"));
         let listed = entries().into_iter().map(|entry| entry.name);

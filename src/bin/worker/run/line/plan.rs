@@ -74,7 +74,7 @@ impl Plan {
         }
         work.interpret(lists.len())?;
         let worker = work.worker(&[])?;
-        let program = work.program();
+        let program = work.first_word();
         if worker.remote.is_next_host(&program.to_string_lossy()) {
             return Err(HOST_LIST_TIP.to_owned());
         }

@@ -94,13 +94,13 @@ pub fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOptio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entry::EntryArgs;
-    use clap::{Arg, CommandFactory as _};
+    use crate::run::RunArgs;
+    use clap::{Arg, Args as _, Command};
 
     #[test]
     fn each_option_has_one_declared_scope() {
-        let worker = EntryArgs::command();
-        let options = worker.find_subcommand("run").unwrap().get_arguments();
+        let run = RunArgs::augment_args(Command::new("run"));
+        let options = run.get_arguments();
         let mut accepted: Vec<_> = options.filter_map(Arg::get_long).collect();
         let names = SCOPES.iter().flat_map(|(_, names)| names.split(' '));
         let mut declared: Vec<_> = names.collect();

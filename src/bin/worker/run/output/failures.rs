@@ -1,29 +1,40 @@
-//! What the end of a session says about the inputs that have failed in it.
+//! What a session says about the inputs that have failed in it.
 
+use crate::admin::CauseSummary;
+use crate::admin::columns::without_middle;
 use crate::sink::Failure;
 use std::collections::HashMap;
 use work_queue::base::counted;
 
-/// So many inputs fit on a screen with their causes.
-const MAX_LISTED: usize = 3;
+/// So many causes fit on a screen with the rest.
+const MAX_CAUSES: usize = 4;
 
-/// How many inputs that wait for a retry keep their first error. The listed ones are among the earliest.
+/// So many inputs do, of all causes together.
+const MAX_INPUTS: usize = 8;
+
+/// How many inputs keep their first error. The listed ones are among the earliest.
 const MAX_FIRST_ERRORS: usize = 1000;
+
+/// An indented input fits a line, and an error three.
+const INPUT_WIDTH: usize = 75;
+const ERROR_WIDTH: usize = 200;
 
 #[derive(Clone, Default)]
 pub struct Failures {
-    first_errors: HashMap<u64, Failure>,
-    /// Each input, with its first error if that differs from the last.
-    listed: Vec<(String, Option<String>)>,
+    /// The first error of the inputs that wait for a retry, by their position.
+    retried: HashMap<u64, Failure>,
+    /// The first error of the failed inputs whose last one differs, by their text.
+    first_errors: HashMap<String, String>,
+    earliest: Vec<Failure>,
     count: u64,
     silent: u64,
 }
 
 impl Failures {
     pub fn on_retry(&mut self, position: u64, failure: &Failure) {
-        if self.first_errors.len() < MAX_FIRST_ERRORS {
+        if self.retried.len() < MAX_FIRST_ERRORS {
             let first = self
-                .first_errors
+                .retried
                 .entry(position)
                 .or_insert_with(|| failure.clone());
             first.has_stderr |= failure.has_stderr;
@@ -32,7 +43,7 @@ impl Failures {
 
     /// Returns a sentence on an input that has not failed again, if its errors were printed.
     pub fn on_outcome(&mut self, position: u64, failure: Option<&Failure>) -> Option<String> {
-        let first = self.first_errors.remove(&position);
+        let first = self.retried.remove(&position);
         let Some(failure) = failure else {
             let Failure { input, error, .. } = first.filter(|it| it.has_stderr)?;
             return Some(format!(
@@ -41,25 +52,61 @@ impl Failures {
         };
         self.count += 1;
         self.silent += u64::from(failure.is_exit_1 && !failure.has_stderr);
-        if self.listed.len() < MAX_LISTED {
-            let first = first.map(|it| it.error).filter(|it| *it != failure.error);
-            self.listed.push((failure.input.clone(), first));
+        if self.earliest.len() < MAX_CAUSES {
+            self.earliest.push(failure.clone());
         }
+        let has_room = self.first_errors.len() < MAX_FIRST_ERRORS;
+        let first = first.filter(|it| has_room && it.error != failure.error);
+        self.first_errors
+            .extend(first.map(|it| (it.input, it.error)));
         None
     }
 
-    /// The first few inputs, and what their last errors do not tell.
-    pub fn lines(&self) -> Vec<String> {
+    /// Each of the most frequent `causes`, with its first inputs.
+    pub fn by_cause(&self, causes: &[CauseSummary], has_hosts: bool) -> Vec<String> {
+        let (shown, others) = causes.split_at(causes.len().min(MAX_CAUSES));
         let mut lines = Vec::new();
-        if self.count > 0 {
-            lines.push(format!("{} failed:", counted(self.count, "input")));
+        for cause in shown {
+            let hosts = has_hosts.then(|| format!(" on {}", cause.hosts));
+            lines.push(format!(
+                "{}{}: {}",
+                counted(cause.count, "input"),
+                hosts.unwrap_or_default(),
+                without_middle(&cause.title, ERROR_WIDTH)
+            ));
+            let listed = cause.examples.len().min(MAX_INPUTS / shown.len());
+            let inputs = cause.examples[..listed].iter();
+            lines.extend(inputs.flat_map(|input| self.describe(input)));
+            if let more @ 1.. = cause.count - listed as u64 {
+                lines.push(format!("    and {more} more"));
+            }
         }
-        for (input, first) in &self.listed {
-            lines.push(format!("    {input}"));
-            lines.extend(first.iter().map(|it| format!("        first error: {it}")));
+        if !others.is_empty() {
+            let count = counted(others.len() as u64, "other cause");
+            lines.push(format!("and {count}"));
         }
-        if let more @ 1.. = self.count - self.listed.len() as u64 {
-            lines.push(format!("    and {more} more"));
+        lines
+    }
+
+    /// The first failures, for a broker that has not kept them or cannot be asked.
+    pub fn one_by_one(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for Failure { input, error, .. } in &self.earliest {
+            lines.push(format!("1 input: {}", without_middle(error, ERROR_WIDTH)));
+            lines.extend(self.describe(input));
+        }
+        if let more @ 1.. = self.count - self.earliest.len() as u64 {
+            lines.push(format!("and {}", counted(more, "other failed input")));
+        }
+        lines
+    }
+
+    /// The input, and what its last error does not tell.
+    fn describe(&self, input: &str) -> Vec<String> {
+        let mut lines = vec![format!("    {}", without_middle(input, INPUT_WIDTH))];
+        if let Some(error) = self.first_errors.get(input) {
+            let error = without_middle(error, ERROR_WIDTH);
+            lines.push(format!("        first error: {error}"));
         }
         lines
     }

@@ -11,8 +11,8 @@ use std::time::Duration;
 use work_queue::base::{ExitCode, Fault, Kind, counted};
 use work_queue::output::{Report, Verbosity};
 
-/// So many causes fit on a screen with the rest.
-const MAX_CAUSES: usize = 4;
+/// Nobody asks where the time of a shorter job has gone.
+const LONG_JOB: Duration = Duration::from_secs(10);
 
 /// What had succeeded before a job got a later list.
 #[derive(Clone, Copy)]
@@ -65,38 +65,63 @@ impl Summary<'_> {
             }
             return;
         }
-        let mut lines = vec![self.totals()];
-        lines.extend(self.remarks());
-        let hint = |subcommand| self.broker.job_hint(subcommand, name);
-        let figures = self.figures.as_ref().ok();
-        if figures.is_some_and(|it| it.state == State::Done) && resume.is_none() {
-            lines.extend(config.map(|_| format!("details: {}", hint("history"))));
+        let is_done = self
+            .figures
+            .as_ref()
+            .is_ok_and(|it| it.state == State::Done);
+        let lines = if is_done && resume.is_none() {
+            let mut parts = vec![self.totals()];
+            parts.extend(self.remarks());
+            let mut lines = vec![parts.join("; ")];
+            let is_long = config.is_some() && self.elapsed >= LONG_JOB;
+            lines.extend(is_long.then(|| self.details("history")));
+            lines
         } else {
-            let has_dead = figures.is_some_and(|it| it.dead > 0);
-            let config = config.filter(|_| has_dead);
-            lines.extend(config.into_iter().flat_map(|it| causes(it, report)));
-            if self.failures.suggest_ok_exit() {
-                lines
-                    .push("if exit code 1 is no failure, as with grep, add --ok-exit 1".to_owned());
-            }
-            if let Some(resume) = resume {
-                let only_failed =
-                    figures.is_some_and(|it| it.state == State::Failed && it.left == 0);
-                let purpose = if only_failed {
-                    "to run the failed inputs again:"
-                } else {
-                    "to continue:"
-                };
-                lines.extend([purpose.to_owned(), format!("  {resume}")]);
-            }
-            lines.push("details:".to_owned());
-            let subcommands = ["status", "dead", "history"].into_iter();
-            let subcommands = subcommands.filter(|it| has_dead || *it != "dead");
-            lines.extend(subcommands.map(|it| format!("  {}", hint(it))));
-        }
+            self.lines_with_work_left(resume, config, report)
+        };
         for line in lines {
             report.line_on_stderr(&line);
         }
+    }
+
+    fn lines_with_work_left(
+        &self,
+        resume: Option<String>,
+        config: Option<&admin::Config>,
+        report: &Report,
+    ) -> Vec<String> {
+        let mut lines = vec![self.totals()];
+        lines.extend(self.remarks());
+        let figures = self.figures.as_ref().ok();
+        let has_dead = figures.is_some_and(|it| it.dead > 0);
+        let causes = config.filter(|_| has_dead).and_then(|config| {
+            admin::causes(config, &mut report.for_thread(Verbosity::Quiet)).ok()
+        });
+        lines.extend(match causes.filter(|it| !it.is_empty()) {
+            Some(causes) => self
+                .failures
+                .by_cause(&causes, self.job.record.work().has_hosts()),
+            None => self.failures.one_by_one(),
+        });
+        if self.failures.suggest_ok_exit() {
+            lines.push("if exit code 1 is no failure, as with grep, add --ok-exit 1".to_owned());
+        }
+        if let Some(resume) = resume {
+            let only_failed = figures.is_some_and(|it| it.state == State::Failed && it.left == 0);
+            let purpose = if only_failed {
+                "to run the failed inputs again:"
+            } else {
+                "to continue:"
+            };
+            lines.extend([purpose.to_owned(), format!("  {resume}")]);
+        }
+        lines.push(self.details(if has_dead { "dead list" } else { "status" }));
+        lines
+    }
+
+    fn details(&self, subcommand: &str) -> String {
+        let command = self.broker.job_hint(subcommand, &self.job.name);
+        format!("details: {command}")
     }
 
     /// A reader such as `head` has seen enough, so one line suffices.
@@ -151,7 +176,6 @@ impl Summary<'_> {
                 "the output of {inputs} is kept until the job is resumed"
             ));
         }
-        lines.extend(self.failures.lines());
         lines
     }
 
@@ -188,21 +212,4 @@ impl Summary<'_> {
         });
         format!("job {name}: {}", parts.join(", "))
     }
-}
-
-fn causes(config: &admin::Config, report: &Report) -> Vec<String> {
-    let mut causes = match admin::causes(config, &mut report.for_thread(Verbosity::Quiet)) {
-        Ok(causes) => causes,
-        Err(fault) => return vec![format!("the causes cannot be read: {fault}")],
-    };
-    let shown: Vec<String> = causes.by_ref().take(MAX_CAUSES).collect();
-    let mut lines: Vec<_> = shown
-        .iter()
-        .flat_map(|it| it.lines())
-        .map(str::to_owned)
-        .collect();
-    if let others @ 1.. = causes.count() {
-        lines.push(format!("and {}", counted(others as u64, "other cause")));
-    }
-    lines
 }

@@ -35,6 +35,7 @@ pub struct Conclusion<'a> {
     /// `None` if the workers have stopped before the end.
     pub verdict: Option<Verdict>,
     pub halted: Option<Halted>,
+    pub signal_reason: Option<&'static str>,
     /// The job is new, and has got no task.
     pub is_empty: bool,
     /// The job is new, and no worker can start with its command line.
@@ -85,6 +86,7 @@ impl Conclusion<'_> {
             self.job.record.queues.has_stale_tasks &=
                 verdict.leftovers.is_some_and(|it| it.tasks > 0);
         }
+        self.job.record.stop_reason = self.stop_reason(failure.as_ref(), halted.as_ref());
         let failure = failure.or(self.job.save().err());
         if let Some(fault) = failure {
             self.errors.insert(0, fault.into());
@@ -119,6 +121,25 @@ impl Conclusion<'_> {
             summary.print(code, Some(&config), report);
         }
         Ok(code)
+    }
+
+    /// The text of an error is not recorded, because it may have an input or an address.
+    fn stop_reason(&self, failure: Option<&Fault>, halted: Option<&Halted>) -> Option<String> {
+        let kind = |error: &anyhow::Error| {
+            error
+                .downcast_ref()
+                .map_or(Kind::Other, |it: &Fault| it.kind)
+        };
+        let kind = failure.map(|it| it.kind).or(self.errors.first().map(kind));
+        let error = kind.map(|kind| match kind {
+            Kind::StdoutClosed => "its stdout was closed",
+            Kind::InputOutput => "a file could not be read or written",
+            Kind::Lost | Kind::Unreachable | Kind::Unavailable => "its broker was lost",
+            _ => "of an error",
+        });
+        let halt = halted.map(|it| format!("{} (--halt)", it.reason));
+        let signal = self.signal_reason.filter(|_| self.verdict.is_none());
+        signal.or(error).map(str::to_owned).or(halt)
     }
 
     /// Ends a job in which nothing has run, and whose queue is deleted.

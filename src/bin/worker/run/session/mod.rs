@@ -41,6 +41,8 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 /// How often the queue is counted while there is a sender and no worker.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+const NO_CONCLUSION: &str = "it was killed, or its machine went down";
+
 pub enum Origin {
     New(Box<Feed>),
     /// The job gets a further list, in the first or a later call of the long form of `--resume`.
@@ -112,6 +114,12 @@ impl<'a> Session<'a> {
         if is_first_call {
             sink.warn_about_overwriting();
         }
+        if !work.has("retries") && !work.has("on-failure") {
+            sink.announce_retries(worker.retries());
+        }
+        // The conclusion replaces this. It only serves a message, so a failure stops nothing.
+        self.job.record.stop_reason = Some(NO_CONCLUSION.to_owned());
+        let _ = self.job.save();
         sink.print_held();
         if worker.passes_url() {
             sink.expect_other_tasks();
@@ -163,6 +171,7 @@ impl<'a> Session<'a> {
             sink,
             verdict,
             halted,
+            signal_reason: self.signals.reason(),
             is_empty,
             is_mistyped,
             errors,

@@ -7,6 +7,7 @@ use crate::admin::{self, Action, Selection};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::choice::{self, Choice};
+use crate::run::job::destination;
 use crate::run::job::lookup::select_job;
 use crate::run::job::needs::Needs;
 use crate::run::job::relocation::relocate;
@@ -14,7 +15,7 @@ use crate::run::job::store::Job;
 use crate::run::job::word::display;
 use crate::run::line::args::RunArgs;
 use crate::run::line::scope::{Scope, find};
-use crate::run::output::{destination, joblog};
+use crate::run::output::joblog;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -27,10 +28,10 @@ use work_queue::output::{Report, Verbosity};
 pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
     let select = |name| select_job(name, common, &args.given, report);
     let selected = args.selected_job.as_ref().map(select).transpose()?;
-    let name = selected.as_ref().map(|it| it.work_queue().name);
+    let name = selected.as_ref().map(|(job, _)| job.name.clone());
     let (name, common) = (
         name.or(args.job_name()),
-        selected.as_ref().unwrap_or(common),
+        selected.as_ref().map_or(common, |(_, common)| common),
     );
     choice::check_store(
         name.as_ref(),

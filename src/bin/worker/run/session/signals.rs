@@ -1,6 +1,9 @@
 //! The signals of a run. The worker subscribes to them too, and decides what becomes of running tasks.
 
 use crossbeam_channel::{Receiver, unbounded};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use work_queue::base::{
     Fault, SignalEscalation, WhenInterrupted, interrupt_handle, on_signal, spawn,
 };
@@ -9,6 +12,8 @@ pub struct Signals {
     /// Disconnects at the first signal.
     pub first: WhenInterrupted,
     all: Receiver<()>,
+    /// The number of the latest signal.
+    latest: Arc<AtomicUsize>,
 }
 
 impl Signals {
@@ -17,7 +22,23 @@ impl Signals {
         let first = on_signal(SignalEscalation::BESIDE_WORKER, move || {
             let _ = sender.send(());
         })?;
-        Ok(Self { first, all })
+        let latest = Arc::default();
+        for signal in [SIGHUP, SIGINT, SIGTERM] {
+            let number = usize::try_from(signal).unwrap_or_default();
+            // Registering fails only for an invalid signal.
+            let _ = signal_hook::flag::register_usize(signal, Arc::clone(&latest), number);
+        }
+        Ok(Self { first, all, latest })
+    }
+
+    /// What the latest signal means to a user.
+    pub fn reason(&self) -> Option<&'static str> {
+        match i32::try_from(self.latest.load(Ordering::Relaxed)) {
+            Ok(SIGHUP) => Some("its terminal was closed"),
+            Ok(SIGINT) => Some("it was interrupted with Ctrl+C"),
+            Ok(SIGTERM) => Some("it got the signal TERM"),
+            _ => None,
+        }
     }
 
     /// Disconnects at the next signal.

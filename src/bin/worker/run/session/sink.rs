@@ -60,6 +60,8 @@ struct State {
     fault: Option<Fault>,
     /// The long form of `--resume` has its first call on this job.
     warns_about_overwriting: bool,
+    /// The number of retries, until the user has been told about them.
+    unannounced_retries: Option<u32>,
 }
 
 struct Later {
@@ -104,6 +106,7 @@ impl LedgerSink {
             later: None,
             has_printed: false,
             warns_about_overwriting: false,
+            unannounced_retries: None,
         };
         Ok(Self {
             settings,
@@ -118,6 +121,11 @@ impl LedgerSink {
 
     pub fn warn_about_overwriting(&self) {
         self.state().warns_about_overwriting = true;
+    }
+
+    /// Explains the first retry, of which each input may have so many.
+    pub fn announce_retries(&self, retries: u32) {
+        self.state().unannounced_retries = Some(retries);
     }
 
     /// Enters the next `records` of a later list, and removes those that have succeeded. So many have been
@@ -274,6 +282,12 @@ impl OutcomeSink for LedgerSink {
                 let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));
                 for output in earlier.iter().chain([output]) {
                     stdout::print_stderr(&state.report, &output.stderr);
+                }
+                if let Some(count) = state.unannounced_retries.take_if(|_| failure.is_some()) {
+                    state.report.note(&format!(
+                        "a failed command starts again from the beginning, up to {count} times; \
+                         if it must not run twice, add --retries 0"
+                    ));
                 }
                 if let Some((position, failure)) = input.zip(failure.as_ref()) {
                     state.failures.on_retry(position, failure);

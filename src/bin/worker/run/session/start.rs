@@ -160,9 +160,9 @@ fn note_unfinished(
     }
     if let Ok(Some(Leftovers { tasks, dead, .. })) = Leftovers::count(connection, name) {
         if tasks + dead > 0 {
-            let (tasks, hint) = (counted(tasks + dead, "task"), broker.resume_hint(name));
+            let (inputs, hint) = (counted(tasks + dead, "input"), broker.resume_hint(name));
             report.note(&format!(
-                "starting a new job; job {name} still has {tasks}: {hint}"
+                "starting a new job; job {name} still has {inputs}: {hint}"
             ));
         }
     }

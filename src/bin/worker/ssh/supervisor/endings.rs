@@ -5,6 +5,7 @@ use super::{
     Supervisor, TICK, Trouble,
 };
 use crate::ssh::protocol::{PING_INTERVAL, Request};
+use crate::terms::TASK;
 use std::mem;
 use std::time::Duration;
 use work_queue::base::{ExitCode, rounded};
@@ -110,7 +111,7 @@ impl Supervisor {
             self.act(index, Action::Warn(text.to_owned()));
         } else if self.link.is_tunnelled {
             let text = format!(
-                "its commands may still run, so its tasks wait for up to {}",
+                "its commands may still run, so its {TASK}s wait for up to {}",
                 rounded(requeued_at.saturating_sub(self.now))
             );
             self.act(index, Action::Note(text));
@@ -148,7 +149,7 @@ impl Supervisor {
             let (change, text) = match (was_running, is_ending) {
                 (true, false) => (
                     Change::Lost,
-                    format!("lost: {failure}; its tasks are requeued; trying again"),
+                    format!("lost: {failure}; its {TASK}s are requeued; trying again"),
                 ),
                 (true, true) => (Change::Lost, format!("lost: {failure}")),
                 (false, _) => (Change::Refused, format!("not started: {failure}")),

@@ -3,6 +3,7 @@
 
 use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
 use crate::ssh::protocol::MAX_SUSPENSION;
+use crate::terms::{TASK, WORKER};
 use std::time::Duration;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::rounded;
@@ -135,10 +136,10 @@ impl Supervisor {
     fn outlook(&self) -> String {
         let (lease, timeout) = (rounded(self.link.lease), rounded(self.link.silence_timeout));
         let takeover = if self.link.is_tunnelled {
-            format!("go to a free worker after {timeout}")
+            format!("go to a free {WORKER} after {timeout}")
         } else {
             "are requeued if it cannot reach the broker either".to_owned()
         };
-        format!("its tasks are suspended after {lease}, and {takeover}")
+        format!("its {TASK}s are suspended after {lease}, and {takeover}")
     }
 }

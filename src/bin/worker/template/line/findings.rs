@@ -13,6 +13,8 @@ pub(super) struct Findings {
     pub holes: Vec<Hole>,
     /// The first command that would evaluate a value.
     pub evaluator: Option<Evaluator>,
+    /// The first program that does the line's work, with its `depth`. An outer one replaces it.
+    pub program: Option<(usize, Vec<u8>)>,
     /// Where a part of the task may reach arithmetic, if only after it was edited or printed.
     pub exposure: Option<Exposure>,
     /// The associative arrays that the line has declared.

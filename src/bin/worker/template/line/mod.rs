@@ -45,6 +45,7 @@ pub struct Line {
     /// Where a value may reach the shell's arithmetic in a way that the scan does not follow.
     exposure: Option<Exposure>,
     has_functions: bool,
+    program: Option<Vec<u8>>,
 }
 
 impl Line {
@@ -56,6 +57,7 @@ impl Line {
                 holes: None,
                 exposure: None,
                 has_functions: false,
+                program: None,
             });
         }
         let segments = syntax.parse(text);
@@ -80,12 +82,18 @@ impl Line {
             holes: Some(found.holes),
             exposure: found.exposure.filter(|_| evaluation == Evaluation::Refused),
             has_functions: !found.functions.is_empty(),
+            program: found.program.map(|(_, name)| name),
         })
     }
 
     /// Whether each input is itself a line for the shell.
     pub fn is_input(&self) -> bool {
         self.holes.is_none()
+    }
+
+    /// The first program that does more than prepare the work, as `cd` and `for` do.
+    pub fn program(&self) -> Option<&[u8]> {
+        self.program.as_deref()
     }
 
     /// Whether the last placeholder is an argument of a command, as an appended one must be.

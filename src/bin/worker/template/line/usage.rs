@@ -12,6 +12,10 @@ use std::os::unix::ffi::OsStringExt as _;
 /// The words that a command may follow.
 const KEYWORDS: &str = "! { if then elif else while until do time -p command builtin exec";
 
+/// The commands that only prepare or enclose the work of a line.
+const PREPARATIONS: &str =
+    "for select case cd source . set export local declare read mkdir [ [[ test done fi esac }";
+
 /// The operators of `[[ … ]]` that evaluate their operands.
 const COMPARISONS: &str = "-eq -ne -lt -le -gt -ge";
 
@@ -31,6 +35,10 @@ pub(super) fn examine(words: &[Word], found: &mut Findings) {
     let Some((program, arguments)) = command.split_first() else {
         return;
     };
+    let is_outer = found.program.as_ref().is_none_or(|it| found.depth < it.0);
+    if is_outer && !is_one_of(program, PREPARATIONS) && !program.text.contains(&MARK) {
+        found.program = Some((found.depth, program.text.clone()));
+    }
     let has_option = |option| arguments.iter().any(|word| is_one_of(word, option));
     let names_variable = |word: &Word| name_part(word).contains(&MARK);
     let evaluator = match &program.text[..] {

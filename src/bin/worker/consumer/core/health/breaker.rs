@@ -11,6 +11,7 @@ use super::Attempt;
 use super::pace::Pace;
 use super::thresholds::Streak;
 use crate::consumer::core::{BreakerMode, Event};
+use crate::terms::{A_TASK, TASK, WORKER};
 use humantime::format_duration;
 use std::time::{Duration, Instant};
 use work_queue::base::counted;
@@ -186,11 +187,13 @@ impl Breaker {
     }
 
     pub fn on_success(&mut self) -> Option<Event> {
-        self.reset("a task succeeded")
+        self.reset(&format!("{A_TASK} succeeded"))
     }
 
     pub fn on_long_probe(&mut self) -> Option<Event> {
-        self.reset("a task has run much longer than those that failed")
+        self.reset(&format!(
+            "{A_TASK} has run much longer than those that failed"
+        ))
     }
 
     fn reset(&mut self, reason: &str) -> Option<Event> {
@@ -230,7 +233,7 @@ impl Breaker {
         }
         self.has_hinted = true;
         Some(Event::Note(format!(
-            "{} tasks failed in a row; to wait out an outage instead of using up retries, add \
+            "{} {TASK}s failed in a row; to wait out an outage instead of using up retries, add \
              --circuit-breaker 10m",
             self.failed_tasks()
         )))
@@ -245,7 +248,7 @@ impl Breaker {
         self.checks.is_stranded = false;
         if fleet == Fleet::HasHealthyPeer {
             let gap = self.pace.beside_healthy_peer();
-            return self.open(now + gap, " here, but not on another worker");
+            return self.open(now + gap, &format!(" here, but not on another {WORKER}"));
         }
         let gap = self.pace.shared_by(probing_peers + 1);
         let reason = match self.mode {
@@ -257,14 +260,14 @@ impl Breaker {
                     let text = format!(", which may be an outage (--circuit-breaker {limit})");
                     return self.open(now + gap.min(remaining), &text);
                 }
-                format!("tasks still fail after {limit} (--circuit-breaker)")
+                format!("{TASK}s still fail after {limit} (--circuit-breaker)")
             }
-            _ => "no other worker is healthy".to_owned(),
+            _ => format!("no other {WORKER} is healthy"),
         };
         if fleet == Fleet::SuccessfulPeersLeft {
             self.checks.is_stranded = true;
-            let text = " here, and the workers on which tasks succeeded have left";
-            return self.open(now + gap, text);
+            let text = format!(" here, and the {WORKER}s on which {TASK}s succeeded have left");
+            return self.open(now + gap, &text);
         }
         self.close(&reason)
     }
@@ -275,7 +278,7 @@ impl Breaker {
         (!was_open).then(|| Event::CircuitOpened {
             reason: format!(
                 "{} failed in a row{circumstances}",
-                counted(self.failed_tasks() as u64, "task")
+                counted(self.failed_tasks() as u64, TASK.as_str())
             ),
             error: self.streak.last_error().to_owned(),
         })

@@ -6,6 +6,7 @@
 
 use crate::consumer::core::{ExitStatus, Outcome, messages};
 use crate::stderr::error_line;
+use crate::terms::{A_TASK, TASK};
 use std::collections::BTreeSet;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::task::Task;
@@ -41,7 +42,7 @@ impl MissingProgram {
         let is_new = self.tasks.insert(messages::hash((task.id(), &task.body)));
         if is_new && self.tasks.len() == THRESHOLD {
             let text = format!(
-                "a program that COMMAND runs is missing on this host: the first {THRESHOLD} tasks \
+                "a program that COMMAND runs is missing on this host: the first {THRESHOLD} {TASK}s \
                  all failed with {} and are requeued: {}",
                 outcome.status.describe(),
                 escape(&error_line(&outcome.stderr).unwrap_or_default())
@@ -57,8 +58,8 @@ impl MissingProgram {
         self.unread += 1;
         if self.unread >= THRESHOLD && outcome.unread_for >= Outcome::STARTUP_GRACE {
             let text = format!(
-                "COMMAND has exited {} times in a row before reading a task, for at least {}s, and the \
-                 tasks are requeued; last error: {}",
+                "COMMAND has exited {} times in a row before reading {A_TASK}, for at least {}s, and the \
+                 {TASK}s are requeued; last error: {}",
                 self.unread,
                 Outcome::STARTUP_GRACE.as_secs(),
                 outcome.summary()

@@ -1,9 +1,10 @@
 //! Prints or holds each output, writes its entry, and halts the job if either fails.
 
 use super::State;
+use crate::run::job::destination;
 use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::{Entry, Room, Step};
-use crate::run::output::{destination, stdout};
+use crate::run::output::stdout;
 use crate::sink::{Halt, Notice, Output, TaskOutcome};
 use std::io;
 use std::time::{Duration, Instant};
@@ -191,7 +192,7 @@ impl State {
     fn fail(&mut self, halt: Halt, fault: Fault) {
         // The error itself comes only after the running tasks.
         if halt == Halt::Drain && self.halt.is_none() {
-            let text = format!("{fault}; starting no further task");
+            let text = format!("{fault}; starting no further input");
             self.report.warn_always(&text);
         }
         self.fault.get_or_insert(fault);

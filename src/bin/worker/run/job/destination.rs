@@ -1,11 +1,12 @@
 //! Remembers where a job's output has gone, and warns when that may have lost it.
 
-use crate::run::job::ledger::Totals;
-use crate::run::job::store::Job;
-use crate::run::job::whole_line::stdout_path;
-use crate::run::job::word::{Word, display};
+use super::ledger::Totals;
+use super::store::Job;
+use super::whole_line::{appending_to, stdout_path};
+use super::word::{Word, display};
 use rustix::fs::{OFlags, fcntl_getfl, fstat};
 use serde::{Deserialize, Serialize};
+use std::io::IsTerminal as _;
 use std::sync::LazyLock;
 use std::{fs, io};
 use work_queue::base::{counted, replace_file};
@@ -21,6 +22,7 @@ static WAS_EMPTY: LazyLock<bool> =
 enum Destination {
     File(Word),
     Pipe,
+    Terminal,
     Other,
 }
 
@@ -36,6 +38,7 @@ impl Destination {
         match stdout_path() {
             Some(path) => Self::File(path.as_path().into()),
             None if is_stdout_piped() => Self::Pipe,
+            None if io::stdout().is_terminal() => Self::Terminal,
             None => Self::Other,
         }
     }
@@ -69,12 +72,12 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             "the output of {inputs} went to a pipe, and is not printed again; whatever its reader had not saved is lost"
         )),
         Destination::Pipe => {}
-        Destination::Other => return,
+        Destination::Terminal | Destination::Other => return,
     }
     let _ = fs::remove_file(job.file(FILE));
 }
 
-/// Records where this session prints. The record only serves warnings, so an error is ignored.
+/// Records where this session prints. The record only serves messages, so an error is ignored.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
     if read(job).is_none_or(|earlier| earlier.to != to) {
@@ -95,6 +98,25 @@ pub fn warn_about_overwriting(report: &Report) {
             "the same line again would empty the file after `>`, and print only what is left; append with `>>`",
         );
     }
+}
+
+/// What appends to the file that the job has printed to, if there is one.
+pub fn redirection(job: &Job) -> String {
+    match read(job).map(|it| it.to) {
+        Some(Destination::File(path)) => appending_to(&path.to_path()),
+        _ => String::new(),
+    }
+}
+
+/// What `worker logs` says about an input of `job` that has no log file.
+pub fn instead_of_log(job: &Job) -> String {
+    let place = match read(job).map(|it| it.to) {
+        Some(Destination::File(path)) => display(&[path]),
+        Some(Destination::Pipe) => "a pipe".to_owned(),
+        Some(Destination::Terminal) => "the terminal".to_owned(),
+        Some(Destination::Other) | None => "the stdout of `worker run`".to_owned(),
+    };
+    format!("the job's output went to {place}; to keep each input's next time, add --log-dir DIR")
 }
 
 fn read(job: &Job) -> Option<Output> {

@@ -1,0 +1,95 @@
+//! Finds the job that a person means by a subcommand without `--job`.
+
+use super::args::EntryArgs;
+use crate::admin::Action;
+use crate::run;
+use std::env;
+use std::io::{self, IsTerminal as _};
+use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::base::{Kind, interrupt_handle, quoted};
+use work_queue::output::Report;
+use work_queue::queues::{QueueName, inspect_briefly};
+
+/// The options that show that a queue is meant.
+const QUEUE_OPTIONS: [&str; 3] = ["queue", "dead-letter-queue", "management"];
+
+#[derive(PartialEq, Eq)]
+pub(super) enum Guess {
+    Job(QueueName),
+    /// The user has been shown the line for the job.
+    Hinted,
+    None,
+}
+
+/// What a broker says about a queue at the first try.
+#[derive(PartialEq, Eq)]
+pub(super) enum Presence {
+    NoBroker,
+    NoLogin,
+    NoQueue,
+    /// The queue exists, or may.
+    Possible,
+}
+
+impl Presence {
+    pub(super) fn of(queue: &QueueName, connector: &Connector) -> Self {
+        let mut connection = match connector.without_retries().connect() {
+            Ok(connection) => connection,
+            Err(fault) if fault.is_outage() => return Self::NoBroker,
+            Err(fault) if fault.kind == Kind::Refused => return Self::NoLogin,
+            Err(_) => return Self::Possible,
+        };
+        // Dead letters may have outlived their work queue.
+        let is_missing =
+            |name: &QueueName| matches!(inspect_briefly(&connection, name.as_str()), Ok(None));
+        let has_none = is_missing(queue) && is_missing(&queue.dead_letters());
+        let _ = connection.close();
+        if has_none {
+            Self::NoQueue
+        } else {
+            Self::Possible
+        }
+    }
+}
+
+/// Only a command that shows something on a terminal takes the job. Any other prints its own line for it.
+pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
+    let Some(name) = likely_job(args, report) else {
+        return Guess::None;
+    };
+    if action.only_shows() && report.is_terminal() {
+        report.note(&format!("showing job {name}, the latest in this directory"));
+        return Guess::Job(name);
+    }
+    report.note("for the latest job in this directory, write:");
+    report.line_on_stderr(&format!("  {}", own_line(&name)));
+    Guess::Hinted
+}
+
+/// This directory's latest job, if a person has named no queue, and the default one does not exist.
+fn likely_job(args: &EntryArgs, report: &Report) -> Option<QueueName> {
+    let common = &args.worker.common;
+    let mut given = args.given.iter();
+    let names_queue = common.has_url()
+        || args.job.is_some()
+        || env::var_os("TASK_QUEUE").is_some()
+        || given.any(|option| QUEUE_OPTIONS.contains(&&*option.name));
+    if names_queue || !io::stderr().is_terminal() {
+        return None;
+    }
+    let name = run::latest_here()?;
+    let (_handle, never) = interrupt_handle();
+    let connection_name = format!("worker {}", report.worker_id());
+    let connector = common.connector(connection_name, RetryFor::Forever, never, None);
+    let presence = Presence::of(&common.work_queue().name, &connector.ok()?);
+    (presence != Presence::Possible).then_some(name)
+}
+
+/// This call's command line, with `--job`.
+fn own_line(name: &QueueName) -> String {
+    let arguments = env::args_os().skip(1);
+    let mut words: Vec<_> = arguments.map(|it| quoted(it.as_encoded_bytes())).collect();
+    let end = words.iter().position(|word| word == "--");
+    words.insert(end.unwrap_or(words.len()), name.as_option("--job"));
+    format!("worker {}", words.join(" "))
+}

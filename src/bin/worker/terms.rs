@@ -1,0 +1,40 @@
+//! The words that differ between the messages about a queue and those about a job of `worker run`.
+//!
+//! They are for stderr only. Stdout, JSON and stored errors always use the words of a queue.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+use work_queue::output::Report;
+
+pub const TASK: Term = Term("task", "input");
+pub const A_TASK: Term = Term("a task", "an input");
+pub const WORKER: Term = Term("worker", "host");
+pub const TERMINATES: Term = Term("terminates and requeues", "terminates");
+
+/// A process works on one queue or job.
+static IS_JOB: AtomicBool = AtomicBool::new(false);
+
+/// A word for a queue, and the one for a job.
+pub struct Term(pub &'static str, pub &'static str);
+
+/// Makes all later messages speak of a job.
+pub fn use_for_job(report: &Report) {
+    // Some JSON events quote a message.
+    IS_JOB.store(!report.is_json(), Ordering::Relaxed);
+}
+
+pub fn is_job() -> bool {
+    IS_JOB.load(Ordering::Relaxed)
+}
+
+impl Term {
+    pub fn as_str(&self) -> &'static str {
+        if is_job() { self.1 } else { self.0 }
+    }
+}
+
+impl fmt::Display for Term {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.as_str())
+    }
+}

@@ -1,0 +1,137 @@
+use super::User;
+use crate::env;
+use rustix::process::Signal;
+use serde_json::Value;
+use std::fs;
+
+#[test]
+fn a_failed_run_ends_with_each_cause_once() {
+    let user = User::new();
+    let line = "'case {} in a) ;; x*) echo bad >&2; exit 2 ;; *) echo no {} >&2; exit 3 ;; esac'";
+    let long = "x".repeat(2000);
+    let ended = user.bash(&format!(
+        "worker run -j 1 --retries 0 {line} ::: a b1 c1 d1 e1 {long}"
+    ));
+    let (name, stderr) = (user.latest_name(), ended.expect(1).stderr);
+    let (_, end) = stderr.split_once("1 done, 5 failed").unwrap();
+    let lines: Vec<_> = end.lines().skip(1).collect();
+    let first = "4 inputs: exit code 3: no {}|    b1|    c1|    d1|    and 1 more|1 input: exit code 2: bad";
+    assert_eq!(lines[..6].join("|"), first);
+    assert!(lines[6].starts_with("    xxx") && lines[6].chars().count() < 80);
+    let last = format!(
+        "to run the failed inputs again:|  worker run --resume {name}|details: worker dead list --job {name}"
+    );
+    assert_eq!(lines[7..].join("|"), last);
+    assert!(stderr.lines().all(|line| line.len() < 160), "{stderr}");
+    for word in ["task", "dead letter", "workers"] {
+        assert!(!stderr.contains(word), "{stderr}");
+    }
+}
+
+#[test]
+fn the_first_retry_is_explained_unless_retries_were_asked_for() {
+    let user = User::new();
+    let notes = |options| {
+        let ended = user.start(options, "bad1 bad2").ended().expect(1);
+        ended
+            .stderr
+            .matches("up to 3 times; if it must not run twice, add --retries 0")
+            .count()
+    };
+    assert_eq!(["", "--retries 3"].map(notes), [1, 0]);
+}
+
+#[test]
+fn a_short_job_ends_with_one_line_and_is_named_after_its_program() {
+    let user = User::new();
+    for line in [
+        "X=1 touch",
+        "'for i in 1; do touch {}; done'",
+        "'cd . && X=$(date +%s) touch {}'",
+    ] {
+        let stderr = user
+            .bash(&format!("worker run {line} ::: a"))
+            .expect(0)
+            .stderr;
+        assert!(stderr.starts_with("job touch-"), "{stderr}");
+        assert_eq!(stderr.lines().count(), 1, "{stderr}");
+    }
+}
+
+#[test]
+fn a_job_that_has_stopped_says_why_and_how_it_goes_on() {
+    for (signal, reason) in [
+        (Signal::HUP, "its terminal was closed"),
+        (Signal::INT, "it was interrupted with Ctrl+C"),
+        (Signal::KILL, "it was killed"),
+    ] {
+        let user = User::new();
+        let mut run = user.start("-j 1 -p 1", "slow b");
+        user.wait_until_ran("slow");
+        env::wait_for("the list", || (user.jobs()[0]["sent"] == 2).then_some(()));
+        assert!(!user.worker("status --job last").stderr.contains("--resume"));
+        if signal == Signal::KILL {
+            run.kill();
+        } else {
+            run.signal(signal);
+            run.message("stopping after 1 running input; Ctrl+C again terminates it");
+            user.write("go", "");
+            run.ended().expect(75);
+        }
+        let line = format!("\n  worker run --resume {}\n", user.latest_name());
+        for subcommand in ["status --job last", "jobs"] {
+            let ended = user.worker(subcommand).expect(0).says(&line);
+            ended.says(&format!("because {reason}"));
+        }
+        user.write("go", "");
+        user.worker("run --resume").expect(0);
+        assert!(!user.worker("status --job last").stderr.contains("--resume"));
+    }
+}
+
+#[test]
+fn later_commands_know_where_the_output_went() {
+    let user = User::new();
+    user.bash("worker run -j 1 --halt 1 'echo {}; test {} = a' ::: a b c > out")
+        .expect(1);
+    let line = format!("  worker run --resume {} >> out\n", user.latest_name());
+    user.worker("status --job last")
+        .says("(--halt)")
+        .says(&line);
+    let logs = user.worker("logs --job last a").expect(1);
+    logs.says("/work/out; to keep").says("add --log-dir DIR");
+}
+
+#[test]
+fn deletion_is_explained_only_for_old_jobs() {
+    let user = User::new();
+    user.start("--retries 0", "bad").ended().expect(1);
+    assert!(!user.worker("jobs").stderr.contains("--delete-older-than"));
+    let found = user.bash("echo \"$XDG_STATE_HOME\"/work-queue/jobs/*/*/record.json");
+    let path = found.stdout.trim();
+    let mut record: Value = serde_json::from_slice(&fs::read(path).unwrap()).unwrap();
+    record["started_ms"] = 1.into();
+    fs::write(path, record.to_string()).unwrap();
+    user.worker("jobs").says("--delete-older-than 30d");
+}
+
+#[test]
+fn the_name_of_a_job_gets_its_option() {
+    let user = User::new();
+    user.worker("run true ::: a").expect(0);
+    let name = user.latest_name();
+    for subcommand in ["status", "dead"] {
+        let ended = user.worker(&format!("{subcommand} {name}")).expect(2);
+        ended.says(&format!("write --job {name}"));
+    }
+}
+
+#[test]
+fn a_long_job_points_to_its_history() {
+    let user = User::new();
+    let ended = user.worker("run sleep ::: 10").expect(0);
+    ended.says(&format!(
+        "\ndetails: worker history --job {}\n",
+        user.latest_name()
+    ));
+}
