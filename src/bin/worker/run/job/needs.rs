@@ -2,8 +2,8 @@
 
 use crate::consumer::exported_function;
 use crate::run::line::command::functions_in;
-use crate::run::line::plan::Work;
 use crate::run::line::scope::{Scope, within};
+use crate::run::line::work::Work;
 use crate::template::is_shell;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -3,8 +3,8 @@
 use super::needs::Needs;
 use super::source::Source;
 use super::word::Word;
-use crate::run::line::plan::Work;
 use crate::run::line::scope::{Scope, within};
+use crate::run::line::work::Work;
 use crate::sink::Batches;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

@@ -3,8 +3,8 @@
 //! A command runs directly whenever it can, and `{1}` stays plain text wherever it can. Scripts rely on both.
 
 use super::advice::PERL_TIP;
-use super::plan::Work;
 use super::scope::{Scope, find, within};
+use super::work::Work;
 use crate::consumer::{CommandArgs, exported_function, find_program};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};

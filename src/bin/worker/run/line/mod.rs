@@ -4,7 +4,7 @@
 //!   and a place in the `help`.
 //! - `form` tells a new job from the two forms of `--resume`.
 //! - `options` has what only a run offers: halting, tags and live output.
-//! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it.
+//! - `plan` follows from the `inputs` and the `command`, and a `dry_run` prints it. A job records its `work`.
 //! - `advice` says what to write instead of what is refused, and `warnings` what may surprise.
 
 pub(super) mod advice;
@@ -19,3 +19,4 @@ pub(super) mod plan;
 pub(super) mod scope;
 pub(super) mod spellings;
 mod warnings;
+pub(super) mod work;

@@ -1,8 +1,8 @@
 //! Warnings for a command line that runs, but not as it would with GNU parallel.
 
 use super::command::functions_in;
-use super::plan::Work;
 use super::scope::find;
+use super::work::Work;
 use crate::consumer::{CommandArgs, exported_function};
 use crate::template::is_shell;
 use std::path::Path;
