@@ -12,13 +12,11 @@ pub(super) fn note(job: &Job, has_queue: bool, broker: &Broker, report: &Report)
         return;
     }
     let name = &job.name;
-    let has_failed = || {
-        job.read_ledger()
-            .is_ok_and(|it| it.totals().inputs.dead > 0)
-    };
+    // Earlier releases have recorded neither a source nor a reason.
+    let has_failed = job.record.source.is_some();
     report.note(&match &job.record.stop_reason {
         Some(reason) => format!("job {name} has stopped, because {reason}; to continue:"),
-        None if has_failed() => format!("job {name} has failed inputs; to run them again:"),
+        None if has_failed => format!("job {name} has failed inputs; to run them again:"),
         None => format!("job {name} has stopped; to continue:"),
     });
     report.line_on_stderr(&format!("  {}", broker.next_line(job, has_queue)));

@@ -35,7 +35,7 @@ pub struct Record {
     #[serde(default)]
     pub is_nested: bool,
     pub end: Option<End>,
-    /// Why the latest session has ended early, as a clause after "because".
+    /// Why the latest session has ended early, as a clause after "because". `None` if it has reached the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_reason: Option<String>,
     /// `None` in a job of release 0.5.0 or earlier, which has no digests.

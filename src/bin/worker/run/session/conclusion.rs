@@ -139,7 +139,11 @@ impl Conclusion<'_> {
         });
         let halt = halted.map(|it| format!("{} (--halt)", it.reason));
         let signal = self.signal_reason.filter(|_| self.verdict.is_none());
-        signal.or(error).map(str::to_owned).or(halt)
+        let other = self
+            .verdict
+            .is_none()
+            .then(|| "it was told to stop early".to_owned());
+        signal.or(error).map(str::to_owned).or(halt).or(other)
     }
 
     /// Ends a job in which nothing has run, and whose queue is deleted.
