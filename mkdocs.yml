@@ -44,6 +44,7 @@ nav:
       - docs/guide/several-machines.md
       - docs/guide/failures.md
       - docs/guide/morning-after.md
+      - docs/guide/queues.md
       - docs/guide/from-parallel.md
   - Examples:
       - docs/recipes.md
@@ -53,36 +54,25 @@ nav:
       - docs/installation.md
       - docs/troubleshooting.md
       - docs/limits.md
-      - Sending:
-          - docs/sending.md
-          - docs/csv.md
-          - docs/scheduling.md
-          - docs/results.md
       - Running:
           - docs/run.md
           - docs/commands.md
           - docs/persistent-commands.md
           - docs/ssh.md
           - docs/retries.md
-          - docs/broken-hosts.md
-          - docs/rate-limits.md
           - docs/operations.md
-      - Managing a job:
+      - Sending:
+          - docs/sending.md
+          - docs/results.md
+      - Managing:
           - docs/administration.md
-          - docs/status.md
           - docs/waiting.md
-          - docs/steering.md
-          - docs/dead-letters.md
           - docs/history.md
-          - docs/logs.md
       - Deploying:
-          - docs/private-broker.md
           - docs/brokers.md
-          - docs/clusters.md
           - docs/tls.md
           - docs/permissions.md
-          - docs/systemd.md
-          - docs/containers.md
+          - docs/services.md
           - docs/monitoring.md
           - SECURITY.md
       - docs/cli.md
@@ -94,5 +84,4 @@ nav:
       - docs/architecture.md
       - CONTRIBUTING.md
       - docs/development.md
-      - docs/simulation.md
       - docs/benchmarks.md

@@ -31,7 +31,7 @@ mod hosts;
 mod jobs;
 
 /// The fixture: a user with a private broker.
-mod owner;
+pub mod owner;
 
 /// Links that fall silent, and a launcher that is suspended.
 mod silence;

@@ -1,102 +1,118 @@
-//! The guide's pages for one machine, run as they are printed.
+//! The guide's pages for one machine, pasted in their order into the shell of a new user.
 
-use crate::env::{Shell, ShellOutput};
+use crate::env::{self, Ended, Shell};
+use crate::launch::owner::Owner;
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
 
 const FIRST_JOB: &str = include_str!("../../../docs/guide/first-job.md");
 const FAILURES: &str = include_str!("../../../docs/guide/failures.md");
 const MORNING_AFTER: &str = include_str!("../../../docs/guide/morning-after.md");
+const QUEUES: &str = include_str!("../../../docs/guide/queues.md");
 const FROM_PARALLEL: &str = include_str!("../../../docs/guide/from-parallel.md");
 
-/// The test's shell has its own broker and queue.
-const NOT_RUN: &str = "export AMQP_URL=";
-
 /// The one command that the guide shows failing.
-const FAILING: &str = "worker run --retries 1 wc -l ::: a.txt b.txt";
+const FAILING: &str = "worker run --resume --retries 1 gzip -kf ::: data/*.csv";
 
-/// The commands of a page: its `sh` blocks, and the lines of its `console` blocks that have a prompt.
-fn commands(page: &str) -> Vec<&str> {
-    let mut all = Vec::new();
+/// Runs a batch script or the command of `--wrap` at once.
+pub const SBATCH: &str = r#"sbatch() { if [ $# = 1 ]; then sh "$1"; else sh -c "${!#}"; fi; }
+"#;
+
+/// A page starts the private broker, on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(180);
+
+/// The lines of a page that are typed, and those that it shows as their output. `scripts/check-package` runs the
+/// blocks that need root.
+fn transcript(page: &str) -> (Vec<&str>, Vec<&str>) {
+    let (mut typed, mut shown) = (Vec::new(), Vec::new());
     for block in page.split("```").skip(1).step_by(2) {
         match block.split_once('\n').unwrap() {
-            ("sh", lines) => all.extend(lines.lines()),
-            (_, lines) => all.extend(lines.lines().filter_map(|line| line.strip_prefix("$ "))),
+            ("sh", lines) if lines.contains("sudo ") => {}
+            ("sh", lines) => typed.extend(lines.lines()),
+            ("console", lines) => {
+                typed.extend(lines.lines().filter_map(|line| line.strip_prefix("$ ")));
+                shown.extend(lines.lines().filter(|line| !line.starts_with(['$', '…'])));
+            }
+            // A line of a crontab begins with five fields.
+            (_, line) => typed.extend(line.trim_end().splitn(6, ' ').last()),
         }
     }
-    all.retain(|line| !line.starts_with(NOT_RUN));
-    all
+    (typed, shown)
 }
 
-/// Runs the commands of `page`, all of which but [`FAILING`] must succeed.
-fn run(shell: &mut Shell, page: &str) -> ShellOutput {
-    let script = commands(page).join("\n");
-    let script = script.replace(FAILING, &format!("{FAILING} && exit 9 || [ $? = 1 ]"));
-    let output = shell.run(&format!("(set -euo pipefail\n{script}\nwait) 2>&1"));
+/// `line` without what differs from one run to the next: IDs, times, the host's name and the widths of columns.
+fn constant_part(line: &str) -> String {
+    let mut words: Vec<&str> = line.split_whitespace().collect();
+    if words.first() == Some(&"hosts:") {
+        words.truncate(1);
+    }
+    let is_time = |it: &str| it.starts_with(char::is_numeric) && it.ends_with(['s', 'h']);
+    let is_batch = |it: &str| it.len() == 12 && it.chars().all(|c| c.is_ascii_hexdigit());
+    words.retain(|word| !word.starts_with("gzip-") && !is_time(word) && !is_batch(word));
+    words.join(" ")
+}
+
+fn paste(owner: &Owner, script: &str) -> Ended {
+    let path = format!("PATH={}:$PATH", env::bin_dir().display());
+    let script = format!("exec 2>&1; set -euo pipefail; {path}\n{SBATCH}{script}");
+    let mut bash = Command::new("bash");
+    bash.args(["-c", &script]).env_remove("TASK_QUEUE");
+    bash.env("LC_ALL", "C");
+    env::spawn(owner.adopt(bash))
+        .ended_within(DEADLINE)
+        .expect(0)
+}
+
+/// Runs the commands of `page`, all of which but [`FAILING`] must succeed and print what the page shows.
+fn follow(owner: &Owner, page: &str) {
+    let (typed, shown) = transcript(page);
+    let fails = format!("{FAILING} && exit 9 || [ $? = 1 ]");
+    let ended = paste(owner, &typed.join("\n").replace(FAILING, &fails));
+    let mut printed = ended.stdout.lines().map(constant_part);
+    for line in shown {
+        let expected = constant_part(line);
+        assert!(printed.any(|it| it == expected), "{line}\n{ended}");
+    }
+}
+
+#[test]
+fn one_job_goes_from_its_start_to_its_deletion() {
+    let owner = Owner::new();
+    follow(&owner, FIRST_JOB);
+    follow(&owner, FAILURES);
+    follow(&owner, MORNING_AFTER);
+    paste(&owner, "gzip -t data/part-{1,2,3,4,5}.csv.gz");
+    let record = fs::read_to_string(owner.path("job.csv")).unwrap();
+    assert_eq!(record.lines().count(), 1 + 5 + 2, "{record}");
+    assert!(paste(&owner, "worker jobs").stdout.contains("no jobs"));
+    follow(&owner, QUEUES);
+}
+
+#[test]
+fn the_line_for_cron_takes_each_file_once() {
+    let cron = *transcript(FIRST_JOB).0.last().unwrap();
+    let mut shell = Shell::new();
+    let outputs = ["a", "b"].map(|name| {
+        let arrival = format!("mkdir -p data; touch -d -5min data/{name}.csv");
+        shell.run(&format!(
+            "{arrival}; {cron} 2>&1; ls data/*.gz; rm data/*.gz"
+        ))
+    });
     shell.delete_jobs();
-    assert_eq!(output.code, 0, "{output:#?}");
-    output
-}
-
-/// Asserts that the page shows each text, and that its commands have printed it.
-fn assert_printed(page: &str, output: &ShellOutput, texts: &[&str]) {
-    for text in texts {
-        assert!(page.contains(text), "the page lacks {text}");
-        assert!(output.stdout.contains(text), "{text}: {output:#?}");
-    }
-}
-
-#[test]
-fn the_first_job_compresses_and_counts() {
-    let mut shell = Shell::new();
-    let output = run(&mut shell, FIRST_JOB);
-    let texts = [
-        "sent 3, confirmed 3, failed 0\n",
-        ": 3 done, after ",
-        "\nffmpeg -y -i films/a.mov films/a.mp4\n",
-        " [x] Received data/part-1.csv\n [x] Done\n",
-        "stopped: 3 done\n",
-        "1000 data/part-1.csv\n2000 data/part-2.csv\n3000 data/part-3.csv\n",
-    ];
-    assert_printed(FIRST_JOB, &output, &texts);
-    assert_eq!(shell.read("data/part-2.csv.top"), "2000\n1999\n1998\n");
-    assert_eq!(shell.run("gzip -t data/part-{1,2,3}.csv.gz").code, 0);
-}
-
-#[test]
-fn a_failed_task_is_resumed() {
-    let output = run(&mut Shell::new(), FAILURES);
-    let texts = [
-        "warning: input `b.txt` failed (attempt 1: exit code 1; retry in 1s)\n",
-        ": 1 done, 1 failed, after ",
-        "1 input: exit code 1: wc: b.txt: No such file or directory\n",
-    ];
-    assert_printed(FAILURES, &output, &texts);
-    assert!(output.stdout.contains("\n1 b.txt\n"), "{output:#?}");
-}
-
-#[test]
-fn the_morning_after_finds_the_failed_input() {
-    let mut shell = Shell::new();
-    shell.run(
-        "TASK_QUEUE+=-night; touch clip-116.mov
-         worker run -q $TASK_QUEUE --retries 0 --log-dir logs cat ::: clip-11{6,7}.mov",
+    assert_eq!(
+        outputs.map(|it| it.stdout),
+        ["data/a.csv.gz\n", "data/b.csv.gz\n"]
     );
-    let output = run(&mut shell, MORNING_AFTER);
-    for text in [
-        "sent 2, done 1, dead 1",
-        "\ncat: clip-117.mov: No such file",
-        "Deleted queue ",
-    ] {
-        assert!(output.stdout.contains(text), "{text}: {output:#?}");
-    }
-    assert_eq!(shell.read("redo"), "clip-117.mov\n");
-    assert_eq!(shell.read("job.csv").lines().count(), 3);
 }
 
 #[test]
 fn the_lines_of_gnu_parallel_run() {
     let mut shell = Shell::new();
     shell.run(r#"seq 20 > a.csv; seq 50 > "it's \$HOME; ok.csv""#);
-    run(&mut shell, FROM_PARALLEL);
+    let output = shell.run(&transcript(FROM_PARALLEL).0.join("\n"));
+    shell.delete_jobs();
+    assert_eq!(output.code, 0, "{output:#?}");
     assert_eq!(shell.read("a.top3"), "20\n19\n18\n");
     assert_eq!(shell.read("it's $HOME; ok.top3"), "50\n49\n48\n");
     assert_eq!(shell.run("cat *.top10 | wc -l").stdout, "20\n");

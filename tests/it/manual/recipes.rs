@@ -74,16 +74,6 @@ fn every_recipe_has_a_test() {
 }
 
 #[test]
-fn images_are_converted_on_several_workers() {
-    for (shell, _) in run("Convert files on many machines") {
-        for number in 1..=12 {
-            let png = shell.read(&format!("png/{number}.png"));
-            assert!(png.starts_with("\u{fffd}PNG"));
-        }
-    }
-}
-
-#[test]
 fn tasks_copy_their_files_from_and_to_a_store() {
     env::require_program("rsync");
     let [(local, _), (repeated, _)] = run("Machines without a shared disk");
@@ -171,14 +161,6 @@ fn every_task_gets_a_gpu() {
     for (mut shell, _) in run("One GPU per slot") {
         let placed = shell.run("grep -cx '[a-d] on GPU [01]' placement");
         assert_eq!(placed.stdout, "4\n");
-    }
-}
-
-#[test]
-fn each_file_is_sent_once() {
-    for (mut shell, _) in run("Send new files from cron") {
-        let processed = shell.run("sort processed");
-        assert_eq!(processed.stdout, "in/1.jpg\nin/2.jpg\nin/3.jpg\n");
     }
 }
 

@@ -1,5 +1,6 @@
 //! docs/guide/several-machines.md, with the broker and each worker in a network namespace of its own.
 
+use super::guide::SBATCH;
 use crate::env;
 use crate::launch::require_rabbitmq;
 use std::fs;
@@ -8,8 +9,8 @@ use std::time::Duration;
 
 const PAGE: &str = include_str!("../../../docs/guide/several-machines.md");
 
-/// The blocks for Docker, systemd and Slurm. `scripts/ci/check-docker-run` and `check-package` run the first two.
-const NOT_RUN: [&str; 5] = ["docker run", "groupadd", "chgrp", "systemctl", "sbatch"];
+/// `scripts/ci/check-docker-run` runs this block.
+const NOT_RUN: &str = "docker run";
 
 /// Starting two brokers and three calls of `rabbitmqctl` alone take a minute on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(300);
@@ -25,28 +26,30 @@ const NAMESPACES: [&str; 8] = [
     "--mount-proc",
 ];
 
-/// Creates the input, and a stand-in for `ffmpeg`. It and `gzip` wait until both machines run them, so that
-/// they share each job. The `gzip` with which `-S` copies the worker does not wait.
+/// Creates the input, and a `gzip` that waits until both machines run it, so that they share each job. The one
+/// with which `-S` copies the worker does not wait.
 const PREPARATION: &str = r#"
-mkdir -p /srv/shared/data /srv/shared/videos
-for n in $(seq 12); do seq "$n" | tee "/srv/shared/videos/clip $n.mov" > "/srv/shared/data/part $n.csv"; done
+mkdir -p /srv/shared/data
+for n in $(seq 12); do seq "$n" > "/srv/shared/data/part $n.csv"; done
 meet='touch "$0.$(hostname)"; until [ -e "$0.node1" ] && [ -e "$0.node2" ]; do sleep 0.1; done'
-printf '#!/bin/sh\n%s\n%s\n' "$meet" 'exec cp "$3" "$4"' > /srv/bin/ffmpeg
 printf '#!/bin/sh\n%s\n%s\n%s\n' '[ "$1" = -kf ] || exec /bin/gzip "$@"' "$meet" 'exec /bin/gzip -v "$@"' > /srv/bin/gzip
-chmod +x /srv/bin/ffmpeg /srv/bin/gzip
+chmod +x /srv/bin/gzip
 "#;
+
+/// Follows the batch job, which is submitted again when there is a further file.
+const RESUBMISSION: &str = "seq 13 > '/srv/shared/data/part 13.csv'; sbatch compress.sh 2>&1\n";
 
 /// Follows the block that starts the job in the background: a person types the next line only after the job has begun.
 const EVENING: &str = "until [ -e /srv/bin/gzip.node1 ]; do kill -0 $!; sleep 0.1; done\n";
 
 /// Follows the block that watches the job in the background: waits until `worker run` has exited by itself.
-const NIGHT: &str = "wait $!; worker history; worker delete --yes\n";
+const NIGHT: &str = "wait $!; worker history --job compress; worker delete --yes --job compress\n";
 
 fn blocks() -> Vec<&'static str> {
     let blocks = PAGE.split("```sh\n").skip(1);
     blocks
         .map(|rest| rest.split_once("```").unwrap().0)
-        .filter(|block| !NOT_RUN.iter().any(|command| block.contains(command)))
+        .filter(|block| !block.contains(NOT_RUN))
         .collect()
 }
 
@@ -57,9 +60,15 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     }
     require_rabbitmq();
 
-    let mut script = PREPARATION.to_owned();
+    let mut script = PREPARATION.to_owned() + SBATCH;
     for block in blocks() {
+        if block.contains("nohup") {
+            script += "rm /srv/bin/gzip.node?\n";
+        }
         script += block;
+        if block.contains("sbatch") {
+            script += RESUBMISSION;
+        }
         if block.contains("nohup") {
             script += EVENING;
         }
@@ -78,9 +87,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
     let ended = env::spawn(command).ended_within(DEADLINE).expect(0);
 
     let read = |path: &str| fs::read(srv.path().join(path)).unwrap();
-    for number in 1..=12 {
-        let clip = format!("shared/videos/clip {number}");
-        assert_eq!(read(&format!("{clip}.mp4")), read(&format!("{clip}.mov")));
+    for number in 1..=13 {
         assert!(read(&format!("shared/data/part {number}.csv.gz")).starts_with(b"\x1f\x8b"));
     }
     assert!(
@@ -100,6 +107,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         "\nnode1 ",
         "\nnode2 ",
         "Deleted queue compress ",
+        ": 1 done, 12 done earlier",
         "12 /srv/shared/data/part 12.csv",
     ] {
         assert!(ended.stdout.contains(text), "{text}: {ended}");
