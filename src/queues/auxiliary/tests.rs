@@ -92,8 +92,8 @@ fn the_manual_grants_each_permission_to_some_command() {
 #[test]
 fn the_manual_states_the_longest_queue_name_that_can_be_steered() {
     let longest = crate::task::SHORT_STRING_MAX - Auxiliary::Requests(0).name("").len();
-    let steering = include_str!("../../../docs/steering.md");
-    assert!(steering.contains(&format!("a queue name over {longest} bytes")));
+    let page = include_str!("../../../docs/administration.md");
+    assert!(page.contains(&format!("a queue name over {longest} bytes")));
 }
 
 #[test]
