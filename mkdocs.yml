@@ -35,7 +35,6 @@ markdown_extensions:
   - pymdownx.superfences
   - toc: { permalink: true }
 
-not_in_nav: docs/upgrading-0.1.md
 
 nav:
   - Overview: README.md
