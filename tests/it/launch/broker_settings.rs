@@ -32,6 +32,7 @@ fn each_setting_takes_effect() {
         return;
     };
     assert_eq!(first.expect(0).stdout, "a\n");
+    assert_eq!(fs::read(owner.file("preload.erl")).unwrap(), b"");
     check_values(&owner);
     check_alarms(&owner);
 
@@ -46,6 +47,11 @@ fn each_setting_takes_effect() {
         (owner.eval(TIMEOUTS) == "[180000]").then_some(())
     });
     check_stall(&owner, url.trim());
+    // The start ignores an error in this file, and would only be slow.
+    let preload = r#"{filelib:file_size("PATH") > 0, file:eval("PATH")}"#;
+    let path = owner.file("preload.erl");
+    let preload = preload.replace("PATH", path.to_str().unwrap());
+    assert_eq!(owner.eval(&preload), "{true,ok}");
 
     owner.worker("broker stop").expect(0);
     owner.worker("broker --idle-stop 1s").expect(0);

@@ -40,6 +40,12 @@ const LONG_CONFIRM_TIMEOUT: u32 = 180_000;
 /// The Erlang expressions that the broker evaluates when it has started.
 pub(super) const TIMERS_FILE: &str = "timers.erl";
 
+/// The Erlang expressions that the broker evaluates before it starts.
+pub(super) const PRELOAD_FILE: &str = "preload.erl";
+
+/// With less memory than this, a faster start is not worth the tens of megabytes that it costs.
+const MIN_PRELOAD_BYTES: u64 = 1 << 30;
+
 pub(super) fn write(
     directory: &Directory,
     state: &State,
@@ -60,6 +66,9 @@ pub(super) fn write(
         include_str!("timers.erl")
     );
     directory.write(TIMERS_FILE, &timers)?;
+    let has_room = total_memory().is_none_or(|total| total >= MIN_PRELOAD_BYTES);
+    let preload = has_room.then_some(include_str!("preload.erl"));
+    directory.write(PRELOAD_FILE, preload.unwrap_or_default())?;
     directory.write("enabled_plugins", "[].\n")
 }
 

@@ -4,7 +4,7 @@
 //! the broker runs: unlike a process ID, it is never stale after a kill or a reboot.
 
 use super::address::free_port;
-use super::configuration::{self, TIMERS_FILE};
+use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
 use super::directory::Directory;
 use super::flags::Flag;
 use super::installation::Installation;
@@ -76,6 +76,8 @@ pub(super) fn start(
     set_environment(&mut command, directory, installation, epmd_port)?;
     let distribution_port = free_port(&[amqp_port, epmd_port])?;
     command.env("RABBITMQ_DIST_PORT", distribution_port.to_string());
+    // Erlang puts these flags before those of the script, and the others after them.
+    command.env("ERL_AFLAGS", format!("-run file eval {PRELOAD_FILE}"));
     let timers = format!("-run file eval {TIMERS_FILE}");
     command.env("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", timers);
     command.current_dir(directory.path());
