@@ -37,7 +37,7 @@ enum Known {
 
 impl Default for Known {
     fn default() -> Self {
-        Self::Values(Values(Vec::new()))
+        Self::Values(Values::default())
     }
 }
 
@@ -128,38 +128,54 @@ impl Matcher {
     }
 }
 
-/// The earlier inputs, sorted by their digest. Among equal ones, those that have succeeded come first.
-struct Values(Vec<Value>);
+/// The earlier inputs. Most lists begin with successes in their old order, which are found without a search.
+#[derive(Default)]
+struct Values {
+    all: Vec<Value>,
+    /// So many were found in that way.
+    in_order: usize,
+    /// The others are sorted by their digest. Among equal ones, those that have succeeded come first.
+    is_sorted: bool,
+}
 
 struct Value {
     digest: Digest,
     position: u32,
+    has_succeeded: bool,
     /// In the first of equal inputs: how many of them the list has had.
     taken: u32,
 }
 
 impl Values {
     fn new(digests: impl Iterator<Item = (u32, Digest)>, ledger: &Ledger) -> Self {
-        let value = |(position, digest)| Value {
+        let value = |(position, digest): (u32, Digest)| Value {
             digest,
             position,
+            has_succeeded: ledger.has_succeeded(position.into()),
             taken: 0,
         };
-        let mut values: Vec<_> = digests.map(value).collect();
-        let rank = |it: &Value| (!ledger.has_succeeded(it.position.into()), it.position);
-        values.sort_unstable_by(|a, b| {
-            let by_digest = key(&a.digest).cmp(&key(&b.digest));
-            by_digest.then_with(|| rank(a).cmp(&rank(b)))
-        });
-        Self(values)
+        Self {
+            all: digests.map(value).collect(),
+            ..Self::default()
+        }
     }
 
     /// The position of an earlier input with this digest. Each is returned once.
     fn take(&mut self, digest: &Digest) -> Option<u64> {
-        let first = self.0.partition_point(|it| key(&it.digest) < key(digest));
-        let next = first + self.0.get(first)?.taken as usize;
-        let position = self.0.get(next).filter(|it| it.digest == *digest)?.position;
-        self.0[first].taken += 1;
+        let rest = &mut self.all[self.in_order..];
+        if !self.is_sorted {
+            let next = rest.first()?;
+            if next.has_succeeded && next.digest == *digest {
+                self.in_order += 1;
+                return Some(next.position.into());
+            }
+            rest.sort_unstable_by_key(|it| (key(&it.digest), !it.has_succeeded, it.position));
+            self.is_sorted = true;
+        }
+        let first = rest.partition_point(|it| key(&it.digest) < key(digest));
+        let next = first + rest.get(first)?.taken as usize;
+        let position = rest.get(next).filter(|it| it.digest == *digest)?.position;
+        rest[first].taken += 1;
         Some(position.into())
     }
 }
