@@ -1,4 +1,4 @@
-//! Data that the releases from 38230b5 to 2f9f61dc stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 81646b30 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -13,6 +13,9 @@ mod release_f8f11ecc;
 
 /// A run's record, success log and held output, as 2f9f61dc (0.4.0) stored them.
 mod release_2f9f61dc;
+
+/// A run's ledger, shell line and lists, as 81646b30 (0.5.0) stored them.
+mod release_81646b30;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};

@@ -8,6 +8,7 @@ use crate::run::{SCRIPT, User, outputs};
 use ring::digest::{SHA256, digest};
 use serde_json::json;
 use std::fs;
+use std::path::PathBuf;
 use url::Url;
 
 const SENT_AT: u64 = 1_798_443_496;
@@ -26,6 +27,18 @@ fn directory_name(text: &str) -> String {
     let hash = digest(&SHA256, text.as_bytes());
     let start = hash.as_ref()[..8].try_into().unwrap();
     format!("{:016x}", u64::from_be_bytes(start))
+}
+
+/// Creates the directory of the job `name` on the shared broker.
+pub fn job_directory(user: &User, name: &str) -> PathBuf {
+    let url = Url::parse(&env::shared().url).unwrap();
+    let broker = format!("{}:{}//", url.host().unwrap(), url.port().unwrap_or(5672));
+    let jobs = user.path("../state/work-queue/jobs");
+    let job = jobs
+        .join(directory_name(&broker))
+        .join(directory_name(name));
+    fs::create_dir_all(&job).unwrap();
+    job
 }
 
 #[test]
@@ -51,13 +64,7 @@ fn a_killed_job_prints_its_held_output_and_repeats_no_success() {
         "discarded": 0,
         "end": null,
     });
-    let url = Url::parse(&env::shared().url).unwrap();
-    let broker = format!("{}:{}//", url.host().unwrap(), url.port().unwrap_or(5672));
-    let jobs = user.path("../state/work-queue/jobs");
-    let job = jobs
-        .join(directory_name(&broker))
-        .join(directory_name(&admin.queue));
-    fs::create_dir_all(&job).unwrap();
+    let job = job_directory(&user, &admin.queue);
     fs::write(job.join("record.json"), record.to_string()).unwrap();
     fs::write(job.join("succeeded"), SUCCEEDED).unwrap();
     fs::write(job.join("spool"), SPOOL).unwrap();
