@@ -1,6 +1,6 @@
 //! Real brokers: one that the tests share, and private ones for tests that break theirs.
 
-use super::{Scratch, root, unique};
+use super::{HeavyTest, Scratch, root, unique};
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
@@ -15,6 +15,7 @@ pub struct Broker {
     name: Option<String>,
     /// The extra configuration, if another test may reuse the broker.
     settings: Option<[String; 2]>,
+    turn: Option<HeavyTest>,
 }
 
 /// Private brokers available for reuse. Starting one takes four seconds of CPU time.
@@ -72,7 +73,10 @@ impl Broker {
     /// them all, the first node first.
     pub fn cluster(conf: &str) -> Self {
         let conf = Scratch::file("settings", conf);
-        Self::start(&["--cluster", "3", "--conf", conf.as_str()])
+        let turn = HeavyTest::begin();
+        let mut cluster = Self::start(&["--cluster", "3", "--conf", conf.as_str()]);
+        cluster.turn = Some(turn);
+        cluster
     }
 
     /// Runs `scripts/broker VERB` for a node of a cluster, counted from 1.
@@ -107,6 +111,7 @@ impl Broker {
             url,
             name,
             settings,
+            turn: None,
         }
     }
 

@@ -10,6 +10,7 @@ mod gate;
 mod http;
 pub mod indexes;
 mod lines;
+mod load;
 mod long_way;
 mod proxy;
 mod relay;
@@ -28,6 +29,7 @@ pub use commands::{command, new_task, on, piped, send_and_wait, sh, words, worke
 pub use ended::Ended;
 pub use gate::Gate;
 pub use http::Http;
+pub use load::{HeavyTest, with_set_up};
 pub use long_way::LatencyProxy;
 pub use proxy::Proxy;
 pub use relay::relay;
@@ -102,7 +104,7 @@ pub fn assert_same(found: &[u8], expected: impl AsRef<[u8]>) {
     assert_eq!(found.len(), expected.len(), "bytes");
 }
 
-/// Polls until `check` returns a value.
+/// Polls until `check` returns a value. To repeat a whole scenario, use [`with_set_up`].
 pub fn wait_for<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     wait_until(what, || check().ok_or("nothing"))
 }

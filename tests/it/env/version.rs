@@ -79,7 +79,7 @@ pub fn is_root() -> bool {
     is_root
 }
 
-fn tell(what: &str) {
+pub(super) fn tell(what: &str) {
     let test = std::thread::current();
     let line = format!("{}: {what}\n", test.name().unwrap_or("a test"));
     // The test runner would capture `eprintln!`.

@@ -14,16 +14,18 @@ use std::process::Command;
 use tempfile::TempDir;
 
 /// A state directory, whose broker is stopped on drop.
-struct Home(TempDir);
+struct Home {
+    state: TempDir,
+    _turn: env::HeavyTest,
+}
 
 impl Home {
     fn new() -> Self {
-        Self(
-            tempfile::Builder::new()
-                .prefix("a home ü")
-                .tempdir()
-                .unwrap(),
-        )
+        let state = tempfile::Builder::new().prefix("a home ü").tempdir();
+        Self {
+            state: state.unwrap(),
+            _turn: env::HeavyTest::begin(),
+        }
     }
 
     fn start(&self, arguments: &[&str]) -> Running {
@@ -31,7 +33,7 @@ impl Home {
         command
             .arg("broker")
             .args(arguments)
-            .env("XDG_STATE_HOME", self.0.path());
+            .env("XDG_STATE_HOME", self.state.path());
         // The settings of another broker must not apply.
         command
             .env("RABBITMQ_NODE_PORT", "1")
@@ -44,7 +46,7 @@ impl Home {
     }
 
     fn directory(&self) -> PathBuf {
-        let entries = fs::read_dir(self.0.path().join("work-queue/broker")).unwrap();
+        let entries = fs::read_dir(self.state.path().join("work-queue/broker")).unwrap();
         let [entry] = entries.collect::<Vec<_>>().try_into().unwrap();
         entry.unwrap().path()
     }
@@ -55,7 +57,7 @@ impl Home {
         let mut command = Command::new("unshare");
         command.args(namespaces);
         command.args(["sh", "-ec", script, env!("CARGO_BIN_EXE_worker")]);
-        command.env_clear().env("XDG_STATE_HOME", self.0.path());
+        command.env_clear().env("XDG_STATE_HOME", self.state.path());
         command.env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
         env::may_unshare(&namespaces).then(|| env::spawn(command).ended())
     }

@@ -118,7 +118,7 @@ fn a_broker_that_a_run_has_started_stops_when_idle_unless_its_url_was_printed() 
 /// Only a start or a stop is worth a note.
 fn check_brief_lock(owner: &Owner) {
     // The note is due after a second. On a busy machine, it takes several tries to release the lock sooner.
-    let stderr = env::wait_for("a brief lock", || {
+    let stderr = env::with_set_up("a brief lock", || {
         let lock = hold_command_lock(owner);
         let started = Instant::now();
         let brief = owner.start("broker");

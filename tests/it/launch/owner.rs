@@ -1,7 +1,7 @@
 //! A user who has no broker but the private one.
 
 use super::require_rabbitmq;
-use crate::env::{self, Ended, Running};
+use crate::env::{self, Ended, HeavyTest, Running};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::Value;
 use std::fs;
@@ -22,12 +22,18 @@ exec unshare --map-root-user --mount sh -ec '
 "#;
 
 /// A home and working directory, whose broker is stopped on drop. That is of the series in `BROKER_SERIES`.
-pub struct Owner(TempDir);
+pub struct Owner {
+    home: TempDir,
+    _turn: HeavyTest,
+}
 
 impl Owner {
     pub fn new() -> Self {
         require_rabbitmq();
-        let owner = Self(tempfile::tempdir_in("/tmp").unwrap());
+        let owner = Self {
+            home: tempfile::tempdir_in("/tmp").unwrap(),
+            _turn: HeavyTest::begin(),
+        };
         if let Ok(series) = std::env::var("BROKER_SERIES") {
             owner.install(&series);
         }
@@ -48,7 +54,7 @@ impl Owner {
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.home.path().join(name)
     }
 
     /// A file in the broker's directory.
@@ -67,8 +73,8 @@ impl Owner {
 
     /// Runs `command` as this user.
     pub fn adopt(&self, mut command: Command) -> Command {
-        command.current_dir(self.0.path()).env_remove("AMQP_URL");
-        command.env("HOME", self.0.path());
+        command.current_dir(self.home.path()).env_remove("AMQP_URL");
+        command.env("HOME", self.home.path());
         command.env("XDG_STATE_HOME", self.path("state"));
         command
     }

@@ -59,6 +59,7 @@ fn the_steps_lead_to_a_finished_job_on_two_machines() {
         return;
     }
     require_rabbitmq();
+    let _turn = env::HeavyTest::begin();
 
     let mut script = PREPARATION.to_owned() + SBATCH;
     for block in blocks() {

@@ -30,21 +30,12 @@ fn unconfirmed_tasks_are_saved_for_a_later_send() {
         unsent.as_str(),
         "--no-declare",
         "--confirm-timeout",
-        "1s",
+        "5s",
     ];
-    // A busy broker may need longer than the timeout for the tasks that fit.
-    let (admin, ended) = env::wait_until("three confirms in time", || {
-        let admin = Admin::with_queue(broker, "unsent", Kind::Full(3));
-        let ended = env::new_task(broker, &admin.queue, &arguments).expect(75);
-        let is_in_time = ended.stderr.contains("confirmed 3");
-        if is_in_time {
-            Ok((admin, ended))
-        } else {
-            Err(ended)
-        }
-    });
-    ended
-        .says("is full or unavailable; gave up after 1s")
+    let admin = Admin::with_queue(broker, "unsent", Kind::Full(3));
+    env::new_task(broker, &admin.queue, &arguments)
+        .expect(75)
+        .says("is full or unavailable; gave up after 5s")
         .says("sent 6, confirmed 3, failed 3; the 3 unconfirmed are in ");
     assert_eq!(unsent.read(), b"4\r\n5 \xff\n  6 \n");
     assert_eq!(admin.bodies(), [b"1", b"2", b"3"]);

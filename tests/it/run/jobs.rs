@@ -185,6 +185,7 @@ fn without_a_url_a_job_uses_the_private_broker_and_survives_its_stop() {
         }
     }
     require_rabbitmq();
+    let _turn = env::HeavyTest::begin();
     let user = User::new();
     let _stop = Stop(&user);
     let private = |mut command: Command| {

@@ -124,7 +124,7 @@ fn the_tasks_directory_moves_with_the_jobs() {
 fn a_list_that_was_cut_short_never_succeeds() {
     // Ctrl+C may end the writer of the list up to 100 ms before it reaches the reader. On a busy machine, it
     // takes several tries to be that quick.
-    let (user, run) = env::wait_for("a prompt signal", || {
+    let (user, run) = env::with_set_up("a prompt signal", || {
         let user = User::new();
         let mut command = user.script("", "");
         command.stdin(Stdio::piped());
@@ -188,7 +188,7 @@ fn a_list_with_an_error_runs_as_far_as_it_was_sent() {
 #[test]
 fn a_pipe_may_end_just_after_the_worker() {
     // The run gives up the pipe a second after the worker has stopped. A try that took longer proves nothing.
-    let sent = env::wait_for("a prompt end of the pipe", || {
+    let sent = env::with_set_up("a prompt end of the pipe", || {
         let user = User::new();
         let mut command = user.script("--max-tasks 1 --log-format json", "");
         command.stdin(Stdio::piped());

@@ -125,7 +125,7 @@ fn an_idle_sender_outlasts_a_broker_outage() {
     let proxy = Proxy::start(&broker.url);
     let confirmed = Scratch::file("confirmed", "");
     // The short timeouts also apply to the first connection, which a busy broker may delay.
-    let (mut sender, mut stdin) = env::wait_until("the first connection", || {
+    let (mut sender, mut stdin) = env::with_set_up("a prompt first connection", || {
         let mut sender = env::on("new_task", &proxy.url, &admin.queue);
         sender.args(["--retry-for", "1s", "--connect-timeout", "500ms"]);
         sender.args(["--skip-sent", confirmed.as_str()]);
@@ -137,10 +137,11 @@ fn an_idle_sender_outlasts_a_broker_outage() {
         loop {
             let line = sender.message("");
             if line.starts_with("error: ") {
-                return Err(line);
+                assert!(line.contains("500ms"), "{line}");
+                return None;
             }
             if line.contains("connected to") {
-                return Ok((sender, stdin));
+                return Some((sender, stdin));
             }
         }
     });
