@@ -26,9 +26,9 @@ RUN apt-get update && \
     apt-get install -y --no-install-recommends ca-certificates cargo gcc libc6-dev
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --bins
+RUN cargo build --profile dist --locked --bins
 
 FROM runtime
 # Whom amqps:// trusts.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
-COPY --from=build /src/target/release/new_task /src/target/release/worker /usr/local/bin/
+COPY --from=build /src/target/dist/new_task /src/target/dist/worker /usr/local/bin/

@@ -15,6 +15,8 @@ HEADLINE_SERIES = "4.3"
 HEADLINE_JOBS = ["job-eight", "job-150ms", "job-bad"]
 # The README's comparisons: a row's key, and a peer in it.
 HEADLINES = [
+    ("run-sleep", "parallel"),
+    ("run-true", "parallel"),
     ("ssh", "parallel -S"),
     ("ssh", "parallel --controlmaster -S"),
     ("bulk", "lapin"),
@@ -31,8 +33,6 @@ MANUAL_PEERS = {
     *HEADLINES,
     ("run-one", "parallel"),
     ("run-pipe", "parallel"),
-    ("run-sleep", "parallel"),
-    ("run-true", "parallel"),
     ("one", "celery"),
     ("bulk", "celery"),
     ("json-lines", "celery, prefork"),
@@ -63,6 +63,7 @@ def for_manual(report: Report) -> str:
     """The results that help to choose a tool."""
     pairs = [pair for row in report.rows if not row.is_job for pair in table.pairs(row) if pair.is_with_tool]
     chosen = [pair for pair in pairs if pair.is_loss or (pair.row.key, pair.peer.name) in MANUAL_PEERS]
+    chosen += [pair for row in report.rows if row.key == "broker-start" for pair in table.pairs(row)]
     jobs = [row for row in report.rows if row.is_job]
     fleet = [row for row in report.rows if row.key in MANUAL_FLEET]
     return table.selection(report.version, report.facts, jobs, chosen, fleet)
