@@ -67,14 +67,14 @@ impl Halt {
         }
     }
 
-    /// The reason for halting, as in `3 tasks failed`.
-    pub fn reason(self, counts: ResultCounts) -> String {
+    /// The reason for halting, as in `3 tasks failed` for the `noun` "task".
+    pub fn reason(self, counts: ResultCounts, noun: &str) -> String {
         let verb = match self.trigger {
             Trigger::Fail => "failed",
             Trigger::Success => "succeeded",
             Trigger::Done => "ended",
         };
-        format!("{} {verb}", counted(self.matching(counts), "task"))
+        format!("{} {verb}", counted(self.matching(counts), noun))
     }
 
     fn matching(self, counts: ResultCounts) -> u64 {

@@ -46,6 +46,9 @@ step 'worker dead list --bodies'
 new_task --quiet hello
 step 'worker status # with a queue'
 step 'worker delete --yes # with a queue'
+AMQP_URL=amqp://localhost worker run -q mine true ::: a 2>log
+step 'worker status # of another broker'
+worker delete --yes -u amqp://localhost -q mine >log
 step 'worker jobs --job mine'
 "#;
 
@@ -90,7 +93,7 @@ fn on_a_terminal_a_subcommand_finds_the_latest_job() {
         }
     };
     let (named, waits) = ("showing job mine, the latest", &["retrying"]);
-    let again = "  worker run --resume mine\n";
+    let again = "  worker run --resume mine >> out\n";
     check("worker status", 0, &[named, "dead 1", again], waits);
     check("worker dead", 0, &[named, "no b", "1 failed input"], waits);
     check("worker history", 0, &[named, "sent 2, done 1"], waits);
@@ -112,5 +115,7 @@ fn on_a_terminal_a_subcommand_finds_the_latest_job() {
     check("cat err", 0, &["connection refused"], &["mine"]);
     check("worker status # with a queue", 0, &["waiting 1"], &["mine"]);
     check("worker delete --yes # with a queue", 0, &[], &["mine"]);
+    let other = "worker status # of another broker";
+    check(other, 73, &["mine, is on another broker"], &[named]);
     check("worker jobs --job mine", 0, &["failed"], &[]);
 }

@@ -10,7 +10,7 @@ fn no_task_starts_after_the_failure_that_halts() {
             "a bad1 b bad2 c d",
         );
         let ended = run.ended().expect(1).says("2 done, 2 failed, 2 left");
-        ended.says("halted, because 2 tasks failed");
+        ended.says("halted, because 2 inputs failed");
         assert_eq!(user.ran(), "a b bad1 bad2");
         user.write("fixed", "");
         user.worker("run --resume").expect(0).says("6 done");

@@ -135,3 +135,43 @@ fn a_long_job_points_to_its_history() {
         user.latest_name()
     ));
 }
+
+#[test]
+fn the_next_line_has_the_file_before_any_output_and_the_list_if_it_is_needed() {
+    let user = User::new();
+    user.bash("worker run --retries 0 false ::: a > out")
+        .expect(1);
+    let name = user.latest_name();
+    let status = || user.worker("status --job last").expect(0);
+    status().says(&format!("again:\n  worker run --resume {name} >> out\n"));
+    let terminal = env::Terminal::run(&user.command("run --resume"), 200, 24);
+    terminal.shows("add `>> out`");
+    assert_eq!(terminal.ended().0, 1);
+    user.worker("dead drop --yes --job last").expect(0);
+    status().says(&format!("  worker run --resume -q {name} "));
+}
+
+#[test]
+fn the_history_accounts_for_a_list_that_was_sent_again() {
+    let user = User::new();
+    user.worker("run -j 1 --max-tasks 1 true ::: a b c")
+        .expect(75);
+    user.worker("run --resume true ::: a b c").expect(0);
+    let history = user.worker("history --job last").expect(0).stdout;
+    let totals = "sent 5, done 3, dead 0, cancelled 2, unaccounted for 0";
+    assert!(history.contains(totals), "{history}");
+}
+
+#[test]
+fn only_added_tasks_keep_an_old_job() {
+    let user = User::new();
+    user.worker("run --retries 0 test a = ::: a b").expect(1);
+    user.worker("run --resume test a = ::: a").expect(0);
+    let mut sender = env::on("new_task", &user.url, &user.latest_name());
+    sender.arg("added");
+    env::spawn(sender).ended().expect(0);
+    let delete = || user.worker("jobs --delete-older-than 0 --yes");
+    delete().expect(1).says("added later");
+    user.worker("purge --yes --job last").expect(0);
+    delete().expect(0);
+}

@@ -3,6 +3,7 @@
 use super::config::Config;
 use super::core::{Ack, Disposition, Event, ExitStatus, Job, Outcome as RunOutcome, TaskEvent};
 use super::inbox::Outbox;
+use crate::sink::Batches;
 use crate::stderr::{last_bytes, shorten, visible_lines};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -57,10 +58,12 @@ pub struct Recorder {
     slots: Vec<Option<Run>>,
     /// Last attempts, whose outcome depends on whether the broker confirms the dead letter.
     settling: Vec<Run>,
+    /// The lists of the worker's job, if it has one.
+    batches: Option<Batches>,
 }
 
 impl Recorder {
-    pub fn start(config: &Config, outbox: Outbox) -> Result<Self, Fault> {
+    pub fn start(config: &Config, batches: Option<Batches>, outbox: Outbox) -> Result<Self, Fault> {
         let origin = Origin {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
@@ -77,6 +80,7 @@ impl Recorder {
             has_consumed: false,
             slots: Vec::new(),
             settling: Vec::new(),
+            batches,
         })
     }
 
@@ -163,6 +167,15 @@ impl Recorder {
                 if let Some(run) = self.take(job) {
                     self.record_if_ended(run, Outcome::Interrupted);
                 }
+            }
+            // The history would otherwise miss what a later list has replaced.
+            TaskEvent::Skipped
+                if self
+                    .batches
+                    .as_ref()
+                    .is_some_and(|it| it.is_stale(&job.task)) =>
+            {
+                self.record_without_run(job, Outcome::Cancelled, None);
             }
             TaskEvent::Retried { .. } | TaskEvent::Skipped => {}
         }

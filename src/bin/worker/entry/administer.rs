@@ -72,18 +72,23 @@ fn on_job(
 ) -> Result<ExitCode, Fault> {
     let mut config = config(args, common, &action, report)?;
     config.instead_of_log = Some(run::instead_of_log(job));
-    let next_step = |has_queue, report: &Report| {
-        run::note_next_step(job, has_queue, common, &args.given, report)
+    // A hint must not change the exit code.
+    let next_step = |report: &Report| {
+        let connector = config.connector.without_retries();
+        let _ = run::note_next_step(job, common, &args.given, &connector, report);
     };
     if matches!(action, Action::Status(Refresh::Watch)) {
-        next_step(true, report)?;
+        next_step(report);
     }
     let is_status = matches!(action, Action::Status(Refresh::Once));
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
-        Ok(code) if is_status => next_step(true, report).map(|()| code),
+        Ok(code) if is_status => {
+            next_step(report);
+            Ok(code)
+        }
         Err(fault) if fault.kind == Kind::Queue && lacks_queue() => {
-            next_step(false, report)?;
+            next_step(report);
             let (name, hint) = (&job.name, job.name.hint("worker", "jobs"));
             let text = format!("the broker no longer has job {name}; `{hint}` shows its totals");
             Err(Fault::new(Kind::Queue, text))

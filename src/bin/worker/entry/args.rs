@@ -137,8 +137,11 @@ impl CommandLine for EntryArgs {
             // clap would only suggest --job.
             None if word == "--jobs" => Some("for N tasks at once, write -j N"),
             Some("resume") if is_job() => {
-                Some("to continue a job, write: worker run --resume NAME")
+                return Some(format!(
+                    "to end a pause, write --job {word}; to continue a job that has stopped: worker run --resume {word}"
+                ));
             }
+
             Some(_) if is_job() => return Some(format!("for this job, write --job {word}")),
             _ => is_host.then_some(HOST_LIST_TIP),
         };

@@ -54,9 +54,16 @@ impl Presence {
 
 /// Only a command that shows something on a terminal takes the job. Any other prints its own line for it.
 pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
-    let Some(name) = likely_job(args, report) else {
+    let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
     };
+    // The private broker may have another job of that name.
+    if !is_private {
+        report.note(&format!(
+            "the latest job in this directory, {name}, is on another broker; give its URL and --job"
+        ));
+        return Guess::Hinted;
+    }
     if action.only_shows() && report.is_terminal() {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
@@ -67,7 +74,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
 }
 
 /// This directory's latest job, if a person has named no queue, and the default one does not exist.
-fn likely_job(args: &EntryArgs, report: &Report) -> Option<QueueName> {
+fn likely_job(args: &EntryArgs, report: &Report) -> Option<(QueueName, bool)> {
     let common = &args.worker.common;
     let mut given = args.given.iter();
     let names_queue = common.has_url()
@@ -77,12 +84,12 @@ fn likely_job(args: &EntryArgs, report: &Report) -> Option<QueueName> {
     if names_queue || !io::stderr().is_terminal() {
         return None;
     }
-    let name = run::latest_here()?;
+    let job = run::latest_here(common, report)?;
     let (_handle, never) = interrupt_handle();
     let connection_name = format!("worker {}", report.worker_id());
     let connector = common.connector(connection_name, RetryFor::Forever, never, None);
     let presence = Presence::of(&common.work_queue().name, &connector.ok()?);
-    (presence != Presence::Possible).then_some(name)
+    (presence != Presence::Possible).then_some(job)
 }
 
 /// This call's command line, with `--job`.

@@ -16,9 +16,8 @@ mod session;
 
 pub use job::delete::{delete_if_elsewhere, delete_queue};
 pub use job::destination::instead_of_log;
-pub use job::list::list_jobs;
+pub use job::list::{list_jobs, note_next_step};
 pub use job::lookup::{has_jobs, is_job, latest_here, select_job};
-pub use job::next_step::note_next_step;
 pub use job::store::Job;
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;

@@ -116,7 +116,7 @@ impl Sender<'_, '_> {
         let is_early = !pending.is_finished() || outstanding > 0;
         pending.halt();
         if is_early {
-            let reason = halt.reason(results);
+            let reason = halt.reason(results, "task");
             let next = match halt.mode {
                 HaltMode::Now => "not waiting for results".to_owned(),
                 _ => format!("waiting for {}", counted(outstanding, "result")),

@@ -127,9 +127,10 @@ impl<'a> EventLoop<'a> {
             pid: std::process::id(),
             obeys_cancellations: !config.core.is_simulated && config.core.ack == Ack::After,
         };
+        let batches = sink.map(|sink| sink.settings().batches.clone());
         let recorder = config
             .records_history
-            .then(|| Recorder::start(config, outbox.clone()));
+            .then(|| Recorder::start(config, batches, outbox.clone()));
         let obey_dismissal = hosted::obey_dismissal(config, &executor);
         Ok(Self {
             config,

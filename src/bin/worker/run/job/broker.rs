@@ -137,9 +137,8 @@ impl Broker {
     }
 
     /// The line that continues a job, for a call whose own stdout is not the job's.
-    pub fn next_line(&self, job: &Job, has_queue: bool) -> String {
+    pub fn next_line(&self, job: &Job, needs_list: bool) -> String {
         let redirection = destination::redirection(job);
-        let needs_list = job.record.sent.is_none() || !has_queue;
         let whole = whole_line(job, &self.access_options, &redirection).filter(|_| needs_list);
         whole.unwrap_or_else(|| self.resume_hint(&job.name) + &redirection)
     }

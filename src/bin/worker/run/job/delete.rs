@@ -54,8 +54,15 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     };
     let count = |connection: &mut _| Leftovers::count(connection, &job.name);
     // An earlier list may have left retries and dead letters.
-    let has_stale = job.record.queues.has_stale_tasks;
-    let has_tasks = |it: Leftovers| it.tasks > it.delayed || (!has_stale && it.tasks + it.dead > 0);
+    let queues = &job.record.queues;
+    let stale = if queues.has_stale_tasks {
+        queues
+            .stale_tasks
+            .max(job.read_ledger()?.totals().inputs.unlisted)
+    } else {
+        0
+    };
+    let has_tasks = |it: Leftovers| it.tasks + it.dead > stale;
     if job.record.has_succeeded()
         && with_connection(connector, report, count)?.is_some_and(has_tasks)
     {

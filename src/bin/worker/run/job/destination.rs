@@ -51,6 +51,13 @@ pub fn note_size() {
 
 /// Says once if the output of earlier sessions is gone, or may be.
 pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
+    let has_lost_file = job.record.stdout.is_some() && io::stdout().is_terminal();
+    if has_lost_file && job.record.end.is_none() {
+        report.warn(&format!(
+            "the rest of the output goes to the terminal; to complete the job's file, interrupt, and add `{}`",
+            redirection(job).trim_start()
+        ));
+    }
     let Some(Output { to, after }) = read(job) else {
         return;
     };
@@ -100,12 +107,10 @@ pub fn warn_about_overwriting(report: &Report) {
     }
 }
 
-/// What appends to the file that the job has printed to, if there is one.
+/// What appends to the file that was the job's stdout, if there is one.
 pub fn redirection(job: &Job) -> String {
-    match read(job).map(|it| it.to) {
-        Some(Destination::File(path)) => appending_to(&path.to_path()),
-        _ => String::new(),
-    }
+    let file = job.record.stdout.as_ref();
+    file.map_or_else(String::new, |path| appending_to(&path.to_path()))
 }
 
 /// What `worker logs` says about an input of `job` that has no log file.
@@ -116,7 +121,14 @@ pub fn instead_of_log(job: &Job) -> String {
         Some(Destination::Terminal) => "the terminal".to_owned(),
         Some(Destination::Other) | None => "the stdout of `worker run`".to_owned(),
     };
-    format!("the job's output went to {place}; to keep each input's next time, add --log-dir DIR")
+    let latest = if read(job).is_some_and(|it| it.after > 0) {
+        "latest "
+    } else {
+        ""
+    };
+    format!(
+        "the job's {latest}output went to {place}; to keep each input's next time, add --log-dir DIR"
+    )
 }
 
 fn read(job: &Job) -> Option<Output> {

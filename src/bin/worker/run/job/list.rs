@@ -22,7 +22,7 @@ use std::time::Duration;
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, interruptible, on_signal};
-use work_queue::cli::Common;
+use work_queue::cli::{Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
 use work_queue::queues::{Auxiliary, QueueName};
 
@@ -117,12 +117,32 @@ pub fn list_jobs(
     Ok(ExitCode::DONE)
 }
 
+/// Says how the job of `--job` goes on, if it has stopped. `common` has its broker.
+pub fn note_next_step(
+    job: &Job,
+    common: &Common,
+    given: &[GivenOption],
+    connector: &Connector,
+    report: &Report,
+) -> Result<(), Fault> {
+    let is_open = |job: &Job| job.record.end.is_none() && !job.is_running() && !report.is_json();
+    let Some(job) = job.reload()?.filter(is_open) else {
+        return Ok(());
+    };
+    let count = |connection: &mut _| figures(&job, connector, connection, report);
+    if let Some((figures, has_queue)) = with_connection(connector, report, count)? {
+        let broker = Broker::offline(common, given, report)?;
+        next_step::note(&job, figures, has_queue, &broker, report);
+    }
+    Ok(())
+}
+
 fn note_stopped_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
     let has_work = |row: &&Row| matches!(row.figures.state, State::Unfinished | State::Incomplete);
     let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
     let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
     for row in latest {
-        next_step::note(&row.job, row.has_queue, broker, report);
+        next_step::note(&row.job, row.figures, row.has_queue, broker, report);
     }
     if !older.is_empty() && !report.is_json() {
         let hint = broker.hint("jobs --job NAME");

@@ -160,9 +160,10 @@ pub fn jobs_here() -> Result<Vec<Job>, Fault> {
     Ok(jobs)
 }
 
-/// The name of this directory's latest job.
-pub fn latest_here() -> Option<QueueName> {
-    Some(jobs_here().ok()?.into_iter().next()?.name)
+/// The name of this directory's latest job, and whether this machine's private broker has it.
+pub fn latest_here(common: &Common, report: &Report) -> Option<(QueueName, bool)> {
+    let (job, reach) = latest(&stores(common, report).ok()?).ok()??;
+    Some((job.name, reach == Reach::Private))
 }
 
 /// Whether the user has a job on any broker.

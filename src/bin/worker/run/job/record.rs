@@ -38,6 +38,9 @@ pub struct Record {
     /// Why the latest session has ended early, as a clause after "because". `None` if it has reached the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_reason: Option<String>,
+    /// The file that was the stdout of the latest session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stdout: Option<Word>,
     /// `None` in a job of release 0.5.0 or earlier, which has no digests.
     pub source: Option<Source>,
     #[serde(default)]
@@ -57,6 +60,8 @@ pub struct Queues {
     pub later_lists: u64,
     /// The broker may still have tasks of an earlier list.
     pub has_stale_tasks: bool,
+    /// How many of those were last counted.
+    pub stale_tasks: u64,
     /// The queues are deleted, and only the ledger is kept.
     pub is_pruned: bool,
     /// The stores that the job has left. Their brokers may still have its queues.

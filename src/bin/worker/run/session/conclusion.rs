@@ -83,8 +83,9 @@ impl Conclusion<'_> {
             }
         }
         if let Some(verdict) = self.verdict {
-            self.job.record.queues.has_stale_tasks &=
-                verdict.leftovers.is_some_and(|it| it.tasks > 0);
+            let queues = &mut self.job.record.queues;
+            queues.stale_tasks = verdict.leftovers.map_or(0, |it| it.tasks);
+            queues.has_stale_tasks &= queues.stale_tasks > 0;
         }
         self.job.record.stop_reason = self.stop_reason(failure.as_ref(), halted.as_ref());
         let failure = failure.or(self.job.save().err());

@@ -49,7 +49,7 @@ impl Halting {
 
     pub fn halted(&self) -> Option<Halted> {
         Some(Halted {
-            reason: self.policy.reason(self.decisive?),
+            reason: self.policy.reason(self.decisive?, "input"),
             code: self.policy.exit_code(self.counts),
         })
     }

@@ -18,6 +18,7 @@ pub(super) mod start;
 
 use super::job::broker::{Broker, admin_config, with_connection};
 use super::job::store::{Job, Lock};
+use super::job::whole_line::stdout_path;
 use super::job::word::Word;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
@@ -117,9 +118,6 @@ impl<'a> Session<'a> {
         if !work.has("retries") && !work.has("on-failure") {
             sink.announce_retries(worker.retries());
         }
-        // The conclusion replaces this. It only serves a message, so a failure stops nothing.
-        self.job.record.stop_reason = Some(NO_CONCLUSION.to_owned());
-        let _ = self.job.save();
         sink.print_held();
         if worker.passes_url() {
             sink.expect_other_tasks();
@@ -132,6 +130,7 @@ impl<'a> Session<'a> {
         let shows_progress = !feed.as_ref().is_some_and(Feed::is_typed);
         let progress =
             shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
+        self.record_start();
         let sending = feed.zip(digests).map(|(feed, digests)| {
             let parts =
                 feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report);
@@ -177,6 +176,13 @@ impl<'a> Session<'a> {
             errors,
         };
         conclusion.finish(&self.signals.next()?, report)
+    }
+
+    /// These fields only serve messages, so a failure stops nothing. The conclusion replaces the reason.
+    fn record_start(&mut self) {
+        self.job.record.stop_reason = Some(NO_CONCLUSION.to_owned());
+        self.job.record.stdout = stdout_path().map(|path| path.as_path().into());
+        let _ = self.job.save();
     }
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.

@@ -54,7 +54,10 @@ impl State {
         } else if let (Entry::Held(..), Some(failure)) = (&entry, &outcome.failure) {
             if failure.has_stderr {
                 self.held_errors.insert(position);
-                let text = format!("{}; the whole output follows in its turn", failure.error);
+                let text = format!(
+                    "the output of `{}` follows in its turn; {}",
+                    failure.input, failure.error
+                );
                 self.report.note(&text);
             }
         }
