@@ -292,6 +292,13 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
+        // `nsenter` stops when its child does, and would then outlive the host.
+        for host in self.inits.keys() {
+            let pattern = format!("^{} ", self.enter(host));
+            let _ = Command::new("pkill")
+                .args(["-CONT", "-f", &pattern])
+                .output();
+        }
         self.inits.clear();
         // `worker delete` refuses until the broker has noticed that the workers are gone.
         for _ in 0..20 {
