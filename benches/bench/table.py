@@ -126,8 +126,8 @@ def conditions(facts: dict[str, str], rows: list[Row]) -> str:
 
 
 def headlines(job_rows: list[Row], chosen: list[Pair]) -> str:
-    """Two short tables, limited to each row's first command."""
-    first = [pair for pair in chosen if pair.ours is pair.row.contenders[0]]
+    """Two short tables, limited to each row's first command and those that are always compared."""
+    first = [pair for pair in chosen if pair.ours is pair.row.contenders[0] or pair.ours.is_always_compared]
     return f"{jobs(job_rows, is_detailed=False)}\n\n{comparisons(first, with_range=False)}"
 
 
