@@ -35,7 +35,7 @@ pub use proxy::Proxy;
 pub use relay::relay;
 pub use running::{Running, spawn};
 pub use shell::{Shell, ShellOutput, bin_dir};
-pub use terminal::{Terminal, in_terminal};
+pub use terminal::{Terminal, close_terminal, in_terminal};
 pub use tls::{Certificates, Tls};
 pub use transcript::replay;
 pub use version::{Version, is_root, may_unshare, report_skipped, require_program};

@@ -3,7 +3,9 @@
 use super::DEADLINE;
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 use std::ffi::OsString;
+use std::fs;
 use std::io::{Read as _, Write};
+use std::os::unix::fs::MetadataExt as _;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
@@ -89,7 +91,7 @@ impl Terminal {
     }
 }
 
-/// Runs `command` in a terminal whose output is not read. Dropping the returned master closes the terminal.
+/// Runs `command` in a terminal whose output is not read. [`close_terminal`] closes it.
 pub fn in_terminal(
     command: &Command,
     columns: u16,
@@ -109,6 +111,15 @@ pub fn in_terminal(
     builder.cwd(folder.unwrap_or_else(|| super::root().into()));
     let child = pair.slave.spawn_command(builder).unwrap();
     (pair.master, child)
+}
+
+/// Closes the terminal of `child`, and waits until it is gone: a process that another test is spawning has a copy of
+/// `master` until its `exec`.
+pub fn close_terminal(master: Box<dyn MasterPty + Send>, child: &dyn Child) {
+    let stdout = format!("/proc/{}/fd/1", child.process_id().unwrap());
+    drop(master);
+    let is_open = || fs::metadata(&stdout).is_ok_and(|terminal| terminal.nlink() > 0);
+    assert!(wait_until(|| !is_open()), "the terminal stays open");
 }
 
 /// Reads the screen row by row, so that wrapped rows stay separate.

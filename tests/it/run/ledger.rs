@@ -77,7 +77,7 @@ fn the_output_for_a_closed_terminal_comes_with_the_resume() {
         let command = user.script(&format!("-j 2 {options}"), "::: slow1 slow2");
         let (terminal, mut run) = env::in_terminal(&command, 80, 24);
         user.wait_until_ran("slow1 slow2");
-        drop(terminal);
+        env::close_terminal(terminal, &*run);
         user.write("go", "");
         let status = env::wait_for("the exit", || run.try_wait().unwrap());
         assert_eq!(status.exit_code(), 75);
