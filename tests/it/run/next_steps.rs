@@ -175,3 +175,28 @@ fn only_added_tasks_keep_an_old_job() {
     user.worker("purge --yes --job last").expect(0);
     delete().expect(0);
 }
+
+#[test]
+fn replaced_inputs_that_have_left_the_queue_hide_no_added_task() {
+    let user = User::new();
+    user.worker("run -j 1 --backoff 1h --max-tasks 2 test a = ::: a b c d e")
+        .expect(75);
+    // Only the retry of `b` stays behind.
+    user.worker("run --job last --resume true ::: a f")
+        .expect(0);
+    let mut sender = env::on("new_task", &user.url, &user.latest_name());
+    sender.arg("added");
+    env::spawn(sender).ended().expect(0);
+    user.worker("jobs --delete-older-than 0 --yes")
+        .expect(1)
+        .says("added later");
+}
+
+#[test]
+fn the_tasks_of_a_list_that_was_cut_without_a_broker_keep_no_old_job() {
+    let user = User::new();
+    user.worker("run -j 1 --max-tasks 1 true ::: a b c")
+        .expect(75);
+    user.worker("run --job last --resume true ::: a").expect(0);
+    user.worker("jobs --delete-older-than 0 --yes").expect(0);
+}

@@ -56,9 +56,7 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
     // An earlier list may have left retries and dead letters.
     let queues = &job.record.queues;
     let stale = if queues.has_stale_tasks {
-        queues
-            .stale_tasks
-            .max(job.read_ledger()?.totals().inputs.unlisted)
+        queues.stale_tasks
     } else {
         0
     };

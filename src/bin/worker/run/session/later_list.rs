@@ -143,7 +143,8 @@ impl LaterList {
             self.line.host.clone_from(&job.record.host);
         }
         job.record.take_line(self.line);
-        job.record.queues.has_stale_tasks |= job.record.end.is_none();
+        let was_unfinished = job.record.end.is_none();
+        job.record.queues.has_stale_tasks |= was_unfinished;
         begin_list(job, inputs, &Others::default(), report)?;
         let options = job.record.work().run_options();
         let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
@@ -155,6 +156,11 @@ impl LaterList {
         self.feed.enter(&sink);
         sink.finish();
         let (failure, totals) = (sink.close(), sink.totals());
+        if was_unfinished {
+            // No worker has removed the inputs that this list lacks.
+            let stale = &mut job.record.queues.stale_tasks;
+            *stale = totals.inputs.unlisted.max(*stale);
+        }
         let has_ended = failure.is_none() && totals.held == 0;
         job.record.sent = Some(inputs);
         job.record.end = has_ended.then_some(job.record.end.unwrap_or(End::Succeeded));
