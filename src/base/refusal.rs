@@ -64,6 +64,12 @@ pub fn names_queue(reply: &Reply, queue: &str) -> bool {
     is_exact || truncated.is_some_and(|truncated| queue.starts_with(truncated))
 }
 
+/// Whether the broker has closed the connection because a quorum queue could not register a consumer,
+/// as when it has no leader.
+pub fn is_failed_consumer(reply: &Reply) -> bool {
+    reply.text.contains("failed consuming from quorum queue")
+}
+
 /// Whether a 404 is temporary. The code alone cannot tell: RabbitMQ also uses it for a queue that
 /// timed out, or whose node is down, starting or stopping. Taking such a queue for missing would
 /// count its tasks as none, so an unknown text is temporary.

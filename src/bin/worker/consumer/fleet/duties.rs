@@ -3,7 +3,8 @@
 use super::core::Duty;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
-use work_queue::base::{Backoff, Fault, Kind};
+use work_queue::base::{Backoff, Fault, Kind, refusal};
+use work_queue::queues::QueueType;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -20,6 +21,8 @@ const INTERNAL_ERROR: u16 = 541;
 
 pub struct Schedule {
     created: Instant,
+    /// The worker cannot work without a majority, so it loses nothing with a connection that has none.
+    needs_majority: bool,
     assigned: BTreeSet<Duty>,
     /// Duties that can never succeed, for lack of permission or because a name is too long.
     impossible: BTreeSet<Duty>,
@@ -32,6 +35,7 @@ impl Schedule {
     pub fn new(now: Instant) -> Self {
         Self {
             created: now,
+            needs_majority: false,
             assigned: BTreeSet::new(),
             impossible: BTreeSet::new(),
             not_before: BTreeMap::new(),
@@ -48,7 +52,8 @@ impl Schedule {
     }
 
     /// Permissions may have changed, so a new connection tries the impossible duties once more.
-    pub fn reconnected(&mut self) {
+    pub fn reconnected(&mut self, queue_type: Option<QueueType>) {
+        self.needs_majority = queue_type == Some(QueueType::Quorum);
         self.impossible.clear();
     }
 
@@ -113,14 +118,22 @@ impl Schedule {
         }
     }
 
-    /// The connection was lost during an attempt that began at `started`.
+    /// The connection was lost during an attempt that began at `started`. If the attempt seems to be
+    /// the cause, it is postponed, so that the worker can work on its next connection.
     pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
+        let has_stalled = now >= started + STALL;
+        // The worker must reply to requests as soon as the cluster works again.
+        if fault.reply().is_some_and(refusal::is_failed_consumer)
+            || (has_stalled && self.needs_majority && duty == Duty::Requests)
+        {
+            return;
+        }
         // Postponing the probe lets cancelled tasks run, so only a stall justifies it.
         let has_crashed_channel = duty != Duty::Probe
             && fault
                 .reply()
                 .is_some_and(|reply| reply.code == INTERNAL_ERROR);
-        if has_crashed_channel || now >= started + STALL {
+        if has_crashed_channel || has_stalled {
             self.backoff(duty).step();
             self.postpone(duty, now + MAX_BACKOFF);
         }
@@ -136,6 +149,7 @@ impl Schedule {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use work_queue::base::Reply;
 
     #[test]
     fn a_worker_that_may_not_listen_stays_off_the_roster() {
@@ -172,7 +186,33 @@ mod tests {
         schedule.lost_connection(Duty::Probe, &lost, now, now);
         assert!(schedule.expedite(Duty::Probe));
         schedule.lost_connection(Duty::Probe, &lost, now, now + STALL);
-        schedule.reconnected();
+        schedule.reconnected(None);
         assert!(!schedule.expedite(Duty::Probe));
+    }
+
+    #[test]
+    fn requests_are_postponed_only_where_that_lets_the_worker_work() {
+        use QueueType::{Classic, Quorum};
+        let binding = "INTERNAL_ERROR - Could not add binding due to timeout";
+        let consumer =
+            "INTERNAL_ERROR - failed consuming from quorum queue 'job' in vhost '/': noproc";
+        for (queue_type, text, took, is_postponed) in [
+            (Classic, binding, STALL, true),
+            (Quorum, binding, STALL, false),
+            (Quorum, consumer, STALL, false),
+            (Quorum, consumer, Duration::ZERO, false),
+            (Quorum, "INTERNAL_ERROR", Duration::ZERO, true),
+        ] {
+            let now = Instant::now();
+            let mut schedule = Schedule::new(now);
+            schedule.reconnected(Some(queue_type));
+            let fault = Fault::new(Kind::Lost, "").with_reply(Reply {
+                code: INTERNAL_ERROR,
+                text: text.to_owned(),
+            });
+            schedule.lost_connection(Duty::Requests, &fault, now, now + took);
+            let is_due = schedule.expedite(Duty::Requests);
+            assert_eq!(!is_due, is_postponed, "{queue_type:?}, {text}, {took:?}");
+        }
     }
 }

@@ -121,7 +121,7 @@ impl Listener {
                 queue_type,
             } => {
                 self.next_connection = Some(*connection);
-                self.schedule.reconnected();
+                self.schedule.reconnected(queue_type);
                 self.topology.reconnected(queue_type);
             }
             ListenerRequest::DeleteQueues => self.topology.schedule_deletions(),
