@@ -2,8 +2,8 @@
 
 import asyncio
 import contextlib
+import json
 import os
-import re
 import subprocess
 import threading
 from pathlib import Path
@@ -144,15 +144,18 @@ class Site:
     def depths(self, queue):
         """The ready and unacknowledged messages of `queue` and its delay queues, where there are any. Returns None
         if the broker cannot tell."""
-        name = "element(4, amqqueue:get_name(Q))"
+        name = "binary_to_list(element(4, amqqueue:get_name(Q)))"
         is_wanted = f're:run({name}, "^{queue}($|.delay)") /= nomatch'
-        queues = f"[{{{name}, rabbit_amqqueue:info(Q, [messages])}} || Q <- rabbit_amqqueue:list(), {is_wanted}]"
+        # Only the node of its leader knows the depth of a quorum queue. The others say 0.
+        info = "rpc:call(amqqueue:qnode(Q), rabbit_amqqueue, info, [Q, [messages]], 5000)"
+        depth = f"case {info} of [{{messages, N}}] when is_integer(N) -> N end"
+        # Lists of strings and numbers are printed as JSON.
+        queues = f"[[{name}, {depth}] || Q <- rabbit_amqqueue:list(), {is_wanted}]"
         try:
-            listed = "".join(self.evaluate(f"true = rabbit:is_running(), {queues}").split())
+            listed = self.evaluate(f"true = rabbit:is_running(), {queues}")
         except RuntimeError:
             return None
-        depths = re.findall(r'<<"([^"]+)">>,\[\{messages,([^}]*)', listed)
-        return {name: depth for name, depth in depths if depth != "0"}
+        return {name: depth for name, depth in json.loads(listed) if depth}
 
     def take_all(self, queue):
         """Yields the name and headers of each ready task and removes it, with a client that is not under test.

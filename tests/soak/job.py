@@ -165,8 +165,16 @@ class Job:
             faults += wrong
         for fault in faults:
             self.wrong(fault)
+        for task in sorted(self.ledger.lost())[:3]:
+            self.soak.say(f"the last events of {task}:\n{self.last_events(task)}")
         figures.update(Counter(jobs=1, subcommands=len(self.calls)))
         return figures
+
+    def last_events(self, task):
+        """What the workers have last reported of a task, for a run whose logs are not kept."""
+        logs = [log.read_text(errors="replace") for log in self.folder.glob("*-worker-*.log")]
+        lines = [line for log in logs for line in log.splitlines() if line.startswith("{") and task in line]
+        return "\n".join(line[:300] for line in sorted(lines)[-5:])
 
     def collect(self):
         """The tagged results of a persistent command."""
