@@ -7,6 +7,8 @@ import time
 from collections import Counter
 from pathlib import Path
 
+import subcommands
+
 
 def at_random(minutes):
     """Disturbs the workers and the broker independently for `minutes`."""
@@ -83,7 +85,7 @@ ALL = (1, 2, 3)
 
 def acts(soak):
     """The leader is killed, the leader is frozen, two nodes are killed. Each time both commands must go on
-    when another client does."""
+    when another client does, and in the end all workers must reply to requests."""
     site, queue = soak.site, soak.jobs[0].queue
 
     def leader(asked):
@@ -120,7 +122,9 @@ def acts(soak):
         site.broker("kill", node=node)
     time.sleep(5)
     site.broker("start")
-    judged += go_on(soak, "after their return", ALL)
+    if go_on(soak, "after their return", ALL):
+        judged += 1
+        soak.wait("all workers reply after their return", 30, lambda: all_workers_reply(soak.jobs[0]))
     if not judged:
         soak.wrong("the broker went on after no fault: nothing shows that our commands do")
     return {"kill a leader": 1, "freeze a leader": 1, "kill two nodes": 1}
@@ -160,6 +164,11 @@ def go_on(soak, when, nodes):
             soak.log("state", soak.site.ctl(*what, node=nodes[0]))
         soak.wrong(f"not all workers go on {when}")
     return True
+
+
+def all_workers_reply(job):
+    statuses = subcommands.run(job, ["status"]).events("status")
+    return any(len(status["workers"] or []) == len(job.workers) for status in statuses)
 
 
 def another_client_goes_on(soak, node):
