@@ -117,11 +117,15 @@ class Job:
         while True:
             self.harvest()
             missing = len(ledger.lost())
-            # Counting is expensive, so it waits while tasks are finishing.
-            if missing and (missing, len(ledger.done)) != previous:
-                previous, changed, empty = (missing, len(ledger.done)), time.monotonic(), 0
-                time.sleep(1)
-                continue
+            # Without workers a delay queue may never empty, since an operator may have deleted the work queue.
+            if not missing and self.drained.is_set():
+                return
+            if (progress := (missing, len(ledger.done), len(ledger.dead))) != previous:
+                previous, changed, empty = progress, time.monotonic(), 0
+                # Counting is expensive, so it waits while tasks are finishing.
+                if missing:
+                    time.sleep(1)
+                    continue
             depths = self.site.depths(self.queue)
             empty = empty + 1 if depths == {} else 0
             if empty >= (EMPTY_COUNTS if missing else 1):
@@ -129,13 +133,13 @@ class Job:
             since = time.monotonic() - changed
             # Seen with 3.10: after its leader was frozen, a quorum queue stops forwarding expired messages.
             # Nothing is lost: a restart sets it going.
-            is_held = depths and all(".delay." in queue for queue in depths)
-            if is_held and since > STUCK / 4 and not has_restarted and self.soak.is_calm.is_set():
+            is_held = len(self.site.ports) > 1 and depths and all(".delay." in queue for queue in depths)
+            if is_held and since > STUCK / 2 and not has_restarted and self.soak.is_calm.is_set():
                 self.soak.say("the broker keeps what has expired, and is started anew")
                 self.site.kill()
                 self.site.broker("start")
                 has_restarted, changed = True, time.monotonic()
-            if since > STUCK:
+            elif since > STUCK:
                 return self.wrong(f"nothing moves for {STUCK} s: {depths}, {missing} without outcome")
             time.sleep(1)
 
