@@ -83,7 +83,11 @@ impl SendBar {
 
     /// Hides the bar while `print` writes to the terminal.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
-        self.bar.suspend(print)
+        let printed = self.bar.suspend(print);
+        if self.is_visible() && self.last_draw.is_some() {
+            park_cursor();
+        }
+        printed
     }
 
     /// Removes the bar permanently.

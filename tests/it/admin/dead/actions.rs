@@ -200,6 +200,7 @@ fn a_terminal_shows_the_progress() {
     );
     command.args(["dead", "replay", "--no-declare"]);
     let mut terminal = env::Terminal::run(&command, 80, 24);
+    terminal.shows("unavailable; retrying");
     terminal.shows("of 200 dead letters");
     terminal.interrupt();
     let (code, screen) = terminal.ended();
