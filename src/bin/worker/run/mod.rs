@@ -26,6 +26,7 @@ pub use line::spellings::tip;
 
 use crate::terms;
 use line::form::Form;
+use line::request::Request;
 use line::spellings;
 use session::{long_form, resume, start};
 use work_queue::base::{ExitCode, Fault, Kind, keep_hangup_ignored};
@@ -41,9 +42,10 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     if spellings::lacks_url(&args.given) {
         return Err(Fault::new(Kind::Config, spellings::UNGROUP_TIP).into());
     }
-    match args.form() {
-        Form::New => start::start(args, common, report),
-        Form::Short => resume::resume(args, common, report),
-        Form::Long => long_form::run(args, common, report),
+    let request = &Request::new(args);
+    match request.form {
+        Form::New => start::start(request, common, report),
+        Form::Short => resume::resume(request, common, report),
+        Form::Long => long_form::run(request, common, report),
     }
 }

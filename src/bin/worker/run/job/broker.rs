@@ -5,7 +5,8 @@ use super::store::{Job, Store, file_name};
 use super::whole_line::{redirection, whole_line};
 use crate::broker::ownership::check_state_owner;
 use crate::observe::JobQueues;
-use crate::run::line::scope::{Scope, find, within};
+use crate::run::line::name::Name;
+use crate::run::line::scope::{Scope, within};
 use crate::{admin, broker as private};
 use std::time::Duration;
 use work_queue::amqp::Connection;
@@ -84,11 +85,11 @@ impl Broker {
     ) -> Result<Self, Fault> {
         let is_private = chooses_private(common, report);
         let mut options = within(given, &[Scope::Credentials, Scope::Call]);
-        options.retain(|option| option.name != "url");
-        options.push(GivenOption::with_value("url", url));
-        let retry_for = find(given, "retry-for");
+        Name::Url.remove_from(&mut options);
+        options.push(Name::Url.with_value(url));
+        let retry_for = Name::RetryFor.value(given);
         let mut shared = options.clone();
-        shared.retain(|option| option.name != "retry-for");
+        Name::RetryFor.remove_from(&mut shared);
         Ok(Self {
             store: store(common, report)?,
             is_private,
@@ -97,7 +98,7 @@ impl Broker {
             access_options: access_options(given),
             common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
             connection_name: format!("worker {}", report.worker_id()),
-            retry_for: retry_for.and_then(|option| option.value().to_str()?.parse().ok()),
+            retry_for: retry_for.and_then(|value| value.to_str()?.parse().ok()),
         })
     }
 
@@ -243,8 +244,9 @@ fn is_private(url: &str, report: &Report) -> bool {
 
 /// The options with which the user has reached the broker, each after a space.
 fn access_options(given: &[GivenOption]) -> String {
-    let is_for_access = |name: &str| name == "url" || Scope::Credentials.has(name);
-    let options = given.iter().filter(|option| is_for_access(&option.name));
+    let is_for_access =
+        |it: &&GivenOption| Name::Url.matches(it) || Scope::Credentials.has(&it.name);
+    let options = given.iter().filter(is_for_access);
     let words = options.flat_map(|option| {
         let value = without_password(&option.value().to_string_lossy());
         [" --", &option.name, " ", &quoted(value.as_bytes())].map(str::to_owned)

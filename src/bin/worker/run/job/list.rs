@@ -15,7 +15,7 @@ use crate::admin::{self, Consent, terminal_size};
 use crate::broker as private;
 use crate::observe::Leftovers;
 use crate::run::line::args::JobsArgs;
-use crate::run::line::scope::find;
+use crate::run::line::name::Name;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -79,8 +79,8 @@ pub fn list_jobs(
         jobs.retain(|job| only.is_none_or(|name| job.name == *name));
         if let Some(age) = args.delete_older_than {
             jobs.retain(|job| job.record.age() > age && !job.is_running());
-            let queue = find(&args.given, "queue");
-            jobs.retain(|job| queue.is_none_or(|it| it.value() == job.name.as_str()));
+            let queue = Name::Queue.value(&args.given);
+            jobs.retain(|job| queue.is_none_or(|it| it == job.name.as_str()));
         }
         let jobs = with_figures(jobs, &connector, connection, report)?;
         let queues = other_queues(names.iter().flatten(), &jobs, connection)?;

@@ -6,6 +6,7 @@ use super::record::Record;
 use super::store::{Job, Store};
 use super::whole_line::whole_line;
 use crate::broker as private;
+use crate::run::line::name::Name;
 use std::fs;
 use work_queue::base::{Fault, Kind, private_broker, state_home, working_directory};
 use work_queue::cli::{Common, GivenOption};
@@ -83,7 +84,7 @@ pub fn reach_job(
     report: &Report,
 ) -> Result<Common, Fault> {
     let name = job.name.clone();
-    let has_url_option = given.iter().any(|option| option.name == "url");
+    let has_url_option = Name::Url.is_in(given);
     let url = match reach {
         Reach::GivenUrl => common.url(),
         // `AMQP_URL` is only a default, whereas `--url` is meant for this call.

@@ -2,6 +2,7 @@
 
 use crate::consumer::exported_function;
 use crate::run::line::command::functions_in;
+use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use crate::template::is_shell;
@@ -38,7 +39,7 @@ impl Needs {
         let is_local = hosts.iter().all(|it| it.value() == ":");
         let is_passed = |name: &str| {
             let mut options = work.options.iter();
-            is_local || options.any(|it| it.name == "env" && it.value() == name)
+            is_local || options.any(|it| Name::Env.matches(it) && it.value() == name)
         };
         variables.retain(|name| {
             let is_own = name.starts_with("TASK_") || name == "WORKER_SLOT";

@@ -3,6 +3,7 @@
 use super::needs::Needs;
 use super::source::Source;
 use super::word::Word;
+use crate::run::line::name::{Name, is_internal};
 use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use crate::sink::Batches;
@@ -105,7 +106,7 @@ impl Record {
 
     /// The options, without those that say how the command is read.
     pub fn typed_options(&self) -> Vec<Word> {
-        let is_hidden = |it: &&Word| it.to_option().name.starts_with("internal-");
+        let is_hidden = |it: &&Word| is_internal(&it.to_option());
         let options = self.options.iter().filter(|word| !is_hidden(word));
         let order = self
             .keep_order
@@ -127,8 +128,13 @@ impl Record {
         let work = self.work();
         let mut options = within(&work.options, &[Scope::Format]);
         // Whether a shell is needed also depends on the files and functions of the moment.
-        options.retain(|it| it.name != "internal-shell" && it.word != "--internal-lists=1");
-        options.extend(work.options.into_iter().filter(|it| it.name == "workdir"));
+        Name::InternalShell.remove_from(&mut options);
+        options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
+        options.extend(
+            work.options
+                .into_iter()
+                .filter(|it| Name::Workdir.matches(it)),
+        );
         options.into_iter().map(|it| it.word.into()).collect()
     }
 

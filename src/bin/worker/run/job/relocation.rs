@@ -1,7 +1,8 @@
 //! `--resume --workdir DIR` for a job whose directory has moved.
 
 use super::store::Job;
-use crate::run::line::scope::{Scope, find, within};
+use crate::run::line::name::Name;
+use crate::run::line::scope::{Scope, within};
 use std::io;
 use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, working_directory};
@@ -12,7 +13,7 @@ use work_queue::cli::GivenOption;
 /// With hosts, `--workdir` is their directory, and the job moves only if its own directory is gone.
 pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>, Fault> {
     let mut given = given.to_vec();
-    let Some(workdir) = find(&given, "workdir").map(|option| PathBuf::from(option.value())) else {
+    let Some(workdir) = Name::Workdir.value(&given).map(PathBuf::from) else {
         return Ok(given);
     };
     let mut work = job.record.work();
@@ -22,7 +23,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
         return Ok(given);
     }
     let directory = if hosts.iter().all(|option| option.value() == ":") {
-        given.retain(|option| option.name != "workdir");
+        Name::Workdir.remove_from(&mut given);
         let directory = existing(&workdir)?;
         move_recorded_workdir(job, &directory);
         directory
@@ -43,9 +44,13 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
 /// A `--workdir` within the job's directory has moved with it.
 fn move_recorded_workdir(job: &mut Job, directory: &Path) {
     let mut work = job.record.work();
-    for option in work.options.iter_mut().filter(|it| it.name == "workdir") {
+    for option in work
+        .options
+        .iter_mut()
+        .filter(|it| Name::Workdir.matches(it))
+    {
         if let Ok(rest) = Path::new(option.value()).strip_prefix(job.record.directory()) {
-            *option = GivenOption::with_value("workdir", directory.join(rest));
+            *option = Name::Workdir.with_value(directory.join(rest));
         }
     }
     job.record.set_work(work);

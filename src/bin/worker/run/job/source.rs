@@ -1,8 +1,9 @@
 //! Where a job's list has come from, and how it was read. The inputs themselves are not recorded.
 
 use super::word::{Word, display};
-use crate::run::line::args::RunArgs;
 use crate::run::line::inputs::is_separator;
+use crate::run::line::name::{Name, is_one_of};
+use crate::run::line::request::Request;
 use crate::run::line::scope::{Scope, within};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -12,7 +13,7 @@ use work_queue::base::quoted;
 use work_queue::cli::GivenOption;
 
 /// The options whose value is the file of a list.
-const FILE_OPTIONS: [&str; 3] = ["file", "csv", "arg-file"];
+const FILE_OPTIONS: [Name; 3] = [Name::File, Name::Csv, Name::ArgFile];
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Source {
@@ -43,16 +44,14 @@ impl Stamp {
 
 impl Source {
     /// `directory` is the working directory.
-    pub fn new(args: &RunArgs, directory: &Path) -> Self {
-        let mut options = within(&args.given, &[Scope::List]);
-        let combines = |it: &&GivenOption| ["arg-file", "link"].contains(&&*it.name);
-        options.extend(args.given.iter().filter(combines).cloned());
-        let named = options
-            .iter()
-            .filter(|it| FILE_OPTIONS.contains(&&*it.name));
+    pub fn new(request: &Request, directory: &Path) -> Self {
+        let mut options = within(&request.given, &[Scope::List]);
+        let combines = |it: &&GivenOption| is_one_of(it, &[Name::ArgFile, Name::Link]);
+        options.extend(request.given.iter().filter(combines).cloned());
+        let named = options.iter().filter(|it| is_one_of(it, &FILE_OPTIONS));
         let mut paths: Vec<PathBuf> = named.map(|it| it.value().into()).collect();
         let (mut lists, mut are_files) = (Vec::new(), false);
-        for word in args.words.iter().skip_while(|word| !is_separator(word)) {
+        for word in request.words.iter().skip_while(|word| !is_separator(word)) {
             if is_separator(word) {
                 lists.push(word.to_string_lossy().into_owned());
                 are_files = word.as_encoded_bytes().starts_with(b"::::");
@@ -91,14 +90,15 @@ impl Source {
     /// The options that say how a list is split into inputs, wherever it comes from.
     pub fn reading_options(&self) -> Vec<GivenOption> {
         let options = self.options.iter().map(Word::to_option);
-        options
-            .filter(|it| !FILE_OPTIONS.contains(&&*it.name))
-            .collect()
+        options.filter(|it| !is_one_of(it, &FILE_OPTIONS)).collect()
     }
 
     /// Equal for lists that are split in the same way.
     pub fn reading(&self) -> (bool, Vec<Word>) {
-        let is_csv = self.options.iter().any(|it| it.to_option().name == "csv");
+        let is_csv = self
+            .options
+            .iter()
+            .any(|it| Name::Csv.matches(&it.to_option()));
         let options = self.reading_options().into_iter();
         (is_csv, options.map(|it| it.word.into()).collect())
     }
@@ -106,7 +106,7 @@ impl Source {
     /// The value of `-n`.
     pub fn group(&self) -> Option<u32> {
         let mut options = self.options.iter().map(Word::to_option);
-        let size = options.find(|it| it.name == "group")?;
+        let size = options.find(|it| Name::Group.matches(it))?;
         size.value().to_str()?.parse().ok()
     }
 

@@ -1,19 +1,19 @@
 //! The command lines of `worker run` and `worker jobs`.
 
 use super::options::RunOptions;
-use super::scope::{Scope, find};
+use super::scope::Scope;
 use super::{advice, spellings};
 use crate::consumer::WorkerArgs;
 use clap::builder::Resettable::Reset;
 use clap::builder::{PathBufValueParser, TypedValueParser as _};
-use clap::{Arg, ArgAction, Args, Command, ValueEnum as _, ValueHint, value_parser};
+use clap::{Arg, ArgAction, Args, Command, ValueHint, value_parser};
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 use work_queue::base::duration;
 use work_queue::cli::GivenOption;
 use work_queue::new_task::NewTaskArgs;
-use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
+use work_queue::queues::QueueName;
 
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
@@ -102,17 +102,6 @@ pub struct JobsArgs {
 impl RunArgs {
     pub fn keep_options(&mut self, options: Vec<GivenOption>, job: Option<QueueName>) {
         (self.given, self.selected_job) = (spellings::normalized(options), job);
-    }
-
-    /// The queue of the job `name`, for declaring it.
-    pub fn work_queue(&self, name: &QueueName) -> WorkQueue {
-        let given = find(&self.given, "queue-type");
-        WorkQueue {
-            name: name.clone(),
-            queue_type: given.and_then(|it| QueueType::from_str(it.value().to_str()?, true).ok()),
-            max_priority: None,
-            declare: Declare::Yes,
-        }
     }
 
     /// Whether `--resume` is given without a name.

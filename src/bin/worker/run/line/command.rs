@@ -3,7 +3,8 @@
 //! A command runs directly whenever it can, and `{1}` stays plain text wherever it can. Scripts rely on both.
 
 use super::advice::PERL_TIP;
-use super::scope::{Scope, find, within};
+use super::name::{Name, is_one_of};
+use super::scope::{Scope, within};
 use super::work::Work;
 use crate::consumer::{CommandArgs, exported_function, find_program};
 use std::collections::BTreeMap;
@@ -11,10 +12,6 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use work_queue::cli::{GivenOption, parse_options};
-
-/// The worker's options that say how the command is read.
-const SHELL: &str = "internal-shell";
-const LISTS: &str = "internal-lists";
 
 /// Commands that only a shell has.
 const BUILTINS: &str = ". [[ ! case cd command declare eval exec exit export for if let read set source \
@@ -28,14 +25,14 @@ impl Work {
     /// Fails with a usage error.
     pub fn interpret(&mut self, lists: usize) -> Result<(), String> {
         let mut command = self.command_args()?;
-        let appends_columns = self.has("colsep") && command.missing_placeholder().is_some();
+        let appends_columns = self.has(Name::Colsep) && command.missing_placeholder().is_some();
         if lists > 1 || appends_columns || self.unfilled_placeholder(&command).is_some() {
             self.number_values(lists);
             command = self.command_args()?;
         }
         if self.command.is_empty() || needs_shell(&command, self.has_hosts()) {
             self.number_values(lists);
-            self.options.push(GivenOption::flag(SHELL));
+            self.options.push(Name::InternalShell.flag());
             command = self.command_args()?;
         }
         if self.has_perl(&command) {
@@ -56,15 +53,16 @@ impl Work {
 
     /// Puts `words` in the place of a job's command, for the tasks that it has. Fails with a usage error.
     pub fn replace_command(&mut self, words: &[OsString]) -> Result<(), String> {
-        let lists = find(&self.options, LISTS).and_then(|it| it.value().to_str()?.parse().ok());
+        let lists = Name::InternalLists.value(&self.options);
+        let lists = lists.and_then(|count| count.to_str()?.parse().ok());
         self.options
-            .retain(|it| ![SHELL, LISTS].contains(&&*it.name));
+            .retain(|it| !is_one_of(it, &[Name::InternalShell, Name::InternalLists]));
         self.command = words.to_vec();
         self.interpret(lists.unwrap_or(1))
     }
 
     pub fn runs_in_shell(&self) -> bool {
-        self.has(SHELL)
+        self.has(Name::InternalShell)
     }
 
     /// Whether each input is a line for the shell.
@@ -96,25 +94,30 @@ impl Work {
         } else if self.has_hosts() {
             let functions = functions_in(self.command.join(" ".as_ref())).into_values();
             functions
-                .map(|(variable, _)| GivenOption::with_value("env", variable))
+                .map(|(variable, _)| Name::Env.with_value(variable))
                 .collect()
         } else {
             // A retry does not find a missing program either. With hosts, another one may have it.
-            vec![GivenOption::with_value("fatal-exit", "126,127")]
+            vec![Name::FatalExit.with_value("126,127")]
         }
     }
 
     /// Turns on `{1}` and `{%}`, unless the command takes its input in another way.
     fn number_values(&mut self, lists: usize) {
-        if ![LISTS, "fields", "lines", "json-lines"]
-            .into_iter()
-            .any(|it| self.has(it))
+        if ![
+            Name::InternalLists,
+            Name::Fields,
+            Name::Lines,
+            Name::JsonLines,
+        ]
+        .into_iter()
+        .any(|it| self.has(it))
         {
             // `-I {}` is a habit from xargs, which in GNU parallel leaves all placeholders on.
             self.options
-                .retain(|it| it.name != "replace" || it.value() != "{}");
+                .retain(|it| !Name::Replace.matches(it) || it.value() != "{}");
             self.options
-                .push(GivenOption::with_value(LISTS, lists.max(1).to_string()));
+                .push(Name::InternalLists.with_value(lists.max(1).to_string()));
         }
     }
 
@@ -122,7 +125,7 @@ impl Work {
     fn has_perl(&self, command: &CommandArgs) -> bool {
         let text = self.command.join(" ".as_ref());
         let text = text.to_string_lossy();
-        let is_position = |c: char| c.is_ascii_digit() && self.has(LISTS);
+        let is_position = |c: char| c.is_ascii_digit() && self.has(Name::InternalLists);
         let mut after_braces = text.split('{').skip(1);
         let opens = after_braces.any(|it| it.trim_start_matches(is_position).starts_with('='));
         opens && text.contains("=}") && command.has_placeholder(&"{}".into())
@@ -132,14 +135,14 @@ impl Work {
     /// literally, and the worker only warns.
     fn unfilled_placeholder(&self, command: &CommandArgs) -> Option<String> {
         let has_slot = |word: &OsString| word.to_string_lossy().contains("{%}");
-        let lacks_slot = !self.has(LISTS) && self.command.iter().any(has_slot);
+        let lacks_slot = !self.has(Name::InternalLists) && self.command.iter().any(has_slot);
         let is_doubtful = command.missing_placeholder().is_some() || lacks_slot;
         command.hints().into_iter().find(|_| is_doubtful)
     }
 
     fn command_args(&self) -> Result<CommandArgs, String> {
         let mut options = within(&self.options, &[Scope::Format]);
-        options.extend(find(&self.options, "body-as-code").cloned());
+        options.extend(self.has(Name::BodyAsCode).then(|| Name::BodyAsCode.flag()));
         // Without a command, the line is empty until it gets its placeholder.
         let empty = [OsString::new()];
         let words = Some(&self.command[..]).filter(|it| !it.is_empty());

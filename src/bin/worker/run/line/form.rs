@@ -2,11 +2,9 @@
 
 use super::args::RunArgs;
 use super::inputs::is_separator;
-use super::scope::find;
+use super::request::Request;
 use super::spellings::is_program;
-use rustix::fs::{FileType, fstat};
 use std::ffi::OsString;
-use std::io::{self, IsTerminal as _};
 use work_queue::base::{escape, quoted};
 use work_queue::queues::QueueName;
 
@@ -17,44 +15,6 @@ pub enum Form {
     Short,
     /// `--resume COMMAND` runs what has not succeeded of the given list.
     Long,
-}
-
-impl RunArgs {
-    pub fn form(&self) -> Form {
-        match self.resume {
-            None => Form::New,
-            Some(_) if !self.words.is_empty() => Form::Long,
-            Some(_) if self.names_list() && self.job_name().is_some() => Form::Long,
-            Some(_) => Form::Short,
-        }
-    }
-
-    /// The name from `--resume`, `--job` or `-q`.
-    pub fn job_name(&self) -> Option<QueueName> {
-        let queue = || find(&self.given, "queue")?.value().to_str()?.parse().ok();
-        let resumed = self.resume.clone().flatten();
-        resumed.or(self.selected_job.clone()).or_else(queue)
-    }
-
-    pub fn has_command(&self) -> bool {
-        self.words.first().is_some_and(|word| !is_separator(word))
-    }
-
-    /// Whether the inputs would have to be typed. After `--resume NAME`, the /dev/null of `nohup` is no list either.
-    pub fn lacks_list(&self) -> bool {
-        let is_device =
-            fstat(io::stdin()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_char_device());
-        let is_named = matches!(self.resume, Some(Some(_)));
-        !self.names_list() && (io::stdin().is_terminal() || (is_named && is_device))
-    }
-
-    fn names_list(&self) -> bool {
-        let has = |name| find(&self.given, name).is_some();
-        self.words.iter().any(|word| is_separator(word))
-            || has("file")
-            || has("csv")
-            || has("arg-file")
-    }
 }
 
 /// Decides whether the word after `--resume` is the job's name, and otherwise puts `--` before it. `parse` returns
@@ -82,15 +42,16 @@ pub fn disambiguate(
             .is_some_and(|(_, rest)| rest.contains('}'))
     };
     let looks_like_command = word.contains([' ', '/']) || after.iter().any(has_placeholder);
-    let is_command = options.job_name().is_some()
+    let is_command = Request::new(&options).name.is_some()
         || after.iter().any(|word| is_separator(word))
         || (!is_name && looks_like_command);
     if is_command {
         arguments.insert(before.len(), "--".into());
         return Ok(arguments);
     }
-    let has_command = parse(&arguments).map_or_else(|is_error| is_error, |it| it.has_command());
-    let has_list = parse(&arguments).is_ok_and(|it| it.form() == Form::Long);
+    let request = parse(&arguments).map(|args| Request::new(&args));
+    let has_list = request.as_ref().is_ok_and(|it| it.form == Form::Long);
+    let has_command = request.map_or_else(|is_error| is_error, |it| it.has_command());
     let shown = escape(word.as_bytes());
     if !is_name && (has_command || has_list) {
         return Err(format!("there is no job `{shown}`; {}", as_command(&word)));

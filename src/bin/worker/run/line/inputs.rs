@@ -1,7 +1,8 @@
 //! Separates the command from its lists, and writes the sender's command line.
 
-use super::args::RunArgs;
-use super::scope::{Scope, find, within};
+use super::name::{Name, is_one_of};
+use super::request::Request;
+use super::scope::{Scope, within};
 use std::ffi::{OsStr, OsString};
 use work_queue::cli::{GivenOption, parse_options};
 use work_queue::new_task::{CombinedList, Link, NewTaskArgs, ValueSource};
@@ -16,17 +17,22 @@ pub fn is_separator(word: &OsStr) -> bool {
 }
 
 /// The command, and the lists of `-a`, `:::` and `::::` in parallel's order.
-pub fn split(args: &RunArgs) -> Result<(&[OsString], Vec<CombinedList>), String> {
-    let mut parts = args.words.split(|it| is_separator(it));
+pub fn split(request: &Request) -> Result<(&[OsString], Vec<CombinedList>), String> {
+    let mut parts = request.words.split(|it| is_separator(it));
     let command = parts.next().unwrap_or_default();
-    let link = |is_paired| match (args.link, is_paired) {
+    let link = |is_paired| match (request.list.is_linked, is_paired) {
         (true, _) => Link::Longest,
         (false, true) => Link::Shortest,
         (false, false) => Link::Product,
     };
-    let files = args.arg_file.iter().cloned().map(ValueSource::File);
+    let files = request.list.files.iter().cloned().map(ValueSource::File);
     let mut lists: Vec<_> = files.map(|source| (source, link(false))).collect();
-    for (separator, words) in args.words.iter().filter(|it| is_separator(it)).zip(parts) {
+    for (separator, words) in request
+        .words
+        .iter()
+        .filter(|it| is_separator(it))
+        .zip(parts)
+    {
         let separator = separator.to_string_lossy();
         let link = link(separator.ends_with('+'));
         if !separator.starts_with("::::") {
@@ -49,7 +55,9 @@ pub fn sender(
     lists: &[CombinedList],
 ) -> Result<Option<NewTaskArgs>, String> {
     let mut options = within(given, &[Scope::List]);
-    let file = find(given, "file").or(find(given, "csv"));
+    let file = [Name::File, Name::Csv]
+        .into_iter()
+        .find(|name| name.is_in(given));
     let is_empty =
         |it: &CombinedList| matches!(&it.source, ValueSource::Words(it) if it.is_empty());
     match (lists, file) {
@@ -57,15 +65,15 @@ pub fn sender(
         (_, Some(file)) => {
             return Err(format!(
                 "the inputs come from `:::`, `::::` and -a, or from --{}, not both",
-                file.name
+                file.as_str()
             ));
         }
         _ if lists.iter().any(is_empty) => return Ok(None),
         ([only], None) => match &only.source {
             ValueSource::Words(words) => add_words(words, &mut options),
-            ValueSource::File(path) => options.push(GivenOption::with_value("file", path)),
+            ValueSource::File(path) => options.push(Name::File.with_value(path)),
         },
-        _ => options.push(GivenOption::with_value("file", "-")),
+        _ => options.push(Name::File.with_value("-")),
     }
     options.push(GivenOption::flag("history"));
     options.push(GivenOption::with_value("confirm-timeout", CONFIRM_TIMEOUT));
@@ -78,10 +86,10 @@ pub fn sender(
 
 /// Words are taken as they are. Only a group needs them as lines.
 fn add_words(words: &[OsString], options: &mut Vec<GivenOption>) {
-    let are_lines = find(options, "group").is_some() && find(options, "null").is_none();
-    options.retain(|option| !["null", "keep-empty"].contains(&&*option.name));
-    options.push(GivenOption::flag("keep-empty"));
-    options.extend((!are_lines).then(|| GivenOption::flag("null")));
+    let are_lines = Name::Group.is_in(options) && !Name::Null.is_in(options);
+    options.retain(|option| !is_one_of(option, &[Name::Null, Name::KeepEmpty]));
+    options.push(Name::KeepEmpty.flag());
+    options.extend((!are_lines).then(|| Name::Null.flag()));
     for word in words {
         let mut option = GivenOption::with_value("each", word);
         // The sender drops one carriage return from the end of a line.

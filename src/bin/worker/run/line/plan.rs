@@ -2,17 +2,24 @@
 
 use super::args::RunArgs;
 use super::form::Form;
-use super::scope::{Scope, find, within};
+use super::name::Name;
+use super::request::Request;
+use super::scope::{Scope, within};
 use super::work::Work;
 use super::{advice, inputs, spellings, warnings};
 use crate::consumer::WorkerArgs;
 use crate::ssh::HOST_LIST_TIP;
 use std::ffi::OsString;
-use work_queue::cli::GivenOption;
 use work_queue::new_task::NewTaskArgs;
 
 /// The options with which the command gets a body as a whole, or by names.
-const BODY_OPTIONS: [&str; 5] = ["stdin", "lines", "json-lines", "fields", "csv"];
+const BODY_OPTIONS: [Name; 5] = [
+    Name::Stdin,
+    Name::Lines,
+    Name::JsonLines,
+    Name::Fields,
+    Name::Csv,
+];
 
 const NO_COMMAND: &str = "COMMAND is missing, as in: worker run gzip -k ::: *.log";
 
@@ -31,37 +38,38 @@ impl RunArgs {
     pub fn mistake(&self) -> Option<String> {
         let mut names = self.given.iter().map(|option| format!("--{}", option.name));
         let refused = names.find_map(|name| Some(format!("{name}: {}", advice::tip(&name)?)));
-        let has_two_names = !self.resumes_unnamed_job() && find(&self.given, "queue").is_some();
-        refused.or_else(|| match self.form() {
-            Form::Short => Plan::check_resume(self).err(),
+        let has_two_names = !self.resumes_unnamed_job() && Name::Queue.is_in(&self.given);
+        let request = Request::new(self);
+        refused.or_else(|| match request.form {
+            Form::Short => Plan::check_resume(&request).err(),
             Form::Long if has_two_names => Some("the job is named twice; leave out -q".to_owned()),
             // The job's record completes this line.
-            Form::Long if !self.has_command() && self.job_name().is_some() => None,
-            Form::Long | Form::New => Plan::new(self).err(),
+            Form::Long if !request.has_command() && request.name.is_some() => None,
+            Form::Long | Form::New => Plan::new(&request).err(),
         })
     }
 }
 
 impl Plan {
     /// Fails with a usage error.
-    pub fn new(args: &RunArgs) -> Result<Self, String> {
-        let (command, lists) = inputs::split(args)?;
-        check_options(args, command, lists.len())?;
-        let has = |name| find(&args.given, name).is_some();
+    pub fn new(request: &Request) -> Result<Self, String> {
+        let (command, lists) = inputs::split(request)?;
+        check_options(request, command, lists.len())?;
+        let has = |name: Name| name.is_in(&request.given);
         let mut work = Work {
             command: command.to_vec(),
-            options: within(&args.given, &Scope::RECORDED),
+            options: within(&request.given, &Scope::RECORDED),
         };
-        let format = within(&args.given, &[Scope::Format]);
-        if has("csv") && format.iter().all(|option| option.name == "stdin") {
-            work.options.push(GivenOption::flag("fields"));
+        let format = within(&request.given, &[Scope::Format]);
+        if has(Name::Csv) && format.iter().all(|option| Name::Stdin.matches(option)) {
+            work.options.push(Name::Fields.flag());
         }
-        if has("null") && has("lines") {
-            work.options.push(GivenOption::flag("null"));
+        if has(Name::Null) && has(Name::Lines) {
+            work.options.push(Name::Null.flag());
         }
         if !work.has_hosts() {
             // Commands on this machine have all variables.
-            work.options.retain(|option| option.name != "env");
+            Name::Env.remove_from(&mut work.options);
             work.settle_workdir()?;
         }
         work.interpret(lists.len())?;
@@ -70,7 +78,7 @@ impl Plan {
         if worker.remote.is_next_host(&program.to_string_lossy()) {
             return Err(HOST_LIST_TIP.to_owned());
         }
-        let names_program = spellings::names_program(&args.given, &program);
+        let names_program = spellings::names_program(&request.given, &program);
         // With the program gone, the inputs would run in its place.
         if names_program && worker.command.has_placeholder(&program) {
             return Err(spellings::QUOTE_TIP.to_owned());
@@ -78,23 +86,23 @@ impl Plan {
         let warnings = [
             names_program.then(|| spellings::QUOTE_TIP.to_owned()),
             warnings::about_lists(&lists),
-            warnings::about_empty_words(&lists).filter(|_| args.no_run_if_empty > 0),
+            warnings::about_empty_words(&lists).filter(|_| request.list.expects_no_empty_input),
             warnings::about_text(&work, &worker.command),
             warnings::about_placeholders(&worker.command),
             warnings::about_arguments(&worker.command).filter(|_| !work.runs_in_shell()),
         ];
         Ok(Self {
             work,
-            list: inputs::sender(&args.given, &lists)?,
+            list: inputs::sender(&request.given, &lists)?,
             worker,
             warnings: warnings.into_iter().flatten().collect(),
         })
     }
 
     /// Fails if the short form of `--resume` comes with something that cannot change during a job.
-    pub fn check_resume(args: &RunArgs) -> Result<(), String> {
-        match within(&args.given, &Scope::FIXED).first() {
-            Some(option) if option.name == "queue" => {
+    pub fn check_resume(request: &Request) -> Result<(), String> {
+        match within(&request.given, &Scope::FIXED).first() {
+            Some(option) if Name::Queue.matches(option) => {
                 Err("to name the job, write: worker run --resume NAME; to give it the list on stdin, add its command".to_owned())
             }
             Some(option) => Err(format!(
@@ -107,21 +115,24 @@ impl Plan {
 }
 
 /// Fails if the options do not fit the `command` as it was typed, or the number of `lists`.
-fn check_options(args: &RunArgs, command: &[OsString], lists: usize) -> Result<(), String> {
-    let given = |name| find(&args.given, name);
+fn check_options(request: &Request, command: &[OsString], lists: usize) -> Result<(), String> {
+    let given = |name: Name| name.value(&request.given);
     let tip = |option| advice::tip(option).unwrap_or_default();
-    let body_option = BODY_OPTIONS.into_iter().find(|name| given(name).is_some());
-    if command.is_empty() && (args.lacks_list() || body_option.is_some()) {
+    let body_option = BODY_OPTIONS.into_iter().find(|name| given(*name).is_some());
+    if command.is_empty() && (request.list.is_missing || body_option.is_some()) {
         return Err(NO_COMMAND.to_owned());
     }
     if let Some(option) = body_option.filter(|_| lists > 1) {
-        return Err(format!("--{option} cannot be used with several lists"));
+        return Err(format!(
+            "--{} cannot be used with several lists",
+            option.as_str()
+        ));
     }
-    match given("group") {
-        Some(size) if size.value() == "0" => {
+    match given(Name::Group) {
+        Some(size) if size == "0" => {
             return Err(format!("-n must be at least 1; {}", tip("-N0")));
         }
-        Some(_) if given("stdin").is_none() => {
+        Some(_) if given(Name::Stdin).is_none() => {
             let tip = tip("-X");
             return Err(format!(
                 "-n needs --stdin, because an argument holds one input; {tip}"
@@ -129,7 +140,7 @@ fn check_options(args: &RunArgs, command: &[OsString], lists: usize) -> Result<(
         }
         _ => {}
     }
-    if args.keep_order && given("log-format").is_some_and(|it| it.value() == "json") {
+    if request.output.keeps_order && request.output.is_json {
         return Err("--keep-order applies to text output, not to JSON events".to_owned());
     }
     Ok(())

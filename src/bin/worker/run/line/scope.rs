@@ -87,10 +87,6 @@ pub fn within(options: &[GivenOption], scopes: &[Scope]) -> Vec<GivenOption> {
     chosen.cloned().collect()
 }
 
-pub fn find<'a>(options: &'a [GivenOption], name: &str) -> Option<&'a GivenOption> {
-    options.iter().find(|option| option.name == name)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

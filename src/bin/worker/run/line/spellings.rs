@@ -1,7 +1,7 @@
 //! GNU parallel's spellings of options, and the short options that mean something else there.
 
 use super::advice;
-use super::scope::find;
+use super::name::Name;
 use crate::consumer::{concurrency, exported_function, find_program};
 use clap::{Arg, value_parser};
 use std::ffi::{OsStr, OsString};
@@ -37,16 +37,16 @@ pub fn extended(arg: Arg) -> Arg {
 
 /// Replaces the values that only [`extended`] accepts, and drops those that change nothing.
 pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
-    let has = |name| find(&options, name).is_some();
-    let (has_stdin, has_colsep) = (has("stdin"), has("colsep"));
-    options.retain(|option| match &*option.name {
-        "group" => has_stdin || option.value() != "1",
-        "replace" => !has_colsep || option.value() != "{}",
-        _ => true,
+    let has = |name: Name| name.is_in(&options);
+    let (has_stdin, has_colsep) = (has(Name::Stdin), has(Name::Colsep));
+    options.retain(|option| {
+        let is_single = Name::Group.matches(option) && option.value() == "1" && !has_stdin;
+        let is_default = Name::Replace.matches(option) && option.value() == "{}" && has_colsep;
+        !is_single && !is_default
     });
     for option in &mut options {
-        if option.name == "concurrency" && option.value() == "0" {
-            *option = GivenOption::with_value("concurrency", MANY_SLOTS);
+        if Name::Concurrency.matches(option) && option.value() == "0" {
+            *option = Name::Concurrency.with_value(MANY_SLOTS);
         }
     }
     options
@@ -54,12 +54,14 @@ pub fn normalized(mut options: Vec<GivenOption>) -> Vec<GivenOption> {
 
 /// Whether the job is named after a program other than its own, as when `-q` has taken the command's first word.
 pub fn names_program(options: &[GivenOption], own: &OsStr) -> bool {
-    find(options, "queue").is_some_and(|name| name.value() != own && is_program(name.value()))
+    Name::Queue
+        .value(options)
+        .is_some_and(|name| name != own && is_program(name))
 }
 
 /// Whether the value of `--url` is not even meant as a URL.
 pub fn lacks_url(options: &[GivenOption]) -> bool {
-    find(options, "url").is_some_and(|url| is_no_url(url.value()))
+    Name::Url.value(options).is_some_and(is_no_url)
 }
 
 /// The advice for the unknown `option`. If `-q` or `-u` has taken the program, the option is that program's.

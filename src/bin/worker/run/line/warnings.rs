@@ -1,7 +1,7 @@
 //! Warnings for a command line that runs, but not as it would with GNU parallel.
 
 use super::command::functions_in;
-use super::scope::find;
+use super::name::Name;
 use super::work::Work;
 use crate::consumer::{CommandArgs, exported_function};
 use crate::template::is_shell;
@@ -60,8 +60,11 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
         .map(|(_, body)| body);
     let text = bodies.chain([line]).collect::<Vec<_>>().join(" ".as_ref());
     let text = text.to_string_lossy();
-    let is_slot_variable =
-        |name| find(&work.options, "process-slot-var").is_some_and(|it| it.value() == name);
+    let is_slot_variable = |name| {
+        Name::ProcessSlotVar
+            .value(&work.options)
+            .is_some_and(|it| it == name)
+    };
     for (name, own) in [
         ("PARALLEL_SEQ", "{#}"),
         ("PARALLEL_JOBSLOT", "{%} or $WORKER_SLOT"),
@@ -76,7 +79,7 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     if homes.any(|rest| rest.starts_with('{') && command.has_placeholder(&rest.into())) {
         return Some("`~` before a placeholder stays as it is; for a user's home, write $(getent passwd {} | cut -d: -f6)".to_owned());
     }
-    let tag = find(&work.options, "tagstring")?.value().to_string_lossy();
+    let tag = Name::Tagstring.value(&work.options)?.to_string_lossy();
     tag.contains("=}")
         .then(|| "`{= =}` in a tag is printed as it is".to_owned())
 }

@@ -1,7 +1,8 @@
 //! The command and the options of a job, and the worker's command line that follows from them.
 
+use super::name::{Name, is_among};
 use super::options::RunOptions;
-use super::scope::{IMPLIED_OPTIONS, Scope, find, within};
+use super::scope::{IMPLIED_OPTIONS, Scope, within};
 use crate::consumer::WorkerArgs;
 use std::ffi::OsString;
 use std::path::{self, Path};
@@ -15,8 +16,8 @@ pub struct Work {
 }
 
 impl Work {
-    pub fn has(&self, option: &str) -> bool {
-        find(&self.options, option).is_some()
+    pub fn has(&self, option: Name) -> bool {
+        option.is_in(&self.options)
     }
 
     pub fn has_hosts(&self) -> bool {
@@ -25,22 +26,21 @@ impl Work {
 
     /// Makes `--workdir` work without hosts: `-S :` then runs the tasks there.
     pub(super) fn settle_workdir(&mut self) -> Result<(), String> {
-        let Some(option) = find(&self.options, "workdir") else {
+        let Some(typed) = Name::Workdir.value(&self.options) else {
             return Ok(());
         };
-        let name = option.value().to_string_lossy();
+        let name = typed.to_string_lossy();
         if name.contains('{') && name.contains('}') {
             return Err(
                 "--workdir takes no placeholders; write as in: 'cd {//} && make'".to_owned(),
             );
         }
-        let directory = path::absolute(option.value());
+        let directory = path::absolute(typed);
         let directory = directory.map_err(|error| format!("cannot use --workdir: {error}"))?;
-        self.options.retain(|option| option.name != "workdir");
+        Name::Workdir.remove_from(&mut self.options);
         if directory.canonicalize().ok() != Path::new(".").canonicalize().ok() {
-            self.options.push(GivenOption::with_value("sshlogin", ":"));
-            self.options
-                .push(GivenOption::with_value("workdir", directory));
+            self.options.push(Name::Sshlogin.with_value(":"));
+            self.options.push(Name::Workdir.with_value(directory));
         }
         Ok(())
     }
@@ -48,10 +48,10 @@ impl Work {
     /// Replaces the options that are among `given` too.
     pub fn override_with(&mut self, given: &[GivenOption]) {
         let given = within(given, &Scope::RECORDED);
-        self.options.retain(|old| find(&given, &old.name).is_none());
+        self.options.retain(|old| !is_among(old, &given));
         let hosts = within(&given, &[Scope::Hosts]);
         if matches!(&hosts[..], [only] if only.value() == ":") {
-            self.options.retain(|old| old.name != "workdir");
+            Name::Workdir.remove_from(&mut self.options);
         }
         if !hosts.is_empty() {
             self.options.retain(|old| !Scope::Hosts.has(&old.name));
@@ -68,12 +68,12 @@ impl Work {
         let own = within(&self.options, &Scope::OF_WORKERS);
         let mut options = [&own, further, &self.shell_options()].concat();
         // Whoever asks to halt wants to know early.
-        if self.run_options()?.may_halt() && !self.has("retries") {
-            options.push(GivenOption::with_value("retries", "0"));
+        if self.run_options()?.may_halt() && !self.has(Name::Retries) {
+            options.push(Name::Retries.with_value("0"));
         }
         options.extend(IMPLIED_OPTIONS.map(GivenOption::flag));
-        if find(&options, "concurrency").is_none() {
-            options.push(GivenOption::with_value("concurrency", "100%"));
+        if !Name::Concurrency.is_in(&options) {
+            options.push(Name::Concurrency.with_value("100%"));
         }
         let mut args: WorkerArgs = parse_options(&options, &self.command)?;
         args.keep_options(|| options);

@@ -14,7 +14,7 @@ use crate::run::job::other_workers::Others;
 use crate::run::job::record::{End, Record};
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::word::display;
-use crate::run::line::args::RunArgs;
+use crate::run::line::request::Request;
 use crate::run::output::summary::Summary;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
@@ -38,15 +38,15 @@ impl LaterList {
     /// Sends the inputs that have not succeeded, and runs them.
     pub fn send(
         mut self,
-        args: &RunArgs,
+        request: &Request,
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let broker = Broker::for_new_job(common, &args.given, report)?;
+        let broker = Broker::for_new_job(common, &request.given, report)?;
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
-        let arrive = |connection: &mut Connection| self.arrive(args, &broker, connection);
+        let arrive = |connection: &mut Connection| self.arrive(request, &broker, connection);
         let (has_workers, leftovers) = with_connection(&connector, report, arrive)?;
         self.job.name.hint_as_job();
         report.note(&format!(
@@ -108,7 +108,7 @@ impl LaterList {
     /// Brings the job to `broker`, and declares its queue if that is missing. Returns what was there.
     fn arrive(
         &mut self,
-        args: &RunArgs,
+        request: &Request,
         broker: &Broker,
         connection: &mut Connection,
     ) -> Result<(bool, Option<Leftovers>), Fault> {
@@ -130,7 +130,7 @@ impl LaterList {
             job.move_to(&broker.store)?;
         }
         if leftovers.is_none() {
-            args.work_queue(&job.name).open(connection)?;
+            request.work_queue(&job.name).open(connection)?;
         }
         Ok((has_workers, leftovers))
     }

@@ -13,9 +13,9 @@ use crate::run::job::record::Record;
 use crate::run::job::source::Source;
 use crate::run::job::store::Job;
 use crate::run::job::word::{Word, display};
-use crate::run::line::args::RunArgs;
 use crate::run::line::dry_run::print_commands;
-use crate::run::line::scope::find;
+use crate::run::line::name::{Name, is_among, is_internal};
+use crate::run::line::request::Request;
 use crate::run::line::spellings::is_program;
 use crate::run::output::joblog;
 use work_queue::base::{ExitCode, Fault, Kind, counted, working_directory};
@@ -24,40 +24,43 @@ use work_queue::new_task::joblog::has_content;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
-pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let (name, common) = &select(args, common, report)?;
-    let (name, broker) = (name.as_ref(), Broker::offline(common, &args.given, report)?);
+pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let (name, common) = &select(request, common, report)?;
+    let (name, broker) = (
+        name.as_ref(),
+        Broker::offline(common, &request.given, report)?,
+    );
     let here = Record {
         directory: working_directory()?.as_path().into(),
         ..Record::default()
     };
     let named = name.map(|name| lookup::job_of_line(Some(name), &here, &broker.store));
-    let args = &match named.transpose()?.flatten() {
-        Some(_) if args.lacks_list() && !args.dry_run => {
-            return resume::resume(args, common, report);
+    let request = &match named.transpose()?.flatten() {
+        Some(_) if request.list.is_missing && !request.is_dry_run => {
+            return resume::resume(request, common, report);
         }
-        Some(job) if !args.has_command() => completed(args, &job.record),
-        _ => args.clone(),
+        Some(job) if !request.has_command() => completed(request, &job.record),
+        _ => request.clone(),
     };
     if name.is_none() {
-        check_first_word(args)?;
+        check_first_word(request)?;
     }
-    let (plan, mut record) = start::prepare(args, report)?;
+    let (plan, mut record) = start::prepare(request, report)?;
     record.keeps_ledger = true;
     let Some(list) = &plan.list else {
         report.note(start::NO_INPUT);
         return Ok(ExitCode::DONE);
     };
-    let line_lock = (!args.dry_run).then(|| LineLock::take(name, &record));
+    let line_lock = (!request.is_dry_run).then(|| LineLock::take(name, &record));
     let line_lock = line_lock.transpose()?;
     let job = lookup::job_of_line(name, &record, &broker.store)?;
     // Such a job has nothing left, and cannot tell what it has done.
     let is_obsolete = |job: &Job| job.record.source.is_none() && job.record.end.is_some();
     let Some(job) = job.filter(|job| name.is_some() || !is_obsolete(job)) else {
-        check_new_job(args, name, &record)?;
-        let mut feed = Feed::open(list, args.keep_order, Matcher::default(), report)?;
+        check_new_job(request, name, &record)?;
+        let mut feed = Feed::open(list, request.output.keeps_order, Matcher::default(), report)?;
         let ledger = Ledger::new(Order::AsFinished);
-        if args.dry_run {
+        if request.is_dry_run {
             return print_commands(&plan.worker.command, feed.into_work(&ledger, report));
         }
         if feed.read_ahead(&ledger, report)? == Content::Empty {
@@ -74,22 +77,32 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
             feed,
             line_lock,
         };
-        return new.run(args, common, report);
+        return new.run(request, common, report);
     };
     line_lock.into_iter().for_each(LineLock::release);
-    if args.dry_run {
-        check_job(&job, args, &record, &broker)?;
+    if request.is_dry_run {
+        check_job(&job, request, &record, &broker)?;
         let ledger = job.read_ledger()?;
-        let feed = Feed::open(list, args.keep_order, job.matcher(&ledger)?, report)?;
+        let feed = Feed::open(
+            list,
+            request.output.keeps_order,
+            job.matcher(&ledger)?,
+            report,
+        )?;
         return print_commands(&plan.worker.command, feed.into_work(&ledger, report));
     }
     let (Some(lock), Some(job)) = (job.lock()?, job.reload()?) else {
         return Err(broker.is_running(&job).into());
     };
-    check_job(&job, args, &record, &broker)?;
+    check_job(&job, request, &record, &broker)?;
     let ledger = job.read_ledger()?;
     destination::report_losses(&job, ledger.totals(), report);
-    let mut feed = Feed::open(list, args.keep_order, job.matcher(&ledger)?, report)?;
+    let mut feed = Feed::open(
+        list,
+        request.output.keeps_order,
+        job.matcher(&ledger)?,
+        report,
+    )?;
     let content = feed.read_ahead(&ledger, report)?;
     let totals = ledger.totals();
     drop(ledger);
@@ -111,7 +124,12 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
     if name.is_some() {
         compare_lines(&job, &record, needs_broker, report)?;
     }
-    record.joblog = args.joblog.as_deref().map(joblog::checked).transpose()?;
+    record.joblog = request
+        .output
+        .joblog
+        .as_deref()
+        .map(joblog::checked)
+        .transpose()?;
     let later = LaterList {
         job,
         lock,
@@ -119,7 +137,7 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
         feed,
     };
     if needs_broker {
-        later.send(args, common, report)
+        later.send(request, common, report)
     } else {
         later.conclude(&broker, report)
     }
@@ -127,12 +145,12 @@ pub fn run(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Resu
 
 /// The job's name, if one is given, and the broker. `--job` also chooses the broker that has the job.
 fn select(
-    args: &RunArgs,
+    request: &Request,
     common: &Common,
     report: &Report,
 ) -> Result<(Option<QueueName>, Common), Fault> {
-    let Some(name) = &args.selected_job else {
-        return Ok((args.job_name(), common.clone()));
+    let Some(name) = &request.selected_job else {
+        return Ok((request.name.clone(), common.clone()));
     };
     let Some((job, reach)) = lookup::find_job(name, common, report)? else {
         return Ok((
@@ -143,35 +161,34 @@ fn select(
     lookup::announce(name, &job, report);
     let common = match reach {
         Reach::OtherMachine => common.clone(),
-        _ => lookup::reach_job(&job, reach, common, &args.given, report)?,
+        _ => lookup::reach_job(&job, reach, common, &request.given, report)?,
     };
     Ok((Some(job.name), common))
 }
 
 /// A line without a command gets the job's, and each of its options that it does not give itself.
-fn completed(args: &RunArgs, record: &Record) -> RunArgs {
+fn completed(request: &Request, record: &Record) -> Request {
     let mut work = record.work();
-    work.options.retain(|it| !it.name.starts_with("internal-"));
-    work.override_with(&args.given);
-    let mut args = args.clone();
+    work.options.retain(|it| !is_internal(it));
+    work.override_with(&request.given);
+    let mut request = request.clone();
     let reading = record.source.iter().flat_map(Source::reading_options);
     let mut inherited: Vec<_> = work
         .options
         .into_iter()
-        .filter(|it| it.name != "null")
+        .filter(|it| !Name::Null.matches(it))
         .collect();
     inherited.extend(reading);
-    inherited.retain(|it| find(&args.given, &it.name).is_none());
-    args.given.extend(inherited);
-    let is_json = find(&args.given, "log-format").is_some_and(|it| it.value() == "json");
-    args.keep_order |= record.keep_order && !is_json;
-    args.words.splice(..0, work.command);
-    args
+    inherited.retain(|it| !is_among(it, &request.given));
+    request.given.extend(inherited);
+    request.output.keeps_order |= record.keep_order && !request.output.is_json;
+    request.words.splice(..0, work.command);
+    request
 }
 
 /// Fails if the command begins with the name of a job, and that is no program.
-fn check_first_word(args: &RunArgs) -> Result<(), Fault> {
-    let word = args.words.first().cloned().unwrap_or_default();
+fn check_first_word(request: &Request) -> Result<(), Fault> {
+    let word = request.words.first().cloned().unwrap_or_default();
     let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
     match name.filter(|it| !is_program(it.as_str().as_ref())) {
         Some(name) => Err(Fault::new(
@@ -186,11 +203,15 @@ fn check_first_word(args: &RunArgs) -> Result<(), Fault> {
 }
 
 /// Fails if the line was probably meant for another job.
-fn check_new_job(args: &RunArgs, name: Option<&QueueName>, record: &Record) -> Result<(), Fault> {
-    check_joblog(args, None)?;
+fn check_new_job(
+    request: &Request,
+    name: Option<&QueueName>,
+    record: &Record,
+) -> Result<(), Fault> {
+    check_joblog(request, None)?;
     match lookup::jobs_here()?
         .first()
-        .filter(|_| name.is_none() && !args.has_command())
+        .filter(|_| name.is_none() && !request.has_command())
     {
         Some(job) if job.record.command != record.command => {
             let text = format!(
@@ -205,7 +226,7 @@ fn check_new_job(args: &RunArgs, name: Option<&QueueName>, record: &Record) -> R
 }
 
 /// Fails if the list of `line` cannot be matched against `job`.
-fn check_job(job: &Job, args: &RunArgs, line: &Record, broker: &Broker) -> Result<(), Fault> {
+fn check_job(job: &Job, request: &Request, line: &Record, broker: &Broker) -> Result<(), Fault> {
     let name = &job.name;
     if !job.has_digests() {
         let reason = match job.record.source {
@@ -230,7 +251,7 @@ fn check_job(job: &Job, args: &RunArgs, line: &Record, broker: &Broker) -> Resul
         let text = format!("job {name} has {size}, and other groups would run its lines again");
         return Err(Fault::new(Kind::Config, text));
     }
-    check_joblog(args, Some(job))
+    check_joblog(request, Some(job))
 }
 
 /// Says how the `line` differs from that of the job which it names. Fails if it only seems to be the same.
@@ -255,8 +276,13 @@ fn compare_lines(job: &Job, line: &Record, has_work: bool, report: &Report) -> R
 }
 
 /// Fails if `--joblog` names a file whose content is not from `job`.
-fn check_joblog(args: &RunArgs, job: Option<&Job>) -> Result<(), Fault> {
-    let Some(path) = args.joblog.as_deref().filter(|path| has_content(path)) else {
+fn check_joblog(request: &Request, job: Option<&Job>) -> Result<(), Fault> {
+    let Some(path) = request
+        .output
+        .joblog
+        .as_deref()
+        .filter(|path| has_content(path))
+    else {
         return Ok(());
     };
     let owns = |job: &Job| {

@@ -20,6 +20,7 @@ use super::job::broker::{Broker, admin_config, with_connection};
 use super::job::store::{Job, Lock};
 use super::job::whole_line::stdout_path;
 use super::job::word::Word;
+use super::line::name::Name;
 use super::output::joblog::JobLog;
 use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{self, JobEnd, WorkerArgs};
@@ -34,7 +35,6 @@ use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
-use work_queue::cli::GivenOption;
 use work_queue::new_task::joblog::LogMode;
 use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
@@ -94,7 +94,7 @@ impl<'a> Session<'a> {
             Origin::Resumed { earlier_options } => (None, false, Some(earlier_options)),
         };
         let mut options = self.broker.options.clone();
-        options.push(GivenOption::with_value("queue", self.job.name.as_str()));
+        options.push(Name::Queue.with_value(self.job.name.as_str()));
         let (work, unusable) = (self.job.record.work(), |text| {
             Fault::new(Kind::Config, text)
         });
@@ -115,7 +115,7 @@ impl<'a> Session<'a> {
         if is_first_call {
             sink.warn_about_overwriting();
         }
-        if !work.has("retries") && !work.has("on-failure") {
+        if !work.has(Name::Retries) && !work.has(Name::OnFailure) {
             sink.announce_retries(worker.retries());
         }
         sink.print_held();

@@ -13,8 +13,9 @@ use crate::run::job::needs::Needs;
 use crate::run::job::relocation::relocate;
 use crate::run::job::store::Job;
 use crate::run::job::word::display;
-use crate::run::line::args::RunArgs;
-use crate::run::line::scope::{Scope, find};
+use crate::run::line::name::{Name, is_one_of};
+use crate::run::line::request::Request;
+use crate::run::line::scope::Scope;
 use crate::run::output::joblog;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -24,22 +25,22 @@ use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working
 use work_queue::cli::{CONCEALED, Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
 
-/// Any command in `args` replaces the job's.
-pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let select = |name| select_job(name, common, &args.given, report);
-    let selected = args.selected_job.as_ref().map(select).transpose()?;
+/// Any command in `request` replaces the job's.
+pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let select = |name| select_job(name, common, &request.given, report);
+    let selected = request.selected_job.as_ref().map(select).transpose()?;
     let name = selected.as_ref().map(|(job, _)| job.name.clone());
     let (name, common) = (
-        name.or(args.job_name()),
+        name.or(request.name.clone()),
         selected.as_ref().map_or(common, |(_, common)| common),
     );
     choice::check_store(
         name.as_ref(),
-        &Broker::offline(common, &args.given, report)?,
+        &Broker::offline(common, &request.given, report)?,
         common,
         report,
     )?;
-    let broker = Broker::for_job(common, &args.given, report)?;
+    let broker = Broker::for_job(common, &request.given, report)?;
     let (_handle, never) = interrupt_handle();
     let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
     let Choice {
@@ -64,13 +65,13 @@ pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::R
     let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
         return Err(broker.is_running(&job).into());
     };
-    let given = relocate(&mut job, &args.given)?;
+    let given = relocate(&mut job, &request.given)?;
     if !job.record.directory().is_dir() {
         return Err(directory_is_gone(&job, &broker).into());
     }
     if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
         drop(lock);
-        return Err(restart_in_directory(&job, &given, &args.words, common).into());
+        return Err(restart_in_directory(&job, &given, &request.words, common).into());
     }
     destination::report_losses(&job, job.read_ledger()?.totals(), report);
     let Some(leftovers) = leftovers else {
@@ -79,8 +80,8 @@ pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::R
     let unusable = |text| Fault::new(Kind::Config, text);
     let mut work = job.record.work();
     work.override_with(&given);
-    if args.has_command() {
-        work.replace_command(&args.words).map_err(unusable)?;
+    if request.has_command() {
+        work.replace_command(&request.words).map_err(unusable)?;
         job.record.needs = Needs::of(&work);
         job.record.keeps_ledger = job.has_digests();
     }
@@ -92,7 +93,7 @@ pub fn resume(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::R
     report.note(&format!("resuming job {name}: {}", display(&line)));
     // Dead letters keep their causes unless they can run.
     worker.check_program()?;
-    if let Some(path) = &args.joblog {
+    if let Some(path) = &request.output.joblog {
         job.record.joblog = Some(joblog::checked(path)?);
     }
     job.save()?;
@@ -174,26 +175,24 @@ fn restart_in_directory(
     let directory = job.record.directory();
     let mut work = job.record.work();
     work.override_with(given);
-    let is_local_path = |name: &str| match name {
+    let is_local_path = |option: &GivenOption| {
         // With `--workdir`, the logs are below that directory.
-        "log-dir" => find(&work.options, "workdir").is_none(),
-        "sshloginfile" | "joblog" => true,
-        _ => Scope::Credentials.has(name),
+        (Name::LogDir.matches(option) && !work.has(Name::Workdir))
+            || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
+            || Scope::Credentials.has(&option.name)
     };
     let restart = || -> io::Result<io::Error> {
         let mut command = Command::new(env::current_exe()?);
         command.args([
             "run".into(),
-            GivenOption::with_value("resume", job.name.as_str()).word,
+            Name::Resume.with_value(job.name.as_str()).word,
         ]);
         for option in given {
-            match &*option.name {
-                "resume" | "queue" | "url" => {}
-                name if is_local_path(name) => {
-                    command
-                        .arg(GivenOption::with_value(name, path::absolute(option.value())?).word);
-                }
-                _ => drop(command.arg(&option.word)),
+            if is_local_path(option) {
+                let path = path::absolute(option.value())?;
+                command.arg(GivenOption::with_value(&option.name, path).word);
+            } else if !is_one_of(option, &[Name::Resume, Name::Queue, Name::Url]) {
+                command.arg(&option.word);
             }
         }
         command.arg("--").args(words);

@@ -15,9 +15,9 @@ use crate::run::job::prune::prune;
 use crate::run::job::record::{Record, is_inside_task};
 use crate::run::job::source::Source;
 use crate::run::job::store::{Job, Lock};
-use crate::run::line::args::RunArgs;
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
+use crate::run::line::request::Request;
 use crate::run::output::joblog;
 use std::ffi::OsStr;
 use std::path::Path;
@@ -45,18 +45,18 @@ pub struct NewJob<'a> {
     pub line_lock: Option<LineLock>,
 }
 
-pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
-    let (plan, record) = prepare(args, report)?;
+pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow::Result<ExitCode> {
+    let (plan, record) = prepare(request, report)?;
     let Some(list) = &plan.list else {
         report.note(NO_INPUT);
         return Ok(ExitCode::DONE);
     };
-    let feed = Feed::open(list, args.keep_order, Matcher::default(), report)?;
-    if args.dry_run {
+    let feed = Feed::open(list, request.output.keeps_order, Matcher::default(), report)?;
+    if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
         return print_commands(&plan.worker.command, feed.into_work(&ledger, report));
     }
-    let name = args.job_name();
+    let name = request.name.clone();
     let new = NewJob {
         name: name.as_ref(),
         plan,
@@ -64,14 +64,14 @@ pub fn start(args: &RunArgs, common: &Common, report: &mut Report) -> anyhow::Re
         feed,
         line_lock: None,
     };
-    new.run(args, common, report)
+    new.run(request, common, report)
 }
 
 /// Checks the command line, and returns the record that a new job would get from it.
-pub fn prepare(args: &RunArgs, report: &Report) -> Result<(Plan, Record), Fault> {
-    let plan = Plan::new(args).map_err(|text| Fault::new(Kind::Config, text))?;
+pub fn prepare(request: &Request, report: &Report) -> Result<(Plan, Record), Fault> {
+    let plan = Plan::new(request).map_err(|text| Fault::new(Kind::Config, text))?;
     plan.warnings.iter().for_each(|text| report.warn(text));
-    if !args.dry_run {
+    if !request.is_dry_run {
         plan.worker.check_program()?;
     }
     let directory = working_directory()?;
@@ -79,10 +79,10 @@ pub fn prepare(args: &RunArgs, report: &Report) -> Result<(Plan, Record), Fault>
         started_ms: now_ms(),
         host: report.host().to_owned(),
         directory: directory.as_path().into(),
-        keep_order: args.keep_order,
+        keep_order: request.output.keeps_order,
         batch: format!("{:012x}", new_batch()),
         is_nested: is_inside_task(),
-        source: Some(Source::new(args, &directory)),
+        source: Some(Source::new(request, &directory)),
         needs: Needs::of(&plan.work),
         ..Record::default()
     };
@@ -94,13 +94,18 @@ impl NewJob<'_> {
     /// Creates the job, and works on it.
     pub fn run(
         mut self,
-        args: &RunArgs,
+        request: &Request,
         common: &Common,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        self.record.joblog = args.joblog.as_deref().map(joblog::checked).transpose()?;
+        self.record.joblog = request
+            .output
+            .joblog
+            .as_deref()
+            .map(joblog::checked)
+            .transpose()?;
         let (record, program) = (&self.record, self.plan.work.program());
-        let broker = Broker::for_new_job(common, &args.given, report)?;
+        let broker = Broker::for_new_job(common, &request.given, report)?;
         if self.plan.work.runs_inputs() && !broker.is_private {
             report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
         }
@@ -109,7 +114,7 @@ impl NewJob<'_> {
         let earlier = broker.store.jobs();
         let (job, lock) = with_connection(&connector, report, |connection| {
             let mut create =
-                |name: &QueueName| create(&args.work_queue(name), record, &broker, connection);
+                |name: &QueueName| create(&request.work_queue(name), record, &broker, connection);
             let created = if let Some(name) = self.name {
                 create(name)?.ok_or_else(|| is_taken(name, &broker))?
             } else {

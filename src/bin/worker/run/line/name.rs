@@ -1,0 +1,112 @@
+//! The options that a run looks up or rewrites among the words of a line or of a record.
+
+use std::ffi::OsStr;
+use work_queue::cli::GivenOption;
+
+/// The long name of an option.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumIter, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
+pub enum Name {
+    ArgFile,
+    BodyAsCode,
+    Colsep,
+    Concurrency,
+    Csv,
+    Env,
+    FatalExit,
+    Fields,
+    File,
+    Group,
+    /// How many lists give a value to each input.
+    InternalLists,
+    /// A shell runs the command.
+    InternalShell,
+    Joblog,
+    JsonLines,
+    KeepEmpty,
+    Lines,
+    Link,
+    LogDir,
+    LogFormat,
+    Null,
+    OnFailure,
+    ProcessSlotVar,
+    Queue,
+    QueueType,
+    Replace,
+    Resume,
+    Retries,
+    RetryFor,
+    Sshlogin,
+    Sshloginfile,
+    Stdin,
+    Tagstring,
+    Url,
+    Workdir,
+}
+
+impl Name {
+    pub fn as_str(self) -> &'static str {
+        self.into()
+    }
+
+    /// Whether `option` has this name.
+    pub fn matches(self, option: &GivenOption) -> bool {
+        option.name == self.as_str()
+    }
+
+    /// The value of the first of the `options` that has this name. The value of a flag is empty.
+    pub fn value(self, options: &[GivenOption]) -> Option<&OsStr> {
+        let found = options.iter().find(|option| self.matches(option));
+        found.map(GivenOption::value)
+    }
+
+    pub fn is_in(self, options: &[GivenOption]) -> bool {
+        self.value(options).is_some()
+    }
+
+    pub fn remove_from(self, options: &mut Vec<GivenOption>) {
+        options.retain(|option| !self.matches(option));
+    }
+
+    pub fn flag(self) -> GivenOption {
+        GivenOption::flag(self.as_str())
+    }
+
+    pub fn with_value(self, value: impl AsRef<OsStr>) -> GivenOption {
+        GivenOption::with_value(self.as_str(), value)
+    }
+}
+
+/// Whether `option` has one of these `names`.
+pub fn is_one_of(option: &GivenOption, names: &[Name]) -> bool {
+    names.iter().any(|name| name.matches(option))
+}
+
+/// Whether a run has added `option` to say how its command is read.
+pub fn is_internal(option: &GivenOption) -> bool {
+    option.name.starts_with("internal-")
+}
+
+/// Whether one of the `options` has the name of `option`.
+pub fn is_among(option: &GivenOption, options: &[GivenOption]) -> bool {
+    options.iter().any(|other| other.name == option.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::RunArgs;
+    use clap::{Args as _, Command};
+    use strum::IntoEnumIterator as _;
+
+    #[test]
+    fn each_name_is_an_option_of_a_run() {
+        let run = RunArgs::augment_args(Command::new("run"));
+        for name in Name::iter() {
+            let mut options = run.get_arguments();
+            let exists = options.any(|it| it.get_long() == Some(name.as_str()));
+            assert!(exists, "{name:?}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! What a command line asks of `worker run`. The line is resolved once, and no later step reads its options anew.
+
+use super::args::RunArgs;
+use super::form::Form;
+use super::inputs::is_separator;
+use super::name::Name;
+use clap::ValueEnum as _;
+use rustix::fs::{FileType, fstat};
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _};
+use std::path::PathBuf;
+use work_queue::cli::GivenOption;
+use work_queue::queues::{Declare, QueueName, QueueType, WorkQueue};
+
+#[derive(Clone, Debug)]
+pub struct Request {
+    pub form: Form,
+    /// The job's name, from `--resume`, `--job` or `-q`.
+    pub name: Option<QueueName>,
+    /// The value of `--job`, which also chooses the broker.
+    pub selected_job: Option<QueueName>,
+    /// The command, and then any lists, each after its separator.
+    pub words: Vec<OsString>,
+    pub list: ListRequest,
+    pub output: OutputRequest,
+    pub is_dry_run: bool,
+    queue_type: Option<QueueType>,
+    /// The options as words, which a job records and passes on to its workers.
+    pub given: Vec<GivenOption>,
+}
+
+/// Where the inputs come from, apart from the words after the command.
+#[derive(Clone, Debug)]
+pub struct ListRequest {
+    /// The files of `-a`.
+    pub files: Vec<PathBuf>,
+    /// `--link`.
+    pub is_linked: bool,
+    /// `-r`.
+    pub expects_no_empty_input: bool,
+    /// The inputs would have to be typed.
+    pub is_missing: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct OutputRequest {
+    pub keeps_order: bool,
+    pub is_json: bool,
+    pub joblog: Option<PathBuf>,
+}
+
+impl Request {
+    pub fn new(args: &RunArgs) -> Self {
+        let text = |name: Name| name.value(&args.given)?.to_str();
+        let resumed = args.resume.clone().flatten();
+        let name = resumed.clone().or(args.selected_job.clone());
+        let name = name.or_else(|| text(Name::Queue)?.parse().ok());
+        let has_list = args.words.iter().any(|word| is_separator(word))
+            || [Name::File, Name::Csv, Name::ArgFile]
+                .iter()
+                .any(|name| name.is_in(&args.given));
+        // After `--resume NAME`, the /dev/null of `nohup` is no list either.
+        let has_stdin = !io::stdin().is_terminal() && !(resumed.is_some() && is_stdin_device());
+        Self {
+            form: match args.resume {
+                None => Form::New,
+                Some(_) if !args.words.is_empty() || (has_list && name.is_some()) => Form::Long,
+                Some(_) => Form::Short,
+            },
+            name,
+            selected_job: args.selected_job.clone(),
+            words: args.words.clone(),
+            list: ListRequest {
+                files: args.arg_file.clone(),
+                is_linked: args.link,
+                expects_no_empty_input: args.no_run_if_empty > 0,
+                is_missing: !has_list && !has_stdin,
+            },
+            output: OutputRequest {
+                keeps_order: args.keep_order,
+                is_json: text(Name::LogFormat) == Some("json"),
+                joblog: args.joblog.clone(),
+            },
+            is_dry_run: args.dry_run,
+            queue_type: text(Name::QueueType).and_then(|it| QueueType::from_str(it, true).ok()),
+            given: args.given.clone(),
+        }
+    }
+
+    pub fn has_command(&self) -> bool {
+        self.words.first().is_some_and(|word| !is_separator(word))
+    }
+
+    /// The queue of the job `name`, for declaring it.
+    pub fn work_queue(&self, name: &QueueName) -> WorkQueue {
+        WorkQueue {
+            name: name.clone(),
+            queue_type: self.queue_type,
+            max_priority: None,
+            declare: Declare::Yes,
+        }
+    }
+}
+
+fn is_stdin_device() -> bool {
+    fstat(io::stdin()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_char_device())
+}
