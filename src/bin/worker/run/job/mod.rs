@@ -1,6 +1,7 @@
 //! What is stored about a job.
 //!
-//! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job.
+//! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. Only a
+//!   `transition` changes a record.
 //! - A record has each `word` of the command, what that `needs`, and the `source` of the list, from which the
 //!   `whole_line` is written again. A `line_lock` keeps two calls from starting the same job.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
@@ -25,5 +26,6 @@ pub(super) mod record;
 pub(super) mod relocation;
 pub(super) mod source;
 pub(super) mod store;
+pub(super) mod transition;
 pub(super) mod whole_line;
 pub(super) mod word;

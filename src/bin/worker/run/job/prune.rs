@@ -2,6 +2,7 @@
 
 use super::broker::admin_config;
 use super::store::Job;
+use super::transition::Transition;
 use crate::admin;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::Fault;
@@ -35,8 +36,7 @@ fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), F
         return Ok(());
     }
     if job.record.keeps_ledger {
-        job.record.queues.is_pruned = true;
-        return job.save();
+        return job.advance(Transition::Pruned);
     }
     job.remove(lock);
     Ok(())

@@ -1,4 +1,5 @@
-//! What is remembered about a job. Its ledger has the outcomes, and the broker the tasks.
+//! What is remembered about a job. Its ledger has the outcomes, and the broker the tasks. Only a `transition`
+//! changes a stored record.
 
 use super::needs::Needs;
 use super::source::Source;
@@ -136,14 +137,6 @@ impl Record {
                 .filter(|it| Name::Workdir.matches(it)),
         );
         options.into_iter().map(|it| it.word.into()).collect()
-    }
-
-    /// Takes everything from the record of a new job that its command line determines.
-    pub fn take_line(&mut self, new: Self) {
-        let old = std::mem::replace(self, new);
-        self.joblog = self.joblog.take().or(old.joblog);
-        (self.name, self.batch, self.queues) = (old.name, old.batch, old.queues);
-        (self.sent, self.end) = (old.sent, old.end);
     }
 
     pub fn batches(&self) -> Batches {

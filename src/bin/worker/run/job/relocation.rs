@@ -1,8 +1,10 @@
 //! `--resume --workdir DIR` for a job whose directory has moved.
 
 use super::store::Job;
+use super::transition::Transition;
 use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
+use crate::run::line::work::Work;
 use std::io;
 use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, working_directory};
@@ -22,38 +24,41 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     if !hosts.is_empty() && job.record.directory().is_dir() {
         return Ok(given);
     }
+    let mut recorded = job.record.work();
     let directory = if hosts.iter().all(|option| option.value() == ":") {
         Name::Workdir.remove_from(&mut given);
         let directory = existing(&workdir)?;
-        move_recorded_workdir(job, &directory);
+        move_workdir(&mut recorded, &job.record.directory(), &directory);
         directory
     } else if workdir.is_absolute() && workdir.is_dir() {
         workdir
     } else {
         working_directory()?
     };
-    let joblog = job.record.joblog().unwrap_or_default();
-    if let Ok(name) = joblog.strip_prefix(job.record.directory()) {
-        job.record.joblog = Some(directory.join(name).into_os_string().into());
-    }
-    job.record.directory = directory.into_os_string().into();
-    job.save()?;
+    let joblog = job.record.joblog().map(|path| {
+        let name = path.strip_prefix(job.record.directory());
+        let moved = name.map_or_else(|_| path.clone(), |name| directory.join(name));
+        moved.into_os_string().into()
+    });
+    job.advance(Transition::Relocated {
+        directory: directory.into_os_string().into(),
+        work: recorded,
+        joblog,
+    })?;
     Ok(given)
 }
 
 /// A `--workdir` within the job's directory has moved with it.
-fn move_recorded_workdir(job: &mut Job, directory: &Path) {
-    let mut work = job.record.work();
+fn move_workdir(work: &mut Work, from: &Path, to: &Path) {
     for option in work
         .options
         .iter_mut()
         .filter(|it| Name::Workdir.matches(it))
     {
-        if let Ok(rest) = Path::new(option.value()).strip_prefix(job.record.directory()) {
-            *option = Name::Workdir.with_value(directory.join(rest));
+        if let Ok(rest) = Path::new(option.value()).strip_prefix(from) {
+            *option = Name::Workdir.with_value(to.join(rest));
         }
     }
-    job.record.set_work(work);
 }
 
 /// The absolute name of `directory`. It is not created, because the job's inputs would be missing there.

@@ -4,6 +4,7 @@ use super::ledger::matching::Matcher;
 use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
 use super::record::Record;
 use super::source::Source;
+use super::transition::Transition;
 use ring::digest::{SHA256, digest};
 use std::cmp::Reverse;
 use std::fmt::Write as _;
@@ -115,14 +116,7 @@ impl Job {
 
     /// Moves the job's directory, with its lock, to the store of another broker.
     pub fn move_to(&mut self, store: &Store) -> Result<(), Fault> {
-        let (left, stores) = (
-            self.store().0.as_path().into(),
-            &mut self.record.queues.earlier_stores,
-        );
-        if !stores.contains(&left) {
-            stores.push(left);
-        }
-        self.save()?;
+        self.advance(Transition::LeftStore(self.store().0.as_path().into()))?;
         create_directory(&store.0)?;
         let path = store.0.join(file_name(self.name.as_str()));
         fs::rename(&self.path, &path).map_err(|error| cannot_use(&path, &error))?;
@@ -130,7 +124,14 @@ impl Job {
         Ok(())
     }
 
-    pub fn save(&self) -> Result<(), Fault> {
+    /// Changes the record, and saves it. The caller holds the job's lock. After an error, the change is only in
+    /// memory, and the next transition saves it too.
+    pub fn advance(&mut self, transition: Transition) -> Result<(), Fault> {
+        self.record.apply(transition);
+        self.save()
+    }
+
+    fn save(&self) -> Result<(), Fault> {
         let file = self.path.join(RECORD_FILE);
         let json = serde_json::to_string_pretty(&self.record).map_err(io::Error::from);
         let saved = json.and_then(|json| replace_file(&file, json.as_bytes()));

@@ -10,6 +10,8 @@ use crate::run::job::ledger::Totals;
 use crate::run::job::other_workers::Others;
 use crate::run::job::record::End;
 use crate::run::job::store::{Job, Lock};
+use crate::run::job::transition::{Outcome, Transition};
+use crate::run::job::word::Word;
 use crate::run::line::advice::WORDS_TIP;
 use crate::run::output::summary::Summary;
 use std::time::Instant;
@@ -40,6 +42,8 @@ pub struct Conclusion<'a> {
     pub is_empty: bool,
     /// The job is new, and no worker can start with its command line.
     pub is_mistyped: bool,
+    /// The options to go back to, because no worker could start with the new options.
+    pub earlier_options: Option<Vec<Word>>,
     /// The errors of the worker and of the sender. The first decides the exit code.
     pub errors: Vec<anyhow::Error>,
 }
@@ -75,20 +79,25 @@ impl Conclusion<'_> {
         }
         // The record must not say more than the ledger on disk.
         let failure = self.sink.close();
+        let mut end = None;
         if let (Ok(figures), Some(verdict), None) = (&mut figures, self.verdict, &failure) {
             if figures.state == State::Done && verdict.is_doubtful {
-                (figures.state, self.job.record.end) = (State::Failed, Some(End::Failed));
+                figures.state = State::Failed;
+                end = Some(End::Failed);
             } else if figures.state == State::Done {
-                self.job.record.end = Some(End::Succeeded);
+                end = Some(End::Succeeded);
             }
         }
-        if let Some(verdict) = self.verdict {
-            let queues = &mut self.job.record.queues;
-            queues.stale_tasks = verdict.leftovers.map_or(0, |it| it.tasks);
-            queues.has_stale_tasks &= queues.stale_tasks > 0;
-        }
-        self.job.record.stop_reason = self.stop_reason(failure.as_ref(), halted.as_ref());
-        let failure = failure.or(self.job.save().err());
+        let outcome = Outcome {
+            end,
+            stale_tasks: self
+                .verdict
+                .map(|it| it.leftovers.unwrap_or_default().tasks),
+            earlier_options: self.earlier_options.take(),
+            stop_reason: self.stop_reason(failure.as_ref(), halted.as_ref()),
+        };
+        let saved = self.job.advance(Transition::Concluded(outcome));
+        let failure = failure.or(saved.err());
         if let Some(fault) = failure {
             self.errors.insert(0, fault.into());
         }

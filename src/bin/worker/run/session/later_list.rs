@@ -13,6 +13,7 @@ use crate::run::job::ledger::Entry;
 use crate::run::job::other_workers::Others;
 use crate::run::job::record::{End, Record};
 use crate::run::job::store::{Job, Lock};
+use crate::run::job::transition::{Outcome, Transition};
 use crate::run::job::word::display;
 use crate::run::line::request::Request;
 use crate::run::output::summary::Summary;
@@ -71,19 +72,15 @@ impl LaterList {
 
         // Until the new list is sent, the job must not seem complete.
         let job = &mut self.job;
-        job.record.take_line(self.line);
-        (job.record.sent, job.record.end) = (None, None);
-        job.save()?;
+        job.advance(Transition::ListReplaced(self.line.into()))?;
         begin_list(
             job,
             self.feed.inputs_before(),
             &others.unwrap_or_default(),
             report,
         )?;
-        let queues = &mut job.record.queues;
-        queues.later_lists += 1;
-        (queues.has_stale_tasks, queues.is_pruned) = (!leftovers.is_empty(), false);
-        job.save()?;
+        let has_leftovers = !leftovers.is_empty();
+        job.advance(Transition::BatchBegun { has_leftovers })?;
 
         if leftovers.dead > 0 {
             let mut silent = report.for_thread(Verbosity::Quiet);
@@ -142,10 +139,14 @@ impl LaterList {
         if job.store() != broker.store {
             self.line.host.clone_from(&job.record.host);
         }
-        job.record.take_line(self.line);
-        let was_unfinished = job.record.end.is_none();
-        job.record.queues.has_stale_tasks |= was_unfinished;
-        begin_list(job, inputs, &Others::default(), report)?;
+        let unlisted = begin_list(job, inputs, &Others::default(), report)?;
+        let line = self.line.into();
+        // The conclusion saves the record.
+        job.record.apply(Transition::ListFoundDone {
+            line,
+            inputs,
+            unlisted,
+        });
         let options = job.record.work().run_options();
         let options = options.map_err(|text| Fault::new(Kind::Config, text))?;
         let (_handle, never) = interrupt_handle();
@@ -156,15 +157,12 @@ impl LaterList {
         self.feed.enter(&sink);
         sink.finish();
         let (failure, totals) = (sink.close(), sink.totals());
-        if was_unfinished {
-            // No worker has removed the inputs that this list lacks.
-            let stale = &mut job.record.queues.stale_tasks;
-            *stale = totals.inputs.unlisted.max(*stale);
-        }
         let has_ended = failure.is_none() && totals.held == 0;
-        job.record.sent = Some(inputs);
-        job.record.end = has_ended.then_some(job.record.end.unwrap_or(End::Succeeded));
-        let failure = failure.or(job.save().err());
+        let saved = job.advance(Transition::Concluded(Outcome {
+            end: has_ended.then_some(job.record.end.unwrap_or(End::Succeeded)),
+            ..Outcome::default()
+        }));
+        let failure = failure.or(saved.err());
         let figures = Figures::new(
             &job.record,
             totals,
@@ -192,8 +190,9 @@ impl LaterList {
     }
 }
 
-/// Adds the successes of `others` to the job's ledger, and begins a list after so many `inputs`.
-fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<(), Fault> {
+/// Adds the successes of `others` to the job's ledger, and begins a list after so many `inputs`. Returns how many
+/// of those have not succeeded.
+fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Result<u64, Fault> {
     let (mut ledger, mut journal) = job.open_ledger()?;
     ledger.set_length(inputs);
     let before = ledger.totals().inputs.done;
@@ -202,7 +201,8 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     ledger.apply(&Entry::NewList(inputs));
     journal
         .rewrite(&ledger)
-        .map_err(|error| job.cannot_write(&error))
+        .map_err(|error| job.cannot_write(&error))?;
+    Ok(ledger.totals().inputs.unlisted)
 }
 
 /// Keeps other workers from running an input while its new task runs too. They know no ledger, so the earlier

@@ -18,6 +18,7 @@ pub(super) mod start;
 
 use super::job::broker::{Broker, admin_config, with_connection};
 use super::job::store::{Job, Lock};
+use super::job::transition::Transition;
 use super::job::whole_line::stdout_path;
 use super::job::word::Word;
 use super::line::name::Name;
@@ -41,8 +42,6 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// How often the queue is counted while there is a sender and no worker.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-
-const NO_CONCLUSION: &str = "it was killed, or its machine went down";
 
 pub enum Origin {
     New(Box<Feed>),
@@ -141,9 +140,6 @@ impl<'a> Session<'a> {
         drop(progress);
         let verdict = outcome.as_ref().ok().copied().flatten();
         let cannot_start = outcome.as_ref().is_err_and(prevents_start);
-        if let Some(options) = earlier_options.filter(|_| cannot_start) {
-            self.job.record.options = options;
-        }
         let mut errors = Vec::from_iter(outcome.err());
         // Ctrl+C on `worker run … | tee out` ends both programs, which is no error.
         if is_interrupted(&self.signals.first) {
@@ -158,7 +154,10 @@ impl<'a> Session<'a> {
         let is_mistyped = cannot_start && is_new;
         let is_empty = is_new && matches!(sent, Some((0, _)));
         match sent {
-            Some((_, Ok(count))) => self.job.record.sent = Some(count),
+            Some((_, Ok(count))) => {
+                // The conclusion saves the record.
+                self.job.record.apply(Transition::ListSent(count));
+            }
             Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
             _ => {}
         }
@@ -173,6 +172,7 @@ impl<'a> Session<'a> {
             signal_reason: self.signals.reason(),
             is_empty,
             is_mistyped,
+            earlier_options: earlier_options.filter(|_| cannot_start),
             errors,
         };
         conclusion.finish(&self.signals.next()?, report)
@@ -180,9 +180,8 @@ impl<'a> Session<'a> {
 
     /// These fields only serve messages, so a failure stops nothing. The conclusion replaces the reason.
     fn record_start(&mut self) {
-        self.job.record.stop_reason = Some(NO_CONCLUSION.to_owned());
-        self.job.record.stdout = stdout_path().map(|path| path.as_path().into());
-        let _ = self.job.save();
+        let stdout = stdout_path().map(|path| path.as_path().into());
+        let _ = self.job.advance(Transition::Started { stdout });
     }
 
     /// Works until the job is finished. Returns `None` if the workers have stopped before that.

@@ -12,6 +12,7 @@ use crate::run::job::lookup::select_job;
 use crate::run::job::needs::Needs;
 use crate::run::job::relocation::relocate;
 use crate::run::job::store::Job;
+use crate::run::job::transition::{Correction, Transition};
 use crate::run::job::word::display;
 use crate::run::line::name::{Name, is_one_of};
 use crate::run::line::request::Request;
@@ -77,26 +78,8 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
     let Some(leftovers) = leftovers else {
         return Err(queue_is_gone(&job, &broker, report)?.into());
     };
-    let unusable = |text| Fault::new(Kind::Config, text);
-    let mut work = job.record.work();
-    work.override_with(&given);
-    if request.has_command() {
-        work.replace_command(&request.words).map_err(unusable)?;
-        job.record.needs = Needs::of(&work);
-        job.record.keeps_ledger = job.has_digests();
-    }
-    job.record.needs.check(&name)?;
-    let worker = work.worker(&[]).map_err(unusable)?;
     let earlier_options = job.record.options.clone();
-    job.record.set_work(work);
-    let line = [job.record.typed_options(), job.record.command.clone()].concat();
-    report.note(&format!("resuming job {name}: {}", display(&line)));
-    // Dead letters keep their causes unless they can run.
-    worker.check_program()?;
-    if let Some(path) = &request.output.joblog {
-        job.record.joblog = Some(joblog::checked(path)?);
-    }
-    job.save()?;
+    take_options(&mut job, request, &given, report)?;
     let signals = Signals::install()?;
     if leftovers.dead > 0 {
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
@@ -106,6 +89,41 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
     }
     let origin = Origin::Resumed { earlier_options };
     Session::new(job, lock, &broker, &signals).run(origin, report)
+}
+
+/// Gives the job the `given` options, and any command or job log of the `request`. Fails if no worker could start.
+fn take_options(
+    job: &mut Job,
+    request: &Request,
+    given: &[GivenOption],
+    report: &Report,
+) -> Result<(), Fault> {
+    let unusable = |text| Fault::new(Kind::Config, text);
+    let mut work = job.record.work();
+    work.override_with(given);
+    let mut correction = None;
+    if request.has_command() {
+        work.replace_command(&request.words).map_err(unusable)?;
+        correction = Some(Correction {
+            needs: Needs::of(&work),
+            keeps_ledger: job.has_digests(),
+        });
+    } else {
+        job.record.needs.check(&job.name)?;
+    }
+    let worker = work.worker(&[]).map_err(unusable)?;
+    let mut shown = job.record.clone();
+    shown.set_work(work.clone());
+    let line = [shown.typed_options(), shown.command].concat();
+    report.note(&format!("resuming job {}: {}", job.name, display(&line)));
+    // Dead letters keep their causes unless they can run.
+    worker.check_program()?;
+    let joblog = request.output.joblog.as_deref().map(joblog::checked);
+    job.advance(Transition::Resumed {
+        work,
+        correction,
+        joblog: joblog.transpose()?.or(job.record.joblog.clone()),
+    })
 }
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {

@@ -4,6 +4,7 @@ use super::sink::{LedgerSink, SIGNAL_DELAY};
 use crate::broker::Watch;
 use crate::run::job::broker::{Broker, work_queue};
 use crate::run::job::store::Job;
+use crate::run::job::transition::Transition;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded, unbounded};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -74,9 +75,8 @@ impl Sending {
                 if job.record.queues.later_lists > 0 {
                     sink.sync_list()?;
                 }
-                job.record.sent = Some(count);
                 // The end of the session saves the record again, and reports an error.
-                let _ = job.save();
+                let _ = job.advance(Transition::ListSent(count));
                 progress.detail("the list has ended; waiting for its outcomes");
                 sink.set_length(count);
                 Ok(())

@@ -1,0 +1,160 @@
+//! Every change to the record of a job. `Job::advance` applies a transition and saves the record. No I/O.
+//!
+//! ```text
+//!            ListSent              Concluded            Pruned
+//! incomplete ────────► unfinished ──────────► ended ──────────► ended, without queues
+//!     ▲                    │                    │                  │
+//!     └────────────────────┴─── ListReplaced ───┴──────────────────┘
+//! ```
+
+use super::needs::Needs;
+use super::record::{End, Record};
+use super::word::Word;
+use crate::run::line::work::Work;
+
+/// The reason that stays in the record if a session never concludes.
+const NO_CONCLUSION: &str = "it was killed, or its machine went down";
+
+pub enum Transition {
+    /// A session starts. It prints to this file, if stdout is a file.
+    Started {
+        stdout: Option<Word>,
+    },
+    /// The whole list has been sent, and the job now has so many inputs.
+    ListSent(u64),
+    /// The job takes the record of a later line, whose list is still to be sent.
+    ListReplaced(Box<Record>),
+    /// The ledger has begun that list, so the list gets the next batch ID.
+    BatchBegun {
+        has_leftovers: bool,
+    },
+    /// The job takes the record of a later line, whose list has nothing left to run.
+    ListFoundDone {
+        line: Box<Record>,
+        inputs: u64,
+        unlisted: u64,
+    },
+    /// The short form of `--resume` gives the job its options, and perhaps another command or job log.
+    Resumed {
+        work: Work,
+        correction: Option<Correction>,
+        joblog: Option<Word>,
+    },
+    /// The job's working directory has moved.
+    Relocated {
+        directory: Word,
+        work: Work,
+        joblog: Option<Word>,
+    },
+    /// The job leaves this store for the store of another broker.
+    LeftStore(Word),
+    Concluded(Outcome),
+    /// The job's queues are deleted, and its ledger stays.
+    Pruned,
+}
+
+/// What follows from a corrected command.
+pub struct Correction {
+    pub needs: Needs,
+    pub keeps_ledger: bool,
+}
+
+/// What the end of a session has found out. A field without a value leaves the record as it is.
+#[derive(Default)]
+pub struct Outcome {
+    pub end: Option<End>,
+    /// The tasks that the broker still has, although every input has an outcome.
+    pub stale_tasks: Option<u64>,
+    /// The options to go back to, because no worker could start with the new options.
+    pub earlier_options: Option<Vec<Word>>,
+    /// `None` means that the session has reached the end.
+    pub stop_reason: Option<String>,
+}
+
+impl Record {
+    pub fn apply(&mut self, transition: Transition) {
+        match transition {
+            Transition::Started { stdout } => {
+                self.stop_reason = Some(NO_CONCLUSION.to_owned());
+                self.stdout = stdout;
+            }
+            Transition::ListSent(inputs) => self.sent = Some(inputs),
+            Transition::ListReplaced(line) => {
+                self.take_line(*line);
+                self.sent = None;
+                self.end = None;
+            }
+            Transition::BatchBegun { has_leftovers } => {
+                self.queues.later_lists += 1;
+                self.queues.has_stale_tasks = has_leftovers;
+                self.queues.is_pruned = false;
+            }
+            Transition::ListFoundDone {
+                line,
+                inputs,
+                unlisted,
+            } => {
+                if self.end.is_none() {
+                    // No worker has removed the inputs that this list lacks.
+                    self.queues.has_stale_tasks = true;
+                    self.queues.stale_tasks = self.queues.stale_tasks.max(unlisted);
+                }
+                self.take_line(*line);
+                self.sent = Some(inputs);
+                // The job has succeeded again only when its held output is printed.
+                self.end.take_if(|end| *end == End::Succeeded);
+            }
+            Transition::Resumed {
+                work,
+                correction,
+                joblog,
+            } => {
+                self.set_work(work);
+                if let Some(correction) = correction {
+                    self.needs = correction.needs;
+                    self.keeps_ledger = correction.keeps_ledger;
+                }
+                self.joblog = joblog;
+            }
+            Transition::Relocated {
+                directory,
+                work,
+                joblog,
+            } => {
+                self.directory = directory;
+                self.set_work(work);
+                self.joblog = joblog;
+            }
+            Transition::LeftStore(store) => {
+                if !self.queues.earlier_stores.contains(&store) {
+                    self.queues.earlier_stores.push(store);
+                }
+            }
+            Transition::Concluded(outcome) => self.conclude(outcome),
+            Transition::Pruned => self.queues.is_pruned = true,
+        }
+    }
+
+    /// Takes everything from the record of a new job that its command line determines.
+    fn take_line(&mut self, line: Self) {
+        let old = std::mem::replace(self, line);
+        self.joblog = self.joblog.take().or(old.joblog);
+        self.name = old.name;
+        self.batch = old.batch;
+        self.queues = old.queues;
+        self.sent = old.sent;
+        self.end = old.end;
+    }
+
+    fn conclude(&mut self, outcome: Outcome) {
+        self.end = outcome.end.or(self.end);
+        self.stop_reason = outcome.stop_reason;
+        if let Some(count) = outcome.stale_tasks {
+            self.queues.stale_tasks = count;
+            self.queues.has_stale_tasks &= count > 0;
+        }
+        if let Some(options) = outcome.earlier_options {
+            self.options = options;
+        }
+    }
+}
