@@ -4,7 +4,7 @@ use super::halting::Halted;
 use super::sink::LedgerSink;
 use crate::admin::{self, Action, Consent};
 use crate::observe::Leftovers;
-use crate::run::job::broker::{Broker, admin_config, with_connection};
+use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::counts::{Figures, Progress, State};
 use crate::run::job::ledger::Totals;
 use crate::run::job::other_workers::Others;
@@ -15,7 +15,7 @@ use crate::run::job::word::Word;
 use crate::run::line::advice::WORDS_TIP;
 use crate::run::output::summary::Summary;
 use std::time::Instant;
-use work_queue::base::{ExitCode, Fault, Kind, WhenInterrupted};
+use work_queue::base::{ExitCode, Fault, Kind};
 use work_queue::output::{Report, Verbosity};
 
 /// Why a job is known to be finished.
@@ -48,10 +48,35 @@ pub struct Conclusion<'a> {
     pub errors: Vec<anyhow::Error>,
 }
 
-impl Conclusion<'_> {
+impl<'a> Conclusion<'a> {
+    /// The conclusion of a call that has found every input of its list done, without asking the broker.
+    pub fn without_work(
+        job: Job,
+        lock: Lock,
+        broker: &'a Broker,
+        sink: LedgerSink,
+        started: Instant,
+    ) -> Self {
+        Self {
+            job,
+            lock,
+            broker,
+            started,
+            sink,
+            verdict: Some(Verdict::default()),
+            halted: None,
+            signal_reason: None,
+            is_empty: false,
+            is_mistyped: false,
+            earlier_options: None,
+            errors: Vec::new(),
+        }
+    }
+
+    /// `config` reaches the broker. A call whose list had nothing left to run has none.
     pub fn finish(
         mut self,
-        interrupt: &WhenInterrupted,
+        config: Option<&admin::Config>,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
         // After a halt that counts as a success, nobody will resume the job for its held output.
@@ -59,21 +84,15 @@ impl Conclusion<'_> {
         if self.verdict.is_some() || halted.as_ref().is_some_and(|it| it.code == ExitCode::DONE) {
             self.sink.finish();
         }
-        let mut connector = self.broker.connector(admin::RETRY_FOR, interrupt, None)?;
-        // Whoever has stopped the job does not want to wait for a broker that is down.
-        if self.verdict.is_none() {
-            connector = connector.without_retries();
-        }
-        let config = admin_config(&connector, &self.job.name)?;
-        let mut silent = report.for_thread(Verbosity::Quiet);
-        if self.is_empty && admin::delete_if_empty(&config, &mut silent).unwrap_or(false) {
+        if config.is_some_and(|config| self.delete_if_empty(config, report)) {
             return self.discard(report);
         }
-        let mut figures = self.figures(&config, report);
+        let mut figures = self.figures(config, report);
         let is_untouched = |it: &Figures| it.done + it.dead + it.discarded == 0;
-        if self.is_mistyped && figures.as_ref().is_ok_and(is_untouched) {
-            let delete = Action::Delete(Consent::Given);
-            if admin::run(delete, &config, &mut silent).is_ok() {
+        let is_useless = self.is_mistyped && figures.as_ref().is_ok_and(is_untouched);
+        if let Some(config) = config.filter(|_| is_useless) {
+            let mut silent = report.for_thread(Verbosity::Quiet);
+            if admin::run(Action::Delete(Consent::Given), config, &mut silent).is_ok() {
                 return self.discard(report);
             }
         }
@@ -88,11 +107,10 @@ impl Conclusion<'_> {
                 end = Some(End::Succeeded);
             }
         }
+        let counted = self.verdict.filter(|_| config.is_some());
         let outcome = Outcome {
             end,
-            stale_tasks: self
-                .verdict
-                .map(|it| it.leftovers.unwrap_or_default().tasks),
+            stale_tasks: counted.map(|it| it.leftovers.unwrap_or_default().tasks),
             earlier_options: self.earlier_options.take(),
             stop_reason: self.stop_reason(failure.as_ref(), halted.as_ref()),
         };
@@ -128,9 +146,15 @@ impl Conclusion<'_> {
         if kind == Some(Kind::StdoutClosed) && !report.is_json() {
             summary.print_for_closed_pipe(report);
         } else {
-            summary.print(code, Some(&config), report);
+            summary.print(code, config, report);
         }
         Ok(code)
+    }
+
+    /// Deletes the queues of a job that has got no task, and returns whether they are gone.
+    fn delete_if_empty(&self, config: &admin::Config, report: &Report) -> bool {
+        let mut silent = report.for_thread(Verbosity::Quiet);
+        self.is_empty && admin::delete_if_empty(config, &mut silent).unwrap_or(false)
     }
 
     /// The text of an error is not recorded, because it may have an input or an address.
@@ -169,21 +193,17 @@ impl Conclusion<'_> {
         }
     }
 
-    fn figures(&self, config: &admin::Config, report: &Report) -> Result<Figures, Fault> {
+    fn figures(&self, config: Option<&admin::Config>, report: &Report) -> Result<Figures, Fault> {
         let record = &self.job.record;
         // Another worker may have run a dead letter that is missing.
         let has_all_letters = |it: &Leftovers| it.dead >= self.sink.totals().inputs.dead;
-        if let Some(leftovers) = self
+        let confirmed = self
             .verdict
-            .and_then(|it| it.leftovers.filter(has_all_letters))
-        {
-            return Ok(Figures::new(
-                record,
-                self.sink.totals(),
-                leftovers,
-                Progress::Exhausted,
-            ));
-        }
+            .and_then(|it| it.leftovers.filter(has_all_letters));
+        let Some(config) = config.filter(|_| confirmed.is_none()) else {
+            let (totals, leftovers) = (self.sink.totals(), confirmed.unwrap_or_default());
+            return Ok(Figures::new(record, totals, leftovers, Progress::Exhausted));
+        };
         let count = |connection: &mut _| Leftovers::count(connection, &self.job.name);
         let leftovers = match with_connection(&config.connector, report, count) {
             Err(_) if self.verdict.is_none() => {

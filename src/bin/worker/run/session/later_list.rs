@@ -1,6 +1,7 @@
 //! Gives a job a further list. The ledger decides what is left, and whatever the broker has of the earlier list is
 //! replaced.
 
+use super::conclusion::Conclusion;
 use super::feed::Feed;
 use super::signals::Signals;
 use super::sink::LedgerSink;
@@ -8,15 +9,13 @@ use super::{Origin, Session, count_with_workers};
 use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection};
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
-use crate::run::job::counts::{Figures, Progress};
 use crate::run::job::ledger::Entry;
 use crate::run::job::other_workers::Others;
-use crate::run::job::record::{End, Record};
+use crate::run::job::record::Record;
 use crate::run::job::store::{Job, Lock};
-use crate::run::job::transition::{Outcome, Transition};
+use crate::run::job::transition::Transition;
 use crate::run::job::word::display;
 use crate::run::line::request::Request;
-use crate::run::output::summary::Summary;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
 use work_queue::base::{ExitCode, Fault, Kind, interrupt_handle, sleep_until};
@@ -155,38 +154,7 @@ impl LaterList {
             sink.warn_about_overwriting();
         }
         self.feed.enter(&sink);
-        sink.finish();
-        let (failure, totals) = (sink.close(), sink.totals());
-        let has_ended = failure.is_none() && totals.held == 0;
-        let saved = job.advance(Transition::Concluded(Outcome {
-            end: has_ended.then_some(job.record.end.unwrap_or(End::Succeeded)),
-            ..Outcome::default()
-        }));
-        let failure = failure.or(saved.err());
-        let figures = Figures::new(
-            &job.record,
-            totals,
-            Leftovers::default(),
-            Progress::Exhausted,
-        );
-        let code = failure
-            .as_ref()
-            .map_or(figures.state.exit_code(), Fault::exit_code);
-        if let Some(fault) = failure {
-            report.error(&fault.into());
-        }
-        let summary = Summary {
-            job,
-            broker,
-            figures: Ok(figures),
-            totals,
-            earlier: sink.earlier(),
-            failures: sink.failures(),
-            halt_reason: None,
-            elapsed: started.elapsed(),
-        };
-        summary.print(code, None, report);
-        Ok(code)
+        Conclusion::without_work(self.job, self.lock, broker, sink, started).finish(None, report)
     }
 }
 

@@ -161,6 +161,14 @@ impl<'a> Session<'a> {
             Some((_, Err(fault))) if fault.kind != Kind::Interrupted => errors.push(fault.into()),
             _ => {}
         }
+        let mut connector = self
+            .broker
+            .connector(admin::RETRY_FOR, &self.signals.next()?, None)?;
+        // Whoever has stopped the job does not want to wait for a broker that is down.
+        if verdict.is_none() {
+            connector = connector.without_retries();
+        }
+        let config = admin_config(&connector, &self.job.name)?;
         let conclusion = Conclusion {
             job: self.job,
             lock: self.lock,
@@ -175,7 +183,7 @@ impl<'a> Session<'a> {
             earlier_options: earlier_options.filter(|_| cannot_start),
             errors,
         };
-        conclusion.finish(&self.signals.next()?, report)
+        conclusion.finish(Some(&config), report)
     }
 
     /// These fields only serve messages, so a failure stops nothing. The conclusion replaces the reason.
