@@ -2,12 +2,12 @@
 
 use super::broker::store_of;
 use super::destination;
-use super::record::Record;
 use super::store::{Job, Store};
 use super::whole_line::whole_line;
 use crate::broker as private;
 use crate::run::line::name::Name;
 use std::fs;
+use std::path::Path;
 use work_queue::base::{Fault, Kind, private_broker, state_home, working_directory};
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
@@ -127,22 +127,11 @@ pub fn jobs_elsewhere(common: &Common, report: &Report) -> Result<Vec<Job>, Faul
     Ok(jobs)
 }
 
-/// The job that the long form of `--resume` continues on the broker with the store `home`: the job `name`, or
-/// else the latest with the line of `new`.
-pub fn job_of_line(
-    name: Option<&QueueName>,
-    new: &Record,
-    home: &Store,
-) -> Result<Option<Job>, Fault> {
-    let Some(name) = name else {
-        let jobs = all_stores().flat_map(|store| store.jobs());
-        let jobs = jobs.filter(|job| job.record.has_line_of(new));
-        return Ok(jobs.max_by_key(|job| job.record.started_ms));
-    };
+/// The job `name` for the long form of `--resume`, in `directory` and on the broker with the store `home`.
+pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Option<Job>, Fault> {
     // On another kind of broker, a job in another directory only has the same name.
-    let is_meant = |job: &Job| {
-        (is_private(home) && is_private(&job.store())) || job.record.runs_in(&new.directory())
-    };
+    let is_meant =
+        |job: &Job| (is_private(home) && is_private(&job.store())) || job.record.runs_in(directory);
     let others = all_stores().filter_map(|store| store.find(name).ok()?);
     let latest = || {
         others
@@ -152,13 +141,11 @@ pub fn job_of_line(
     Ok(home.find(name)?.or_else(latest))
 }
 
-/// The jobs of this directory on all brokers, the latest first.
-pub fn jobs_here() -> Result<Vec<Job>, Fault> {
-    let directory = working_directory()?;
+/// The jobs on all brokers, the latest first.
+pub fn all_jobs() -> Vec<Job> {
     let mut jobs: Vec<_> = all_stores().flat_map(|store| store.jobs()).collect();
-    jobs.retain(|job| job.record.belongs_to(&directory));
     jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
-    Ok(jobs)
+    jobs
 }
 
 /// The name of this directory's latest job, and whether this machine's private broker has it.

@@ -1,0 +1,99 @@
+//! Completes a line from the job that it names, and compares the two.
+
+use crate::run::job::lookup::{self, Reach};
+use crate::run::job::record::Record;
+use crate::run::job::source::Source;
+use crate::run::job::store::Job;
+use crate::run::job::word::display;
+use crate::run::line::name::{Name, is_among, is_internal};
+use crate::run::line::request::Request;
+use crate::run::line::spellings::is_program;
+use work_queue::base::{Fault, Kind};
+use work_queue::cli::Common;
+use work_queue::output::Report;
+use work_queue::queues::QueueName;
+
+/// The job's name, if one is given, and the broker. `--job` also chooses the broker that has the job.
+pub fn select(
+    request: &Request,
+    common: &Common,
+    report: &Report,
+) -> Result<(Option<QueueName>, Common), Fault> {
+    let Some(name) = &request.selected_job else {
+        return Ok((request.name.clone(), common.clone()));
+    };
+    let Some((job, reach)) = lookup::find_job(name, common, report)? else {
+        return Ok((
+            (!lookup::is_last(name)).then(|| name.clone()),
+            common.clone(),
+        ));
+    };
+    lookup::announce(name, &job, report);
+    let common = match reach {
+        Reach::OtherMachine => common.clone(),
+        _ => lookup::reach_job(&job, reach, common, &request.given, report)?,
+    };
+    Ok((Some(job.name), common))
+}
+
+/// A line without a command gets the job's, and each of its options that it does not give itself.
+pub fn completed(request: &Request, record: &Record) -> Request {
+    let mut work = record.work();
+    work.options.retain(|it| !is_internal(it));
+    work.override_with(&request.given);
+    let mut request = request.clone();
+    let reading = record.source.iter().flat_map(Source::reading_options);
+    let mut inherited: Vec<_> = work
+        .options
+        .into_iter()
+        .filter(|it| !Name::Null.matches(it))
+        .collect();
+    inherited.extend(reading);
+    inherited.retain(|it| !is_among(it, &request.given));
+    request.given.extend(inherited);
+    request.output.keeps_order |= record.keep_order && !request.output.is_json;
+    request.words.splice(..0, work.command);
+    request
+}
+
+/// Fails if the command begins with the name of a job, and that is no program.
+pub fn check_first_word(request: &Request) -> Result<(), Fault> {
+    let word = request.words.first().cloned().unwrap_or_default();
+    let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
+    match name.filter(|it| !is_program(it.as_str().as_ref())) {
+        Some(name) => Err(Fault::new(
+            Kind::Config,
+            format!(
+                "`{name}` is a job, not a program; before a list, write: --resume {}",
+                name.as_option("-q")
+            ),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Says how the `line` differs from that of the job which it names. Fails if it only seems to be the same.
+pub fn compare_lines(
+    job: &Job,
+    line: &Record,
+    has_work: bool,
+    report: &Report,
+) -> Result<(), Fault> {
+    let (name, old) = (&job.name, &job.record);
+    if old.command != line.command {
+        report.note(&format!(
+            "job {name} gets another command than {}",
+            display(&old.command)
+        ));
+    } else if has_work && old.end.is_none() {
+        // The line that a run has printed may be pasted outside its script.
+        old.needs.check(name)?;
+    }
+    if !old.runs_in(&line.directory()) {
+        report.warn_always(&format!(
+            "job {name} has run in {}; a name that has succeeded there counts as done here too",
+            old.directory().display()
+        ));
+    }
+    Ok(())
+}
