@@ -70,12 +70,17 @@ impl Slots {
                 "cannot start the watchdog: {error}; commands will keep running if this worker is killed"
             ));
         });
+        let watchdog = watchdog.ok();
+        let mut shared = Shared::new(command, output, outbox);
+        if shared.output.is_for_run() {
+            shared.witness = watchdog.as_ref().map(Watchdog::witness);
+        }
         let controls = Arc::<Controls>::default();
         let mut slots = Self {
             requests: Vec::new(),
             controls: Vec::new(),
-            shared: Arc::new(Shared::new(command, output, outbox)),
-            watchdog: watchdog.ok(),
+            shared: Arc::new(shared),
+            watchdog,
             suspendable: Arc::clone(&controls),
             suspension: Arc::new(Suspension::new(move |signal| controls.signal(signal))),
             other_files,

@@ -4,18 +4,16 @@ use super::command::TaskCommand;
 use super::output::{Capture, LogDir, OutputPlan};
 use super::process::child::{Child, Stdin};
 use super::process::control::Control;
+use super::process::witness::{STOP_SIGNAL_LAG, Witness};
 use super::ready::ReadyQueue;
-use crate::consumer::core::{CannotRun, Input, Job};
+use crate::consumer::core::{CannotRun, ExitStatus, Input, Job};
 use crate::consumer::inbox::Outbox;
 use crate::consumer::run_output::{OutputStream, RunOutput};
+use rustix::process::Signal;
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use std::{io, thread};
-
-/// How much later than its command the worker may receive a stop signal that was sent to both.
-const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 /// A message to a slot's thread.
 pub(super) enum Request {
@@ -31,6 +29,8 @@ pub(super) struct Shared {
     pub command: TaskCommand,
     pub output: OutputPlan,
     pub ready: ReadyQueue,
+    /// Without a witness, a command that exits with 0 has succeeded even if it was signalled with the worker.
+    pub witness: Option<Arc<Witness>>,
     outbox: Outbox,
     has_replied: AtomicBool,
     has_read_stdin: AtomicBool,
@@ -43,6 +43,7 @@ impl Shared {
             command,
             output,
             ready: ReadyQueue::new(outbox.clone()),
+            witness: None,
             outbox,
             has_replied: AtomicBool::new(false),
             has_read_stdin: AtomicBool::new(false),
@@ -167,8 +168,21 @@ impl Slot {
         self.shared.output.relays_stdout() && self.shared.ready.has_unannounced()
     }
 
+    /// Whether a stop signal has reached the command together with the worker, so that its exit code proves nothing.
+    pub fn was_signalled_with_worker(&self) -> bool {
+        let witness = self.shared.witness.as_deref();
+        witness.is_some_and(Witness::has_seen_signal_to_all)
+    }
+
     /// Reports a run, and returns the next job from the ready queue.
-    pub fn complete(&self, run: Result<RunOutput, CannotRun>) -> Option<Job> {
+    pub fn complete(&self, mut run: Result<RunOutput, CannotRun>) -> Option<Job> {
+        if let Some(run) = run
+            .as_mut()
+            .ok()
+            .filter(|_| self.was_signalled_with_worker())
+        {
+            run.outcome.status = ExitStatus::Signal(Signal::TERM.as_raw());
+        }
         let was_stopped = run.as_ref().is_ok_and(|run| run.outcome.status.is_stop());
         if was_stopped && !self.control.is_stopping() {
             // If the worker is being stopped too, it must know that before it judges the run.

@@ -113,7 +113,7 @@ impl<'a> Capture<'a> {
     }
 
     pub fn is_for_run(&self) -> bool {
-        self.plan.is_for_run
+        self.plan.is_for_run()
     }
 
     /// Leaves further lines for the end of the task, which is about to follow.

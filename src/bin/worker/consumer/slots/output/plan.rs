@@ -4,7 +4,7 @@ use super::log::LogDir;
 use crate::consumer::run_output::OutputStream;
 use crate::consumer::slots::command::TaskCommand;
 use crate::consumer::slots::config::Protocol;
-use crate::sink::{JobSettings, Live};
+use crate::sink::{Batches, JobSettings, Live};
 use crate::template::TagTemplate;
 use std::sync::atomic::{AtomicBool, Ordering};
 use work_queue::output::Report;
@@ -28,7 +28,8 @@ pub struct OutputPlan {
     /// Whole lines go to the event loop as they come. Only `worker run` asks for that, or for a tag.
     is_live: bool,
     tag: Option<TagTemplate>,
-    pub(super) is_for_run: bool,
+    /// The batches of the job, if `worker run` has started the worker.
+    batches: Option<Batches>,
 }
 
 impl OutputPlan {
@@ -45,7 +46,7 @@ impl OutputPlan {
             logs: None,
             is_live: false,
             tag: None,
-            is_for_run: false,
+            batches: None,
         }
     }
 
@@ -62,9 +63,13 @@ impl OutputPlan {
         Self {
             is_live,
             tag,
-            is_for_run: true,
+            batches: Some(settings.batches.clone()),
             ..self
         }
+    }
+
+    pub fn is_for_run(&self) -> bool {
+        self.batches.is_some()
     }
 
     pub fn is_live(&self) -> bool {

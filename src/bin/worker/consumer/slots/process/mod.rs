@@ -3,7 +3,7 @@
 //! - `spawn` starts a process, and `child` exchanges data with it;
 //! - `control` lets any thread signal a slot's command, and `deadline` does so when time is up;
 //! - `session` finds a command's processes, and `activity`, `input_wait` and `readiness` observe them;
-//! - `watchdog` terminates them if the worker dies.
+//! - `watchdog` terminates them if the worker dies, and is the `witness` of a signal to all processes.
 
 pub mod activity;
 pub mod child;
@@ -15,6 +15,7 @@ pub mod session;
 pub mod spawn;
 pub mod suspension;
 pub mod watchdog;
+pub mod witness;
 
 #[cfg(test)]
 mod tests;

@@ -2,15 +2,18 @@
 //!
 //! The watchdog is this executable under another name. Its stdin is a pipe that nobody writes to, so it
 //! sleeps until the worker is gone. Its stdout is an unnamed file with one [`Entry`] per slot, which it
-//! reads only then. A task therefore costs three small writes and no wake-up.
+//! reads only then. A task therefore costs three small writes and no wake-up. Its stderr is a pipe on which it
+//! reports a stop signal to the [`Witness`].
 
 use super::session;
 use super::spawn::{pipe, spawn, wait_for};
-use nix::sys::signal::SigSet;
+use super::witness::Witness;
+use nix::sys::signal::{SIGHUP, SIGINT, SIGTERM, SigSet};
 use rustix::process::{Pid, Resource, Signal, getrlimit};
 use std::collections::HashSet;
 use std::ffi::{CStr, CString};
 use std::fs::File;
+use std::io::Write as _;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::ffi::OsStringExt as _;
 use std::os::unix::fs::FileExt as _;
@@ -95,6 +98,7 @@ pub struct Watchdog {
     table: Arc<File>,
     /// The write end of the watchdog's stdin.
     trigger: Option<OwnedFd>,
+    witness: Arc<Witness>,
 }
 
 impl Watchdog {
@@ -107,13 +111,18 @@ impl Watchdog {
             libraries.and_then(|path| CString::new(format!("LD_LIBRARY_PATH={path}")).ok());
         let table = create_table()?;
         let (stdin, trigger) = pipe()?;
-        let null = File::create("/dev/null")?;
-        let streams = [stdin.as_fd(), table.as_fd(), null.as_fd()].map(Some);
+        let (reports, stderr) = pipe()?;
+        let streams = [stdin.as_fd(), table.as_fd(), stderr.as_fd()].map(Some);
         Ok(Self {
             pid: spawn(&path, &[NAME], libraries.as_deref().as_slice(), streams)?,
             table: Arc::new(table),
             trigger: Some(trigger),
+            witness: Arc::new(Witness::new(reports)),
         })
+    }
+
+    pub fn witness(&self) -> Arc<Witness> {
+        Arc::clone(&self.witness)
     }
 
     /// Reserves a slot's entry, unless it lies beyond `ulimit -f`, where a write would kill the worker.
@@ -153,6 +162,8 @@ fn watch() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     let _ = nix::sys::prctl::set_name(NAME);
     let table = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+    // Without the thread, a signal to all processes counts as a signal to the worker alone.
+    let _ = thread::Builder::new().spawn(report_stop_signal);
     io::copy(&mut io::stdin(), &mut io::sink())?;
 
     let entries = read_table(&table);
@@ -167,6 +178,12 @@ fn watch() -> io::Result<()> {
         session::signal(&all, Signal::KILL);
     }
     Ok(())
+}
+
+fn report_stop_signal() {
+    if (SIGHUP | SIGINT | SIGTERM).wait().is_ok() {
+        let _ = io::stderr().write_all(b"\n");
+    }
 }
 
 fn read_table(table: &File) -> Vec<Entry> {
