@@ -202,7 +202,7 @@ impl World {
         let end = self.journal.len();
         match entry {
             Entry::Held(input, _) => drop(self.recorded.entry(*input).or_insert(end)),
-            Entry::NewList(_) | Entry::Listed(_) => {}
+            Entry::Failed(_) | Entry::NewList(_) | Entry::Listed(_) => {}
             Entry::Settled(inputs, _) => {
                 self.recorded.entry(inputs.start).or_insert(end);
                 if let Some((_, known_at)) = self

@@ -11,6 +11,9 @@ use std::time::Duration;
 use work_queue::output::SpillBuffer;
 use work_queue::task::{MAX_BATCH, Task};
 
+/// So many positions or ranges fit in one message between a run and a host.
+pub const MAX_RANGES: usize = 1000;
+
 /// Wakes the thread that reads [`Notice`]s. It must not block.
 pub type Waker = Box<dyn Fn() + Send>;
 
@@ -213,6 +216,8 @@ pub enum Receipt {
 pub enum Notice {
     /// The inputs at these positions have finished on other workers.
     Finished(Vec<Range<u64>>),
+    /// The inputs at these positions have failed in an earlier session.
+    FailedEarlier(Vec<Range<u64>>),
     /// The total number of pending outcomes that are recorded by now.
     Recorded(u64),
     /// Every input has an outcome, so the worker exits as soon as it is idle.

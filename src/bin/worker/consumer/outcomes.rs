@@ -78,6 +78,7 @@ impl<'a> Outcomes<'a> {
             Notice::Finished(positions) => {
                 Input::FinishedInputs(self.sink.settings().batches.clone(), positions)
             }
+            Notice::FailedEarlier(positions) => Input::FailedEarlier(positions),
             Notice::Complete => Input::Complete,
             Notice::Halt(halt) => Input::Halt(halt),
             Notice::Closed => {

@@ -2,7 +2,7 @@
 
 use super::protocol::Request;
 use super::uplink::Message;
-use crate::sink::{Notice, OutcomeSink, Output, Receipt, Waker};
+use crate::sink::{MAX_RANGES, Notice, OutcomeSink, Output, Receipt, Waker};
 use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
@@ -11,9 +11,6 @@ use std::time::{Duration, Instant};
 /// Finished inputs are announced at once, but no more often than this. Otherwise each short task would cost a
 /// message to every host.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_millis(10);
-
-/// So many ranges fit in one request.
-const MAX_RANGES: usize = 1000;
 
 pub(super) struct Outcomes<'a> {
     sink: &'a dyn OutcomeSink,

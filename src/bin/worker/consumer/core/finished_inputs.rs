@@ -14,6 +14,8 @@ pub(super) struct FinishedInputs {
     /// `None` in a plain worker.
     batches: Option<Batches>,
     positions: Table<bool>,
+    /// The inputs that have failed in an earlier session, and run again.
+    failed_earlier: Table<bool>,
 }
 
 impl FinishedInputs {
@@ -22,6 +24,17 @@ impl FinishedInputs {
         for position in positions.into_iter().flatten() {
             self.positions.set(position, true);
         }
+    }
+
+    pub fn add_failed(&mut self, positions: Vec<Range<u64>>) {
+        for position in positions.into_iter().flatten() {
+            self.failed_earlier.set(position, true);
+        }
+    }
+
+    pub fn has_failed_earlier(&self, task: &Task) -> bool {
+        let position = self.position(task);
+        position.is_some_and(|position| self.failed_earlier.get(position))
     }
 
     pub fn add(&mut self, task: &Task) {

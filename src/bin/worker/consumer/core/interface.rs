@@ -90,6 +90,8 @@ pub enum Input {
     },
     /// The inputs at these positions of the batch with this ID must not run again. Only `worker run` says so.
     FinishedInputs(Batches, Vec<Range<u64>>),
+    /// The inputs at these positions have failed in an earlier session of `worker run`.
+    FailedEarlier(Vec<Range<u64>>),
     /// `worker run` has an outcome for every input.
     Complete,
     /// `worker run` allows no further start.

@@ -221,6 +221,7 @@ impl Worker {
             Input::FinishedInputs(batches, positions) => {
                 self.finished_inputs.extend(batches, positions);
             }
+            Input::FailedEarlier(positions) => self.finished_inputs.add_failed(positions),
             Input::Complete => self.exit.on_complete(),
             Input::Halt(halt) => self.on_halt(halt),
             Input::Prepared(slot) => self.prepared.on_prepared(slot),

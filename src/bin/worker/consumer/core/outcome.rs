@@ -25,7 +25,7 @@ impl Worker {
             self.cancel(held);
         } else if self.was_stopped_with_worker(&outcome)
             || (outcome.has_lost_terminal && outcome.status != ExitStatus::Exit(0))
-            || self.health.may_lack_program(&held.job.task, &outcome)
+            || self.may_lack_program(&held, &outcome)
         {
             self.apply_health_decisions();
             self.budget.refund();
@@ -33,6 +33,13 @@ impl Worker {
         } else {
             self.complete_attempt(held, outcome);
         }
+    }
+
+    fn may_lack_program(&mut self, held: &Held, outcome: &Outcome) -> bool {
+        let task = &held.job.task;
+        let has_failed_earlier = self.finished_inputs.has_failed_earlier(task);
+        self.health
+            .may_lack_program(task, outcome, has_failed_earlier)
     }
 
     /// Whether the signal that stops the worker also seems to have reached the command. systemd

@@ -14,7 +14,8 @@ use crate::run::output::joblog::JobLog;
 use crate::run::output::stdout;
 use crate::run::output::summary::Earlier;
 use crate::sink::{
-    Halt, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome, Waker,
+    Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -256,6 +257,9 @@ impl OutcomeSink for LedgerSink {
 
     fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
         let (mut state, (sender, notices)) = (self.state(), unbounded());
+        for positions in state.ledger.failed_earlier().chunks(MAX_RANGES) {
+            let _ = sender.send(Notice::FailedEarlier(positions.to_vec()));
+        }
         (state.subscriber, state.was_complete) = (Some((sender, wake)), false);
         state.announce_if_complete();
         notices

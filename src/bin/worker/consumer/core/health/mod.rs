@@ -187,9 +187,15 @@ impl HostHealth {
         self.breaker.on_peer_recovered(now);
     }
 
-    /// Returns whether the task gets its attempt back, because this host may lack a program.
-    pub fn may_lack_program(&mut self, task: &Task, outcome: &Outcome) -> bool {
-        let blames_task = self.rules.policy.blames_task(&outcome.status);
+    /// Returns whether the task gets its attempt back, because this host may lack a program. An input that
+    /// `has_failed_earlier`, in another session of its run, is no evidence for that.
+    pub fn may_lack_program(
+        &mut self,
+        task: &Task,
+        outcome: &Outcome,
+        has_failed_earlier: bool,
+    ) -> bool {
+        let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
         // Another worker keeps trying, since a service that the program needs may still be starting.
         let may_give_up =
             self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));

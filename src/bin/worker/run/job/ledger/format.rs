@@ -9,7 +9,8 @@
 //! ```
 //!
 //! ENDING is `done`, `retried` (done after a retry), `discarded` or `dead`, and for held output also `unknown`.
-//! Entries of dead letters are not restored, because a resumed job runs those again.
+//! An entry with `dead` is restored as [`Entry::Failed`], because a resumed job runs those tasks again. Releases up
+//! to 0.6.0 skip such an entry.
 
 use super::{Entry, MAX_DIGESTS, MAX_RANGE};
 use crate::sink::Ending;
@@ -44,6 +45,7 @@ pub fn line(entry: &Entry, size: Size) -> String {
                 Size { total, stderr } => format!("held {position} {total} {ending} {stderr}\n"),
             }
         }
+        Entry::Failed(range) => line(&Entry::Settled(range.clone(), Ending::Dead), size),
         Entry::NewList(inputs) => format!("list {inputs}\n"),
         Entry::Listed(range) => format!("listed {} {}\n", range.start, range.end),
     }
@@ -115,12 +117,14 @@ pub fn replay(
             }
             end += size + 1;
         }
-        if !matches!(
-            entry,
-            Entry::Settled(_, Ending::Dead) | Entry::Held(_, Some(Ending::Dead))
-        ) {
-            restore(&entry, offset);
-        }
+        let entry = match entry {
+            Entry::Settled(positions, Ending::Dead) => Entry::Failed(positions),
+            Entry::Held(position, Some(Ending::Dead)) => {
+                Entry::Failed(position..position.saturating_add(1))
+            }
+            other => other,
+        };
+        restore(&entry, offset);
         offset = end;
     }
     Ok(offset)

@@ -138,7 +138,7 @@ impl Journal {
                 self.held_bytes += size.total;
                 format::line(entry, size).len() as u64 + size.total + 1
             }
-            Entry::Settled(..) | Entry::NewList(_) | Entry::Listed(_) => {
+            Entry::Settled(..) | Entry::Failed(_) | Entry::NewList(_) | Entry::Listed(_) => {
                 let line = format::line(entry, Size::default());
                 self.file.write_all_at(line.as_bytes(), self.end)?;
                 line.len() as u64

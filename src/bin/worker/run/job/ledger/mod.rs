@@ -50,6 +50,8 @@ pub enum Entry {
     /// The task's output is stored in the job's directory. Without an ending, the task was either dropped or
     /// will run again, which release 0.4.0 did not record.
     Held(u64, Option<Ending>),
+    /// The tasks have failed in an earlier session, and may run again. This also takes back a success.
+    Failed(Range<u64>),
     /// A further list begins, when the job has had this many inputs.
     NewList(u64),
     /// These inputs come next in that list.
@@ -124,6 +126,8 @@ struct State {
     ending: Option<Ending>,
     is_held: bool,
     is_unlisted: bool,
+    /// The task has failed in an earlier session, and has had no outcome since.
+    has_failed: bool,
 }
 
 impl State {
@@ -278,7 +282,7 @@ impl Ledger {
         let ended = |ending, is_held| State {
             ending,
             is_held,
-            is_unlisted: false,
+            ..State::default()
         };
         match entry {
             Entry::Settled(positions, ending) => {
@@ -287,12 +291,27 @@ impl Ledger {
                 }
             }
             Entry::Held(position, ending) => self.set(*position, ended(*ending, true)),
+            Entry::Failed(positions) => {
+                for position in positions.clone() {
+                    let failed = State {
+                        is_unlisted: self.states.get(position).is_unlisted,
+                        has_failed: true,
+                        ..State::default()
+                    };
+                    self.set(position, failed);
+                }
+            }
             Entry::NewList(inputs) => self.begin_list(*inputs),
             Entry::Listed(positions) => {
                 for position in positions.clone() {
-                    if self.states.get(position).is_unlisted {
-                        self.set(position, State::default());
-                    }
+                    let state = self.states.get(position);
+                    self.set(
+                        position,
+                        State {
+                            is_unlisted: false,
+                            ..state
+                        },
+                    );
                 }
                 self.turns.push(positions.clone());
             }
@@ -305,12 +324,14 @@ impl Ledger {
 
     /// Keeps only the successes among the `inputs`, and the held output of added tasks.
     fn begin_list(&mut self, inputs: u64) {
-        let unlisted = State {
-            is_unlisted: true,
-            ..State::default()
-        };
         for position in 1..=inputs {
-            if !self.has_succeeded(position) {
+            let state = self.states.get(position);
+            if !state.has_succeeded() {
+                let unlisted = State {
+                    is_unlisted: true,
+                    has_failed: state.has_failed,
+                    ..State::default()
+                };
                 self.set(position, unlisted);
             }
         }
@@ -346,7 +367,9 @@ impl Ledger {
             std::iter::once(Entry::NewList(inputs)).chain(listed)
         });
         let states = self.states.iter_from(0);
-        let mut states = states.filter(|(_, state)| !state.is_unlisted).peekable();
+        let mut states = states
+            .filter(|(_, state)| state.has_failed || !state.is_unlisted)
+            .peekable();
         list.chain(std::iter::from_fn(move || {
             let (first, state) = states.next()?;
             if state.is_held {
@@ -356,17 +379,29 @@ impl Ledger {
             while end - first < MAX_RANGE && states.next_if_eq(&(end, state)).is_some() {
                 end += 1;
             }
-            Some(Entry::Settled(first..end, state.ending?))
+            Some(match state.ending {
+                Some(ending) => Entry::Settled(first..end, ending),
+                None => Entry::Failed(first..end),
+            })
         }))
     }
 
     /// The positions of the inputs that must not run again.
     pub fn finished(&self) -> Vec<Range<u64>> {
+        self.inputs_where(|state| state.ending.is_some_and(Ending::is_final))
+    }
+
+    /// The positions of the inputs that have failed in an earlier session.
+    pub fn failed_earlier(&self) -> Vec<Range<u64>> {
+        self.inputs_where(|state| state.has_failed)
+    }
+
+    fn inputs_where(&self, condition: impl Fn(State) -> bool) -> Vec<Range<u64>> {
         let mut ranges: Vec<Range<u64>> = Vec::new();
         let inputs = self.states.iter_from(0);
         for (position, state) in inputs.take_while(|(position, _)| *position < FIRST_ADDED) {
             match ranges.last_mut() {
-                _ if !state.ending.is_some_and(Ending::is_final) => {}
+                _ if !condition(state) => {}
                 Some(last) if last.end == position => last.end += 1,
                 _ => ranges.push(position..position + 1),
             }
