@@ -30,7 +30,7 @@ pub trait OutcomeSink {
     /// Delivers or stores the output of a task's last attempt, and records its outcome.
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt;
 
-    /// Takes news of a task that has no outcome yet.
+    /// Takes news other than an outcome.
     fn report(&self, progress: &Progress, output: &Output);
 }
 
@@ -128,7 +128,7 @@ pub enum Live {
     Always,
 }
 
-/// What happens before an outcome. The number is the position in the job's list, as in [`TaskOutcome`].
+/// What happens apart from an outcome. The number is the position in the job's list, as in [`TaskOutcome`].
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Progress {
     /// The worker has started its first task that is not from the job's list.
@@ -137,6 +137,8 @@ pub enum Progress {
     Lines(Option<u64>),
     /// An attempt has ended, and another one follows. Without a failure it was interrupted.
     Retry(Option<u64>, Option<Box<Failure>>),
+    /// These inputs have succeeded with a reply that may be wrong.
+    Suspect(Vec<u64>),
 }
 
 /// A failed attempt. The texts are escaped.

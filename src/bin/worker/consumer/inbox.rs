@@ -20,6 +20,8 @@ pub enum Incoming {
         run: Result<RunOutput, CannotRun>,
     },
     Lines(Box<Lines>),
+    /// The replies to the inputs at these positions of a run may be wrong.
+    Suspect(Vec<u64>),
     /// A slot has closed its persistent command at shutdown.
     CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.

@@ -93,6 +93,11 @@ impl<'a> Outcomes<'a> {
             .report(&Progress::Lines(self.position(job)), lines);
     }
 
+    pub fn on_suspects(&self, positions: Vec<u64>) {
+        self.sink
+            .report(&Progress::Suspect(positions), &Output::default());
+    }
+
     /// Keeps what the command in `slot` has left. `output` is `None` if the worker prints that itself.
     pub fn on_exit(&mut self, slot: usize, output: Option<Output>, run: &RunOutput) {
         let has_failed = run.outcome.status != ExitStatus::Exit(0);

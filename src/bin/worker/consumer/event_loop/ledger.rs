@@ -40,6 +40,14 @@ impl EventLoop<'_> {
         }
     }
 
+    /// Takes back the successes of these inputs, which must be recorded first.
+    pub(super) fn report_suspects(&mut self, positions: Vec<u64>) {
+        self.report_pending_events();
+        if let Some(outcomes) = &self.outcomes {
+            outcomes.on_suspects(positions);
+        }
+    }
+
     /// Acknowledges the tasks whose outcomes are recorded by now.
     pub(super) fn acknowledge_recorded(
         &mut self,

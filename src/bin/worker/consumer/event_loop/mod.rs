@@ -204,6 +204,7 @@ impl<'a> EventLoop<'a> {
                 run: Err(cause),
             } => self.input(Input::NotStarted(slot, cause)),
             Incoming::Lines(lines) => self.forward_lines(&lines),
+            Incoming::Suspect(positions) => self.report_suspects(positions),
             Incoming::AddSlots(change) => {
                 let current = u16::try_from(self.core.slots()).unwrap_or(u16::MAX);
                 let slots = NonZeroU16::new(current.saturating_add_signed(change));

@@ -137,6 +137,7 @@ impl EventLoop<'_> {
                 Ok(Incoming::Input(Input::Signal)) => self.executor.signal(StopSignal::Term),
                 Ok(Incoming::Warning(text)) => self.reporter.warn(&text),
                 Ok(Incoming::UrgentWarning(text)) => self.reporter.warn_always(&text),
+                Ok(Incoming::Suspect(positions)) => self.report_suspects(positions),
                 Ok(_) => {}
                 Err(_) => break,
             }

@@ -14,6 +14,7 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::{io, thread};
+use work_queue::task::Task;
 
 /// A message to a slot's thread.
 pub(super) enum Request {
@@ -132,6 +133,11 @@ impl Slot {
             self.outbox(),
             &self.control,
         )
+    }
+
+    /// The position of `task` in the list of the run that has started this worker, if it is one of its inputs.
+    pub fn position_in_run(&self, task: &Task) -> Option<u64> {
+        task.position_in(self.shared.output.batches()?.latest())
     }
 
     /// Whether output goes to a log file too.

@@ -28,6 +28,8 @@ pub struct Failures {
     earliest: Vec<Failure>,
     count: u64,
     silent: u64,
+    /// The inputs whose success was taken back, because a persistent command may have replied wrongly.
+    suspects: u64,
 }
 
 impl Failures {
@@ -60,6 +62,14 @@ impl Failures {
         self.first_errors
             .extend(first.map(|it| (it.input, it.error)));
         None
+    }
+
+    pub fn on_suspect(&mut self) {
+        self.suspects += 1;
+    }
+
+    pub fn suspects(&self) -> u64 {
+        self.suspects
     }
 
     /// Each of the most frequent `causes`, with its first inputs.

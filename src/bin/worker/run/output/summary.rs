@@ -140,7 +140,7 @@ impl Summary<'_> {
         let short = || self.broker.resume_hint(&self.job.name) + &redirection();
         let short = self.may_resume().then(short);
         let whole = || self.broker.whole_line(self.job);
-        if self.job.record.sent.is_none() {
+        if self.job.record.sent.is_none() || self.failures.suspects() > 0 {
             return whole().or(short);
         }
         let has_lost = self
@@ -164,7 +164,9 @@ impl Summary<'_> {
                 .map(|it| format!("halted, because {it} (--halt)")),
         );
         let before = self.earlier.map_or(0, |it| it.before.retried);
-        if let count @ 1.. = self.totals.inputs.retried + self.totals.added.retried - before {
+        if let count @ 1.. =
+            (self.totals.inputs.retried + self.totals.added.retried).saturating_sub(before)
+        {
             lines.push(format!(
                 "{} succeeded only after a retry",
                 counted(count, "input")
@@ -195,13 +197,17 @@ impl Summary<'_> {
         };
         let mut parts = vec![format!("{} done", self.done_now(figures))];
         parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
+        // The broker has no task for a suspect reply, so the figures count its input as gone, or else as left.
+        let suspects = self.failures.suspects();
+        let gone = figures.discarded.saturating_sub(suspects);
+        let left = figures
+            .left
+            .saturating_sub(suspects.saturating_sub(figures.discarded));
         let others = [
             (figures.dead, "failed"),
-            (
-                figures.discarded,
-                "cancelled, dropped, or gone without a record",
-            ),
-            (figures.left, "left"),
+            (suspects, "with a suspect reply"),
+            (gone, "cancelled, dropped, or gone without a record"),
+            (left, "left"),
             (figures.unlisted, "no longer listed"),
         ];
         let others = others.into_iter().filter(|(count, _)| *count > 0);

@@ -89,7 +89,9 @@ impl<'a> Conclusion<'a> {
         }
         let mut figures = self.figures(config, report);
         let is_untouched = |it: &Figures| it.done + it.dead + it.discarded == 0;
-        let is_useless = self.is_mistyped && figures.as_ref().is_ok_and(is_untouched);
+        let is_useless = self.is_mistyped
+            && figures.as_ref().is_ok_and(is_untouched)
+            && self.sink.failures().suspects() == 0;
         if let Some(config) = config.filter(|_| is_useless) {
             let mut silent = report.for_thread(Verbosity::Quiet);
             if admin::run(Action::Delete(Consent::Given), config, &mut silent).is_ok() {

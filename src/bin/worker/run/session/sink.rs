@@ -281,6 +281,7 @@ impl OutcomeSink for LedgerSink {
         match progress {
             Progress::Added => state.ledger.on_added_task(),
             Progress::Lines(input) => state.on_lines(*input, output),
+            Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
             Progress::Retry(input, failure) => {
                 // Such lines would pile up for all inputs that wait for a retry.
                 let earlier = failure.as_ref().and_then(|_| state.unprinted.remove(input));

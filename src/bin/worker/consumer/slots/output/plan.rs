@@ -68,6 +68,10 @@ impl OutputPlan {
         }
     }
 
+    pub fn batches(&self) -> Option<&Batches> {
+        self.batches.as_ref()
+    }
+
     pub fn is_for_run(&self) -> bool {
         self.batches.is_some()
     }

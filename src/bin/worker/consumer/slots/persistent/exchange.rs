@@ -94,9 +94,6 @@ impl<'a, 'plan> Exchange<'a, 'plan> {
         capture: &'a mut Capture<'plan>,
         second_replies: &'a SecondReplyDetector,
     ) -> Self {
-        if let Some(id) = decoder.request_id() {
-            second_replies.record_request(id);
-        }
         Self {
             slot,
             request_size: request.len(),

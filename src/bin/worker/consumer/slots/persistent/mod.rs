@@ -6,8 +6,10 @@
 //! - `runner` starts, restarts and closes the `program`, and `idle_output` takes what it writes between tasks;
 //! - `loading` waits until the program is ready, which only `--rate` needs;
 //! - `exchange` performs one request, and `stall` notices when no reply comes;
-//! - `codec` and `json` are the wire formats, and `second_reply` notices a request that is answered twice.
+//! - `codec` and `json` are the wire formats, and `second_reply` notices a request that is answered twice;
+//! - `accepted` tells a run which of its inputs have got a suspect reply.
 
+mod accepted;
 mod codec;
 mod exchange;
 mod idle_output;

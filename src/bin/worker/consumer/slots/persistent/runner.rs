@@ -1,5 +1,6 @@
 //! Starts, restarts and closes the persistent command of one slot.
 
+use super::accepted::{AcceptedReplies, report_suspects};
 use super::exchange::{Conclusion, Exchange, STOPPED_READING, Stray};
 use super::idle_output::IdleOutput;
 use super::loading::{self, Wait};
@@ -58,6 +59,7 @@ pub(in crate::consumer::slots) fn serve(
         early_shifts: 0,
         hides_readiness: false,
         second_replies: Rc::default(),
+        accepted: AcceptedReplies::default(),
         deferred_fault: None,
     };
     for request in requests {
@@ -72,6 +74,7 @@ pub(in crate::consumer::slots) fn serve(
         }
     }
     let closed = runner.close(runner.idle_output());
+    report_suspects(slot, &runner.second_replies.take_suspects());
     let has_replied_twice = runner.second_replies.has_found();
     let second_reply = has_replied_twice.then(|| Fault::new(Kind::NotAccepted, SECOND_REPLY));
     let faults = [closed.err(), runner.deferred_fault, second_reply]
@@ -99,6 +102,7 @@ struct Runner<'a> {
     /// A new process was never seen to wait for a task, so later ones are not observed.
     hides_readiness: bool,
     second_replies: Rc<SecondReplyDetector>,
+    accepted: AcceptedReplies,
     /// A fault that `--fail` must report when the worker exits.
     deferred_fault: Option<Fault>,
 }
@@ -142,6 +146,7 @@ impl Runner<'_> {
                 self.slot.warn_always_once(SECOND_REPLY);
             }
             next = self.slot.complete(run);
+            report_suspects(self.slot, &self.second_replies.take_suspects());
         }
         self.register(Entry::Idle);
     }
@@ -201,6 +206,10 @@ impl Runner<'_> {
                 Err(error) => return self.slot.command().spawn_failure(job, &error),
             };
             let earlier_replies = program.replies();
+            let position = self.slot.position_in_run(&job.task);
+            if let Some(id) = decoder.request_id() {
+                self.second_replies.record_request(id, position);
+            }
             let started = Instant::now();
             let exchange =
                 Exchange::new(self.slot, &request, decoder, capture, &self.second_replies);
@@ -210,6 +219,8 @@ impl Runner<'_> {
             match conclusion {
                 Conclusion::Replied(reply) => {
                     self.record_reply(earlier_replies, started.elapsed());
+                    let position = position.filter(|_| matches!(reply, Reply::Output(_)));
+                    self.accepted.add(position, earlier_replies == 0);
                     return Ok(deliver(reply, capture));
                 }
                 Conclusion::Failed(status) => {
@@ -222,7 +233,10 @@ impl Runner<'_> {
                     self.deferred_fault = Some(Fault::new(Kind::NotAccepted, STOPPED_READING));
                 }
                 Conclusion::Resend(ExitStatus::Exit(0)) => {}
-                Conclusion::Resend(status) => self.warn(&self.late_failure(&status)),
+                Conclusion::Resend(status) => {
+                    let fault = self.record_late_failure(&status);
+                    self.warn(&fault);
+                }
             }
         }
     }
@@ -286,6 +300,7 @@ impl Runner<'_> {
         if replies == 1 {
             self.early_shifts += 1;
         }
+        self.accepted.suspect_all(self.slot);
         let text = format!(
             "COMMAND writes more than one line for a task; earlier results of this process ({replies}) are \
              suspect and may belong to other tasks; log to stderr, or use --json-lines"
@@ -293,13 +308,16 @@ impl Runner<'_> {
         Fault::new(Kind::Config, text)
     }
 
-    /// Describes a failing exit that came after the last reply was accepted.
-    fn late_failure(&self, status: &ExitStatus) -> Fault {
+    /// Records a failing exit that came after the last reply was accepted.
+    fn record_late_failure(&mut self, status: &ExitStatus) -> Fault {
         let (kind, doubt) = match self.protocol {
-            Protocol::Lines { .. } => (
-                Kind::NotAccepted,
-                "; its last result is suspect if it prints errors to stdout",
-            ),
+            Protocol::Lines { .. } => {
+                self.accepted.suspect_last(self.slot);
+                (
+                    Kind::NotAccepted,
+                    "; its last result is suspect if it prints errors to stdout",
+                )
+            }
             Protocol::JsonLines => (Kind::Other, ""),
         };
         let status = status.describe();
@@ -353,7 +371,7 @@ impl Runner<'_> {
         } else if exit.status == ExitStatus::Exit(0) {
             Ok(())
         } else {
-            Err(self.late_failure(&exit.status))
+            Err(self.record_late_failure(&exit.status))
         }
     }
 }

@@ -15,16 +15,19 @@ pub(super) struct SecondReplyDetector(RefCell<State>);
 
 #[derive(Default)]
 struct State {
-    request_ids: VecDeque<String>,
+    /// Each ID, with the position of its input in a run.
+    requests: VecDeque<(String, Option<u64>)>,
     incomplete_line: Vec<u8>,
     has_found: bool,
+    /// The positions with a second reply, until they are taken.
+    suspects: Vec<u64>,
 }
 
 impl SecondReplyDetector {
-    pub fn record_request(&self, id: &str) {
-        let ids = &mut self.0.borrow_mut().request_ids;
-        ids.truncate(MAX_REQUESTS - 1);
-        ids.push_front(id.to_owned());
+    pub fn record_request(&self, id: &str, position: Option<u64>) {
+        let requests = &mut self.0.borrow_mut().requests;
+        requests.truncate(MAX_REQUESTS - 1);
+        requests.push_front((id.to_owned(), position));
     }
 
     pub fn scan(&self, bytes: &[u8]) {
@@ -35,9 +38,17 @@ impl SecondReplyDetector {
             }
             if part.ends_with(b"\n") {
                 let id = json::replied_id(&std::mem::take(&mut state.incomplete_line));
-                state.has_found |= id.is_some_and(|id| state.request_ids.contains(&id));
+                let request = id.and_then(|id| state.requests.iter().find(|(it, _)| *it == id));
+                if let Some((_, position)) = request {
+                    state.has_found = true;
+                    state.suspects.extend(position);
+                }
             }
         }
+    }
+
+    pub fn take_suspects(&self) -> Vec<u64> {
+        std::mem::take(&mut self.0.borrow_mut().suspects)
     }
 
     /// Whether any process of the slot has replied twice.

@@ -5,7 +5,7 @@ use crate::run::job::destination;
 use crate::run::job::ledger::format::Size;
 use crate::run::job::ledger::{Entry, Room, Step};
 use crate::run::output::stdout;
-use crate::sink::{Halt, Notice, Output, TaskOutcome};
+use crate::sink::{Ending, Halt, Notice, Output, TaskOutcome};
 use std::io;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind, sleep_until};
@@ -75,6 +75,20 @@ impl State {
         self.print_due()?;
         self.print_due_lines();
         Ok(())
+    }
+
+    /// Takes back the successes of inputs whose replies are suspect. They count as failed, so the next session that
+    /// has the list runs them again.
+    pub(super) fn revoke(&mut self, positions: &[u64]) -> io::Result<()> {
+        for position in positions {
+            if self.ledger.has_succeeded(*position) {
+                let entry = Entry::settled(*position, Ending::Dead);
+                self.journal.append(&entry, &Output::default())?;
+                self.ledger.apply(&entry);
+                self.failures.on_suspect();
+            }
+        }
+        self.print_due()
     }
 
     /// Prints the lines of a running task if its output is due, and otherwise keeps them.
