@@ -18,6 +18,7 @@ impl LineLock {
     pub fn take(name: Option<&QueueName>, record: &Record) -> Result<Self, Fault> {
         let line = (
             record.directory().canonicalize().ok(),
+            record.workdir_place().map(|place| place.latest()),
             &record.command,
             record.format(),
             record.source.as_ref().map(Source::reading),

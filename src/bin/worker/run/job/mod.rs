@@ -5,7 +5,8 @@
 //! - A record has each `word` of the command, what that `needs`, and the `source` of the list, from which the
 //!   `whole_line` is written again. A `line_lock` keeps two calls from starting the same job.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
-//! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. `relocation` follows a moved directory.
+//! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
+//!   `relocation` follows a moved directory.
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
 
@@ -21,6 +22,7 @@ pub(super) mod lookup;
 pub(super) mod needs;
 pub(super) mod next_step;
 pub(super) mod other_workers;
+pub(super) mod place;
 pub(super) mod prune;
 pub(super) mod record;
 pub(super) mod relocation;

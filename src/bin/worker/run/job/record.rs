@@ -2,6 +2,7 @@
 //! changes a stored record.
 
 use super::needs::Needs;
+use super::place::{Place, Relation};
 use super::source::Source;
 use super::word::Word;
 use crate::run::line::name::{Name, is_internal};
@@ -21,7 +22,11 @@ pub struct Record {
     pub started_ms: u64,
     /// The machine on which that happened.
     pub host: String,
+    /// The working directory of the latest list, as the shell has named it.
     pub directory: Word,
+    /// Release 0.6.0 and earlier have no places.
+    #[serde(default)]
+    pub places: Places,
     pub command: Vec<Word>,
     /// The worker's options.
     pub options: Vec<Word>,
@@ -52,6 +57,26 @@ pub struct Record {
     pub keeps_ledger: bool,
     #[serde(default)]
     pub queues: Queues,
+}
+
+/// The places of the working directory and of `--workdir`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub struct Places {
+    pub directory: Option<Place>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workdir: Option<Place>,
+}
+
+/// What a job is to a line with the same command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kinship {
+    SameLine,
+    /// The list is read or passed in another way, as with an added `-0`.
+    OtherReading,
+    /// The job's commands have run in the line's directory, but the job belongs elsewhere.
+    SameDirectory,
+    /// The job's directory seems to have moved to the line's.
+    Moved,
 }
 
 /// What brokers have of a job.
@@ -87,10 +112,47 @@ impl Record {
         self.joblog.as_ref().map(Word::to_path)
     }
 
-    /// Whether the job runs in `directory`, under any of its names.
+    pub fn place(&self) -> Place {
+        let place = self.places.directory.clone();
+        place.unwrap_or_else(|| Place::without_identity(&self.directory()))
+    }
+
+    /// The value of `--workdir`.
+    pub fn workdir(&self) -> Option<PathBuf> {
+        Name::Workdir.value(&self.work().options).map(PathBuf::from)
+    }
+
+    pub fn workdir_place(&self) -> Option<Place> {
+        let place = self.places.workdir.clone();
+        place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
+    }
+
+    /// Records where the working directory and `--workdir` lead now.
+    pub fn locate(&mut self) {
+        self.places = Places {
+            directory: Some(Place::of(&self.directory())),
+            workdir: self.workdir().as_deref().map(Place::of),
+        };
+    }
+
+    /// Whether `directory` is the job's, under any of its names.
     pub fn runs_in(&self, directory: &Path) -> bool {
-        let own = self.directory().canonicalize().ok();
-        own.is_some() && own == directory.canonicalize().ok()
+        self.place()
+            .relation_to(&Place::without_identity(directory))
+            == Relation::Own
+    }
+
+    /// The directory that the names in the latest list refer to. Its link may lead elsewhere by now.
+    pub fn list_directory(&self) -> PathBuf {
+        let (typed, real) = (self.directory(), self.place().latest());
+        let is_relinked = real.is_dir() && typed.canonicalize().ok().as_ref() != Some(&real);
+        if is_relinked { real } else { typed }
+    }
+
+    /// Whether the rest of the latest list may run in `directory`.
+    pub fn continues_in(&self, directory: &Path) -> bool {
+        let (own, call) = (self.place(), Place::without_identity(directory));
+        own.has_link_of(&call) || own.latest() == call.latest()
     }
 
     /// Whether a command in `directory` may mean this job. Outside a task, it does not mean those of tasks.
@@ -115,27 +177,41 @@ impl Record {
         order.iter().chain(options).cloned().collect()
     }
 
-    /// Whether both jobs do the same with an input, in the same directory.
-    pub fn has_line_of(&self, other: &Self) -> bool {
-        let sources = self.source.as_ref().zip(other.source.as_ref());
-        self.command == other.command
-            && self.format() == other.format()
-            && sources.is_none_or(|(own, other)| own.reading() == other.reading())
-            && self.runs_in(&other.directory())
+    /// What this job is to the `line` of a call, which is the record that a new job would get.
+    pub fn kinship(&self, line: &Self) -> Option<Kinship> {
+        if self.command != line.command {
+            return None;
+        }
+        let (own_workdir, other_workdir) = (self.workdir_place(), line.workdir_place());
+        let has_same_workdir = match (&own_workdir, &other_workdir) {
+            (Some(own), Some(other)) => own.relation_to(other) == Relation::Own,
+            (own, other) => own.is_none() && other.is_none(),
+        };
+        if has_same_workdir && self.runs_in(&line.directory()) {
+            let sources = self.source.as_ref().zip(line.source.as_ref());
+            let reads_alike = sources.is_none_or(|(own, other)| own.reading() == other.reading());
+            let is_same = reads_alike && self.format() == line.format();
+            return Some(if is_same {
+                Kinship::SameLine
+            } else {
+                Kinship::OtherReading
+            });
+        }
+        let own = own_workdir.unwrap_or_else(|| self.place());
+        match own.relation_to(&other_workdir.unwrap_or_else(|| line.place())) {
+            Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
+            Relation::Moved => Some(Kinship::Moved),
+            Relation::Other => None,
+        }
     }
 
-    /// The options that say how and where the command gets an input.
+    /// The options that say how the command gets an input.
     pub fn format(&self) -> Vec<Word> {
         let work = self.work();
         let mut options = within(&work.options, &[Scope::Format]);
         // Whether a shell is needed also depends on the files and functions of the moment.
         Name::InternalShell.remove_from(&mut options);
         options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
-        options.extend(
-            work.options
-                .into_iter()
-                .filter(|it| Name::Workdir.matches(it)),
-        );
         options.into_iter().map(|it| it.word.into()).collect()
     }
 

@@ -21,7 +21,7 @@ pub fn relocate(job: &mut Job, given: &[GivenOption]) -> Result<Vec<GivenOption>
     let mut work = job.record.work();
     work.override_with(&given);
     let hosts = within(&work.options, &[Scope::Hosts]);
-    if !hosts.is_empty() && job.record.directory().is_dir() {
+    if !hosts.is_empty() && job.record.list_directory().is_dir() {
         return Ok(given);
     }
     let mut recorded = job.record.work();

@@ -8,6 +8,7 @@
 //! ```
 
 use super::needs::Needs;
+use super::place::Place;
 use super::record::{End, Record};
 use super::word::Word;
 use crate::run::line::work::Work;
@@ -109,7 +110,7 @@ impl Record {
                 correction,
                 joblog,
             } => {
-                self.set_work(work);
+                self.change_work(|record| record.set_work(work));
                 if let Some(correction) = correction {
                     self.needs = correction.needs;
                     self.keeps_ledger = correction.keeps_ledger;
@@ -124,6 +125,7 @@ impl Record {
                 self.directory = directory;
                 self.set_work(work);
                 self.joblog = joblog;
+                self.locate();
             }
             Transition::LeftStore(store) => {
                 if !self.queues.earlier_stores.contains(&store) {
@@ -138,6 +140,10 @@ impl Record {
     /// Takes everything from the record of a new job that its command line determines.
     fn take_line(&mut self, line: Self) {
         let old = std::mem::replace(self, line);
+        self.places.directory = Some(old.place().followed_by(self.place()));
+        if let Some((earlier, call)) = old.workdir_place().zip(self.workdir_place()) {
+            self.places.workdir = Some(earlier.followed_by(call));
+        }
         self.joblog = self.joblog.take().or(old.joblog);
         self.name = old.name;
         self.batch = old.batch;
@@ -154,7 +160,16 @@ impl Record {
             self.queues.has_stale_tasks &= count > 0;
         }
         if let Some(options) = outcome.earlier_options {
-            self.options = options;
+            self.change_work(|record| record.options = options);
+        }
+    }
+
+    /// Makes a `change` to the options, and keeps the place of `--workdir` in step with it.
+    fn change_work(&mut self, change: impl FnOnce(&mut Self)) {
+        let earlier = self.workdir();
+        change(self);
+        if self.workdir() != earlier {
+            self.places.workdir = self.workdir().as_deref().map(Place::of);
         }
     }
 }

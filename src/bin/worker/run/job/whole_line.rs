@@ -23,12 +23,14 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     let mut parts = vec![&run, &options, "--", &command, source.lists()];
     parts.retain(|part| !part.is_empty());
     let line = parts.join(" ");
-    Some(if working_directory().is_ok_and(|it| record.runs_in(&it)) {
-        line + redirection
-    } else {
-        let directory = display(std::slice::from_ref(&record.directory));
-        format!("(cd {directory} && {line}){redirection}")
-    })
+    Some(
+        if working_directory().is_ok_and(|it| record.continues_in(&it)) {
+            line + redirection
+        } else {
+            let directory = display(&[record.list_directory().as_path().into()]);
+            format!("(cd {directory} && {line}){redirection}")
+        },
+    )
 }
 
 /// What makes a resumed job append to the file that this call writes, if there is one.

@@ -10,6 +10,7 @@ use crate::run::job::choice::{self, Choice};
 use crate::run::job::destination;
 use crate::run::job::lookup::select_job;
 use crate::run::job::needs::Needs;
+use crate::run::job::place::Place;
 use crate::run::job::relocation::relocate;
 use crate::run::job::store::Job;
 use crate::run::job::transition::{Correction, Transition};
@@ -67,13 +68,14 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
         return Err(broker.is_running(&job).into());
     };
     let given = relocate(&mut job, &request.given)?;
-    if !job.record.directory().is_dir() {
+    if !job.record.list_directory().is_dir() {
         return Err(directory_is_gone(&job, &broker).into());
     }
-    if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
+    if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
         drop(lock);
         return Err(restart_in_directory(&job, &given, &request.words, common).into());
     }
+    warn_about_changed_link(&job, report);
     destination::report_losses(&job, job.read_ledger()?.totals(), report);
     let Some(leftovers) = leftovers else {
         return Err(queue_is_gone(&job, &broker, report)?.into());
@@ -128,12 +130,31 @@ fn take_options(
 
 fn warn_about_changed_list(job: &Job, broker: &Broker, report: &Report) {
     let source = job.record.source.as_ref();
-    let changed = source.and_then(|it| it.changed_file(&job.record.directory()));
+    let changed = source.and_then(|it| it.changed_file(&job.record.list_directory()));
     if let Some((file, line)) = changed.zip(broker.whole_line(job)) {
         report.warn_always(&format!(
             "{} has changed, but job {} keeps the list that it has had; to use the new one: {line}",
             file.display(),
             job.name
+        ));
+    }
+}
+
+/// Warns if the rest of the list is about to run in another directory than its start, because a link has changed.
+fn warn_about_changed_link(job: &Job, report: &Report) {
+    let record = &job.record;
+    let (place, path) = match record.workdir_place().zip(record.workdir()) {
+        Some(workdir) => workdir,
+        None => (record.place(), working_directory().unwrap_or_default()),
+    };
+    let (earlier, now) = (place.latest(), Place::of(&path).latest());
+    if earlier != now {
+        report.warn_always(&format!(
+            "job {} has got its list in {}, but {} now leads to {}; the rest of the list runs there",
+            job.name,
+            earlier.display(),
+            path.display(),
+            now.display()
         ));
     }
 }
@@ -175,7 +196,7 @@ fn queue_is_gone(job: &Job, broker: &Broker, report: &Report) -> Result<Fault, F
 fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {
     let text = format!(
         "the directory {} of job {} is gone; if it has moved:",
-        job.record.directory().display(),
+        job.record.list_directory().display(),
         job.name
     );
     let hint = broker.resume_hint(&job.name) + " --workdir DIR";
@@ -190,7 +211,7 @@ fn restart_in_directory(
     words: &[OsString],
     common: &Common,
 ) -> Fault {
-    let directory = job.record.directory();
+    let directory = job.record.list_directory();
     let mut work = job.record.work();
     work.override_with(given);
     let is_local_path = |option: &GivenOption| {

@@ -87,6 +87,7 @@ pub fn prepare(request: &Request, report: &Report) -> Result<(Plan, Record), Fau
         ..Record::default()
     };
     record.set_work(plan.work.clone());
+    record.locate();
     Ok((plan, record))
 }
 

@@ -3,7 +3,7 @@
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
 use crate::run::job::lookup;
-use crate::run::job::record::Record;
+use crate::run::job::record::{Kinship, Record};
 use crate::run::job::source::Source;
 use crate::run::job::store::{Job, Lock};
 use std::path::Path;
@@ -72,7 +72,7 @@ fn candidates(call: &Call, has_used_joblog: bool) -> Result<(Vec<Job>, Option<us
     let Some(name) = call.name else {
         let latest = jobs
             .iter()
-            .position(|job| job.record.has_line_of(&call.line));
+            .position(|job| job.record.kinship(&call.line) == Some(Kinship::SameLine));
         return Ok((jobs, latest));
     };
     let named = lookup::named_job(name, &directory, &call.broker.store)?;

@@ -1,0 +1,201 @@
+//! The directory that a job belongs to, however that is spelt.
+
+use super::word::Word;
+use serde::{Deserialize, Serialize};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Component, Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// A place keeps so many of its latest links and directories. Each deployment adds a directory.
+const MAX_PATHS: usize = 32;
+
+/// Stored data. A job belongs to the real directory in which it has started. It is also continued through a
+/// symbolic link that it was started through, wherever that link leads now.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Place {
+    home: Word,
+    /// The paths with a symbolic link, as they were typed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    links: Vec<Word>,
+    /// The real directories of the calls since a link has changed, the latest last.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    visited: Vec<Word>,
+    /// What identifies the directory of the latest call after it has been renamed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    identity: Option<Identity>,
+}
+
+/// Tells a directory from a new directory of the same name.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+pub struct Identity {
+    pub device: u64,
+    pub inode: u64,
+    /// The time since 1970, if the file system records it. A new directory often gets the inode of a deleted one.
+    pub created: Option<Duration>,
+}
+
+/// What the directory of a call is to a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    /// The job's home, or wherever the job's link leads.
+    Own,
+    /// The job's link has led there, but the call does not use that link.
+    Visited,
+    /// The job's directory seems to have moved there.
+    Moved,
+    Other,
+}
+
+impl Identity {
+    pub fn of(directory: &Path) -> Option<Self> {
+        let metadata = directory.metadata().ok()?;
+        let created = metadata.created().ok();
+        Some(Self {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+            created: created.and_then(|time| time.duration_since(UNIX_EPOCH).ok()),
+        })
+    }
+}
+
+impl Place {
+    /// The place of a call in the directory `typed`, which need not exist yet.
+    pub fn of(typed: &Path) -> Self {
+        let mut place = Self::without_identity(typed);
+        place.identity = typed.is_absolute().then(|| Identity::of(typed)).flatten();
+        place
+    }
+
+    /// The place of a job from release 0.6.0 or earlier, which has recorded only the path that was `typed`.
+    pub fn without_identity(typed: &Path) -> Self {
+        let (typed, home) = (normalized(typed), real_path(typed));
+        Self {
+            links: Vec::from_iter((typed != home).then(|| typed.as_path().into())),
+            home: home.as_path().into(),
+            visited: Vec::new(),
+            identity: None,
+        }
+    }
+
+    /// The real directory of the latest call.
+    pub fn latest(&self) -> PathBuf {
+        real_path(&self.visited.last().unwrap_or(&self.home).to_path())
+    }
+
+    /// Whether the `call` comes through one of the job's links.
+    pub fn has_link_of(&self, call: &Self) -> bool {
+        call.links.iter().any(|link| self.links.contains(link))
+    }
+
+    pub fn relation_to(&self, call: &Self) -> Relation {
+        let is_there = |path: &Word| real_path(&path.to_path()) == call.home.to_path();
+        if self.has_link_of(call) || is_there(&self.home) {
+            Relation::Own
+        } else if self.visited.contains(&call.home) {
+            Relation::Visited
+        } else if self.has_moved_to(call) {
+            Relation::Moved
+        } else {
+            Relation::Other
+        }
+    }
+
+    fn has_moved_to(&self, call: &Self) -> bool {
+        let is_gone = || self.latest().is_absolute() && !self.latest().exists();
+        match (self.identity, call.identity) {
+            (_, None) => false,
+            (Some(old), Some(new)) if old.device == new.device => {
+                old == new && (new.created.is_some() || is_gone())
+            }
+            // A move to another file system makes a new directory.
+            _ => is_gone(),
+        }
+    }
+
+    /// The place after a further `call`. A call in another directory, which has named the job, takes the job along.
+    pub fn followed_by(mut self, call: Self) -> Self {
+        if !matches!(self.relation_to(&call), Relation::Own | Relation::Visited) {
+            return call;
+        }
+        for link in call.links {
+            remember(&mut self.links, link);
+        }
+        if call.home != self.home || !self.visited.is_empty() {
+            remember(&mut self.visited, call.home);
+        }
+        self.identity = call.identity;
+        self
+    }
+}
+
+/// Makes `path` the last of the `paths`.
+fn remember(paths: &mut Vec<Word>, path: Word) {
+    paths.retain(|other| *other != path);
+    paths.push(path);
+    paths.drain(..paths.len().saturating_sub(MAX_PATHS));
+}
+
+/// `path` without `.`, and without a slash at its end.
+fn normalized(path: &Path) -> PathBuf {
+    let components = path.components();
+    components.filter(|it| *it != Component::CurDir).collect()
+}
+
+/// `path` without symbolic links, as far as it exists. A relative path is on the hosts of `-S`, and stays as it is.
+fn real_path(path: &Path) -> PathBuf {
+    let resolve = |ancestor: &Path| {
+        let rest = path.strip_prefix(ancestor).ok()?;
+        Some(ancestor.canonicalize().ok()?.join(rest))
+    };
+    let real = path
+        .is_absolute()
+        .then(|| path.ancestors().find_map(resolve));
+    normalized(real.flatten().as_deref().unwrap_or(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    #[test]
+    fn a_job_stays_with_its_directory_and_follows_its_link() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        let relation = |job: &Place, name: &str| job.relation_to(&Place::of(&path(name)));
+        for day in ["monday", "tuesday"] {
+            fs::create_dir(path(day)).unwrap();
+        }
+        symlink("monday", path("latest")).unwrap();
+        let job = Place::of(&path("latest/"));
+        fs::remove_file(path("latest")).unwrap();
+        symlink("tuesday", path("latest")).unwrap();
+        for name in ["monday", "./monday/", "tuesday/../monday", "latest"] {
+            assert_eq!(relation(&job, name), Relation::Own, "{name}");
+        }
+        assert_eq!(relation(&job, "tuesday"), Relation::Other);
+
+        let job = job.followed_by(Place::of(&path("latest")));
+        assert!(job.latest().ends_with("tuesday"));
+        assert_eq!(relation(&job, "tuesday"), Relation::Visited);
+        let job = job.followed_by(Place::of(&path("monday")));
+        assert!(job.latest().ends_with("monday"));
+        assert_eq!(relation(&job, "latest"), Relation::Own);
+    }
+
+    #[test]
+    fn a_renamed_directory_is_told_from_a_new_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        for name in ["draft", "other"] {
+            fs::create_dir(path(name)).unwrap();
+        }
+        let job = Place::of(&path("draft"));
+        fs::rename(path("draft"), path("final")).unwrap();
+        assert_eq!(job.relation_to(&Place::of(&path("final"))), Relation::Moved);
+        assert_eq!(job.relation_to(&Place::of(&path("other"))), Relation::Other);
+        symlink("final", path("draft")).unwrap();
+        assert_eq!(job.relation_to(&Place::of(&path("final"))), Relation::Own);
+    }
+}
