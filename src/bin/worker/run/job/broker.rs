@@ -146,12 +146,23 @@ impl Broker {
 
     /// The refusal of a second call.
     pub fn is_running(&self, job: &Job) -> Fault {
-        let (name, host) = (&job.name, &job.record.host);
-        if job.store() != self.store {
-            return Fault::new(
-                Kind::NotAccepted,
-                format!("job {name} is running on {host}"),
-            );
+        let (name, lock) = (&job.name, job.lock_file());
+        let elsewhere = (job.store() != self.store).then(|| job.record.host.clone());
+        match (lock.other_machine(), elsewhere) {
+            (Some(machine), _) if lock.is_flocked() => {
+                let text = format!(
+                    "job {name} is running on {machine}; if that machine has crashed and left its lock on NFS:"
+                );
+                let remove = format!("rm {}", quoted(lock.0.as_os_str().as_encoded_bytes()));
+                return Fault::new(Kind::NotAccepted, text).with_commands(vec![remove]);
+            }
+            (Some(machine), _) | (None, Some(machine)) => {
+                return Fault::new(
+                    Kind::NotAccepted,
+                    format!("job {name} is running on {machine}"),
+                );
+            }
+            (None, None) => {}
         }
         let text = format!("job {name} is running; to watch it:");
         Fault::new(Kind::NotAccepted, text)

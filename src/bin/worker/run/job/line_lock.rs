@@ -1,8 +1,9 @@
 //! Keeps two calls of one line from each starting a job, before either has a job to lock.
 
+use super::lock::{Lock, LockFile};
 use super::record::Record;
 use super::source::Source;
-use super::store::{Lock, create_directory, file_name, lock_file};
+use super::store::{cannot_use, create_directory, file_name};
 use std::fs;
 use std::path::PathBuf;
 use work_queue::base::{Fault, Kind, state_home};
@@ -10,7 +11,7 @@ use work_queue::queues::QueueName;
 
 pub struct LineLock {
     path: PathBuf,
-    _lock: Lock,
+    lock: Lock,
 }
 
 impl LineLock {
@@ -28,12 +29,16 @@ impl LineLock {
         create_directory(&directory)?;
         let path = directory.join(file_name(&key));
         let text = "another call is just starting this job";
-        let lock = lock_file(&path)?.ok_or_else(|| Fault::new(Kind::NotAccepted, text))?;
-        Ok(Self { path, _lock: lock })
+        let lock = LockFile(path.clone())
+            .lock_line()
+            .map_err(|error| cannot_use(&path, &error))?;
+        let lock = lock.ok_or_else(|| Fault::new(Kind::NotAccepted, text))?;
+        Ok(Self { path, lock })
     }
 
     /// Call this only when the job exists. Two later calls may then lock different files, but both find the job.
     pub fn release(self) {
+        drop(self.lock);
         let _ = fs::remove_file(&self.path);
     }
 }

@@ -3,7 +3,8 @@
 //! - `broker` chooses the broker, and its `store` keeps a `record` and a [`ledger`] per job. Only a
 //!   `transition` changes a record.
 //! - A record has each `word` of the command, what that `needs`, and the `source` of the list, from which the
-//!   `whole_line` is written again. A `line_lock` keeps two calls from starting the same job.
+//!   `whole_line` is written again.
+//! - A `lock` with its `heartbeat` keeps two calls from running one job, and a `line_lock` from starting it.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
 //!   `relocation` follows a moved directory.
@@ -15,9 +16,11 @@ pub(super) mod choice;
 pub(super) mod counts;
 pub(super) mod delete;
 pub(super) mod destination;
+mod heartbeat;
 pub mod ledger;
 pub(super) mod line_lock;
 pub(super) mod list;
+mod lock;
 pub(super) mod lookup;
 pub(super) mod needs;
 pub(super) mod next_step;

@@ -1,30 +1,28 @@
 //! The directory with the user's jobs on one broker. Each job has a directory in it.
 
+use super::heartbeat::MAX_SILENCE;
 use super::ledger::matching::Matcher;
 use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
+pub use super::lock::Lock;
+use super::lock::LockFile;
 use super::record::Record;
 use super::source::Source;
 use super::transition::Transition;
 use ring::digest::{SHA256, digest};
 use std::cmp::Reverse;
 use std::fmt::Write as _;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::{Duration, Instant};
-use work_queue::base::{Fault, Kind, replace_file, try_lock};
+use work_queue::base::{Fault, Kind, replace_file};
+use work_queue::output::Report;
 use work_queue::queues::QueueName;
 
 const RECORD_FILE: &str = "record.json";
 
-/// Is locked while the job runs. Unlike a process ID, a lock is never stale.
+/// Is locked while the job runs.
 const LOCK_FILE: &str = "lock";
-
-/// `worker jobs` holds a lock for a moment, to see whether it is free.
-const LOCK_TIMEOUT: Duration = Duration::from_millis(200);
-const LOCK_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Store(pub PathBuf);
@@ -35,11 +33,6 @@ pub struct Job {
     path: PathBuf,
     pub name: QueueName,
     pub record: Record,
-}
-
-/// Marks a job as running, until it is dropped.
-pub struct Lock {
-    _file: File,
 }
 
 impl Store {
@@ -186,24 +179,37 @@ impl Job {
         Fault::new(Kind::InputOutput, text)
     }
 
-    /// Returns `None` if the job is running.
-    pub fn lock(&self) -> Result<Option<Lock>, Fault> {
-        let deadline = Instant::now() + LOCK_TIMEOUT;
-        loop {
-            match self.try_lock()? {
-                None if Instant::now() < deadline => thread::sleep(LOCK_INTERVAL),
-                lock => return Ok(lock),
-            }
-        }
+    pub fn lock_file(&self) -> LockFile {
+        LockFile(self.path.join(LOCK_FILE))
     }
 
-    /// Like [`Self::lock`], without waiting.
+    /// Returns `None` if the job is running.
+    pub fn lock(&self) -> Result<Option<Lock>, Fault> {
+        let file = self.lock_file();
+        file.lock_job().map_err(|error| cannot_use(&file.0, &error))
+    }
+
+    /// Like [`Self::lock`], and says why that takes a few seconds if it does.
+    pub fn lock_with_note(&self, report: &Report) -> Result<Option<Lock>, Fault> {
+        let file = self.lock_file();
+        if let Some(machine) = file.other_machine().filter(|_| !file.is_flocked()) {
+            report.note(&format!(
+                "waiting up to {}s to see whether {machine} is still running job {}",
+                MAX_SILENCE.as_secs(),
+                self.name
+            ));
+        }
+        self.lock()
+    }
+
+    /// Like [`Self::lock`], without waiting. Returns `None` if another machine may be running the job.
     pub fn try_lock(&self) -> Result<Option<Lock>, Fault> {
-        lock_file(&self.path.join(LOCK_FILE))
+        let file = self.lock_file();
+        file.try_lock().map_err(|error| cannot_use(&file.0, &error))
     }
 
     pub fn is_running(&self) -> bool {
-        matches!(self.try_lock(), Ok(None))
+        self.lock_file().seems_held()
     }
 
     /// Removes the directory. What remains after an error is harmless.
@@ -227,17 +233,7 @@ pub fn create_directory(path: &Path) -> Result<(), Fault> {
     created.map_err(|error| cannot_use(path, &error))
 }
 
-/// Locks the file at `path`, unless another process has done so.
-pub fn lock_file(path: &Path) -> Result<Option<Lock>, Fault> {
-    let lock = || {
-        let mut options = File::options();
-        let file = options.append(true).create(true).mode(0o600).open(path)?;
-        Ok(try_lock(&file)?.then_some(Lock { _file: file }))
-    };
-    lock().map_err(|error| cannot_use(path, &error))
-}
-
-fn cannot_use(path: &Path, error: &io::Error) -> Fault {
+pub fn cannot_use(path: &Path, error: &io::Error) -> Fault {
     let text = format!(
         "cannot keep the job's record in {}: {error}",
         path.display()

@@ -63,7 +63,7 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
     if let Some(newer) = finished_since.filter(|_| !job.is_running()) {
         choice::announce_old_job(&job, &newer, report);
     }
-    let lock = job.lock()?;
+    let lock = job.lock_with_note(report)?;
     let (Some(lock), Some(mut job)) = (lock, job.reload()?) else {
         return Err(broker.is_running(&job).into());
     };

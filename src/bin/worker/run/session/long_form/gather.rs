@@ -9,6 +9,7 @@ use crate::run::job::store::{Job, Lock};
 use std::path::Path;
 use work_queue::base::Fault;
 use work_queue::new_task::joblog::has_content;
+use work_queue::output::Report;
 
 pub struct Gathered {
     pub facts: Facts,
@@ -19,13 +20,13 @@ pub struct Gathered {
 }
 
 impl Gathered {
-    pub fn new(call: &Call) -> Result<Self, Fault> {
+    pub fn new(call: &Call, report: &Report) -> Result<Self, Fault> {
         let joblog = call.request.output.joblog.as_deref();
         let joblog = joblog.filter(|path| has_content(path));
         let (mut jobs, latest) = candidates(call, joblog.is_some())?;
         let (mut lock, mut is_locked) = (None, false);
         if let Some(index) = latest.filter(|_| !call.request.is_dry_run) {
-            match (jobs[index].lock()?, jobs[index].reload()?) {
+            match (jobs[index].lock_with_note(report)?, jobs[index].reload()?) {
                 (Some(own), Some(job)) => (lock, jobs[index]) = (Some(own), job),
                 _ => is_locked = true,
             }

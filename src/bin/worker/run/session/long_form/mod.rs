@@ -77,7 +77,7 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
         line,
         line_lock: line_lock.transpose()?,
     };
-    let mut gathered = Gathered::new(&call)?;
+    let mut gathered = Gathered::new(&call, report)?;
     match decision::decide(&gathered.facts) {
         Action::Refuse(refusal) => Err(messages::refusal(refusal, &gathered.jobs, &call).into()),
         Action::Start { unfinished } => {

@@ -1,0 +1,179 @@
+//! Shows other machines that a lock is held, on file systems where `flock` succeeds on each node.
+//!
+//! The holder creates a file with its machine's name, changes the file every second, and removes it at the end.
+//! Another machine that finds the file watches it for a few seconds, so no two clocks are compared.
+
+use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
+use rustix::fs::{AtFlags, Mode, OFlags, openat, unlinkat};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+use work_queue::base::{escape, spawn};
+
+const BEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A holder whose file has not changed for this long has crashed, or is suspended.
+pub const MAX_SILENCE: Duration = Duration::from_secs(5);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// More bytes than any heartbeat has.
+const MAX_SIZE: u64 = 1024;
+
+/// Beats until it is dropped.
+pub struct Heartbeat {
+    file: Arc<BeatFile>,
+    _stop: Sender<()>,
+}
+
+/// The file has three lines: the machine, an ID of the holder, and the number of the beat.
+struct BeatFile {
+    /// A job's directory may move to another store while it is locked.
+    directory: File,
+    name: PathBuf,
+    /// The first two lines.
+    holder: String,
+}
+
+/// Another process has the heartbeat.
+pub struct IsHeld;
+
+/// The other machine that the heartbeat at `path` names, whether or not that machine is still alive.
+pub fn other_machine(path: &Path) -> Option<String> {
+    machine_in(&fs::read(path).ok()?).filter(|machine| *machine != this_machine())
+}
+
+/// Whether another machine seems to be beating. This compares clocks, so it serves only displays and hints.
+pub fn seems_alive(path: &Path) -> bool {
+    let changed = || path.metadata().and_then(|it| it.modified());
+    let is_recent = |time: SystemTime| time.elapsed().unwrap_or_default() < 3 * MAX_SILENCE;
+    other_machine(path).is_some() && changed().is_ok_and(is_recent)
+}
+
+impl Heartbeat {
+    /// Starts to beat in the file at `path`. The caller holds the `flock`, so an earlier holder on this machine
+    /// is gone. `on_loss` is called if another machine takes over while this process is suspended.
+    ///
+    /// Returns `None` if the file cannot be written. A full disk must not keep a job from being deleted.
+    pub fn start(path: &Path, on_loss: fn()) -> Result<Option<Self>, IsHeld> {
+        let Ok(file) = BeatFile::new(path).map(Arc::new) else {
+            return Ok(None);
+        };
+        if let Ok(seen) = file.read() {
+            file.remove_if_stale(&seen)?;
+        }
+        match file.open(OFlags::CREATE | OFlags::EXCL) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(IsHeld),
+            Err(_) => return Ok(None),
+            Ok(created) => file.write(&created, 0),
+        }
+        let ((stop, stopped), beating) = (bounded::<()>(0), Arc::clone(&file));
+        let _ = spawn("heartbeat", move || {
+            let (mut number, mut last) = (0, SystemTime::now());
+            while stopped.recv_timeout(BEAT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                number += 1;
+                // Unlike `Instant`, the wall clock goes on while the machine sleeps.
+                let was_silent = last.elapsed().is_ok_and(|gap| gap >= MAX_SILENCE);
+                if beating.beat(number, was_silent).is_err() {
+                    return on_loss();
+                }
+                last = SystemTime::now();
+            }
+        });
+        Ok(Some(Self { file, _stop: stop }))
+    }
+}
+
+impl Drop for Heartbeat {
+    fn drop(&mut self) {
+        if self.file.read().is_ok_and(|it| !self.file.is_of_other(&it)) {
+            self.file.remove();
+        }
+    }
+}
+
+impl BeatFile {
+    fn new(path: &Path) -> io::Result<Self> {
+        Ok(Self {
+            directory: File::open(path.parent().unwrap_or(path))?,
+            name: path.file_name().unwrap_or_default().into(),
+            holder: format!("{}\n{}\n", this_machine(), uuid::Uuid::now_v7()),
+        })
+    }
+
+    /// Each access opens the file anew, because NFS shows the changes of other machines only then.
+    fn open(&self, flags: OFlags) -> io::Result<File> {
+        let flags = flags | OFlags::RDWR | OFlags::CLOEXEC;
+        Ok(openat(&self.directory, &self.name, flags, Mode::RUSR | Mode::WUSR)?.into())
+    }
+
+    fn read(&self) -> io::Result<Vec<u8>> {
+        let mut content = Vec::new();
+        self.open(OFlags::empty())?
+            .take(MAX_SIZE)
+            .read_to_end(&mut content)?;
+        Ok(content)
+    }
+
+    /// A failure costs only the protection.
+    fn write(&self, file: &File, number: u64) {
+        let _ = file.write_all_at(format!("{}{number}\n", self.holder).as_bytes(), 0);
+    }
+
+    fn remove(&self) {
+        let _ = unlinkat(&self.directory, &self.name, AtFlags::empty());
+    }
+
+    fn is_of_other(&self, content: &[u8]) -> bool {
+        !content.is_empty() && !content.starts_with(self.holder.as_bytes())
+    }
+
+    /// Removes the file, whose content was `seen`, unless its holder is alive.
+    fn remove_if_stale(&self, seen: &[u8]) -> Result<(), IsHeld> {
+        // An empty file is either from a power cut, or another machine has just created it.
+        let patience = match machine_in(seen) {
+            None => BEAT_INTERVAL,
+            Some(machine) if machine == this_machine() => Duration::ZERO,
+            Some(_) => MAX_SILENCE,
+        };
+        let deadline = Instant::now() + patience;
+        // The holder may end meanwhile, and remove the file itself.
+        while let Ok(content) = self.read() {
+            if content != seen {
+                return Err(IsHeld);
+            }
+            if Instant::now() >= deadline {
+                self.remove();
+                break;
+            }
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Fails if another process has taken over. If this holder `was_silent`, that process may have finished already.
+    fn beat(&self, number: u64, was_silent: bool) -> Result<(), IsHeld> {
+        match self.read() {
+            Ok(content) if self.is_of_other(&content) => return Err(IsHeld),
+            Err(error) if error.kind() == ErrorKind::NotFound && was_silent => return Err(IsHeld),
+            _ => {}
+        }
+        if let Ok(file) = self.open(OFlags::empty()) {
+            self.write(&file, number);
+        }
+        Ok(())
+    }
+}
+
+fn this_machine() -> String {
+    escape(rustix::system::uname().nodename().to_bytes())
+}
+
+fn machine_in(content: &[u8]) -> Option<String> {
+    let line = content.split(|byte| *byte == b'\n').next()?;
+    (!line.is_empty()).then(|| escape(line))
+}
