@@ -11,6 +11,10 @@ use work_queue::output::Fields;
 
 pub const INCOMPLETE: &str = "its list was not sent completely";
 
+/// Explains [`End::Failed`].
+pub const DOUBTFUL: &str = "its persistent command has misbehaved, so inputs that count as done may lack their result; \
+    to run all inputs again, leave out --resume and -q";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "lowercase")]
 pub enum State {

@@ -7,7 +7,7 @@ use super::whole_line::whole_line;
 use crate::broker as private;
 use crate::run::line::name::Name;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use work_queue::base::{Fault, Kind, private_broker, state_home, working_directory};
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
@@ -141,11 +141,12 @@ pub fn named_job(name: &QueueName, directory: &Path, home: &Store) -> Result<Opt
     Ok(home.find(name)?.or_else(latest))
 }
 
-/// The jobs on all brokers, the latest first.
-pub fn all_jobs() -> Vec<Job> {
-    let mut jobs: Vec<_> = all_stores().flat_map(|store| store.jobs()).collect();
+/// The jobs on all brokers, the latest first, and the directories of jobs whose record cannot be read.
+pub fn all_jobs() -> (Vec<Job>, Vec<PathBuf>) {
+    let (jobs, damaged): (Vec<_>, Vec<_>) = all_stores().map(|store| store.scan()).unzip();
+    let mut jobs: Vec<Job> = jobs.into_iter().flatten().collect();
     jobs.sort_by_key(|job| std::cmp::Reverse(job.record.started_ms));
-    jobs
+    (jobs, damaged.concat())
 }
 
 /// The name of this directory's latest job, and whether this machine's private broker has it.

@@ -34,10 +34,16 @@ pub struct Record {
     /// The absolute path of `--joblog`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub joblog: Option<Word>,
+    /// The job logs of earlier calls, which a later call may continue.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_joblogs: Vec<Word>,
     /// The batch ID of the first list, which also tells jobs of one name apart.
     pub batch: String,
     /// The number of inputs in all lists, once the latest has been sent.
     pub sent: Option<u64>,
+    /// How many inputs had succeeded at the end of the latest session that has concluded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes: Option<u64>,
     /// A task of another job has started this one.
     #[serde(default)]
     pub is_nested: bool,
@@ -55,6 +61,12 @@ pub struct Record {
     /// `--resume` with a command has started or continued the job, so its line will come again.
     #[serde(default)]
     pub keeps_ledger: bool,
+    /// The latest call has also counted what other jobs of its line have done, which `-q` would not.
+    #[serde(default)]
+    pub consults_others: bool,
+    /// See [`Self::hides_before`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hides_before_ms: Option<u64>,
     #[serde(default)]
     pub queues: Queues,
 }
@@ -213,6 +225,15 @@ impl Record {
         Name::InternalShell.remove_from(&mut options);
         options.retain(|it| !Name::InternalLists.matches(it) || it.value() != "1");
         options.into_iter().map(|it| it.word.into()).collect()
+    }
+
+    /// The line's jobs from before this time no longer count. A run without `--resume` has then started over, and
+    /// its list was cut short, so nobody knows which inputs it was meant to redo.
+    pub fn hides_before(&self) -> Option<u64> {
+        let is_cut_short = !self.keeps_ledger && self.sent.is_none();
+        is_cut_short
+            .then_some(self.started_ms)
+            .or(self.hides_before_ms)
     }
 
     pub fn batches(&self) -> Batches {

@@ -1,7 +1,7 @@
 //! The directory with the user's jobs on one broker. Each job has a directory in it.
 
 use super::heartbeat::MAX_SILENCE;
-use super::ledger::matching::Matcher;
+use super::ledger::matching::{Digest, Matcher};
 use super::ledger::{DigestFile, Journal, Ledger, MAX_DIGESTS, Order};
 pub use super::lock::Lock;
 use super::lock::LockFile;
@@ -38,11 +38,20 @@ pub struct Job {
 impl Store {
     /// All jobs, the latest first. Records that cannot be read are left out.
     pub fn jobs(&self) -> Vec<Job> {
-        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let jobs = entries.filter_map(|entry| Job::load(entry.path()).ok()?);
-        let mut jobs: Vec<Job> = jobs.collect();
+        self.scan().0
+    }
+
+    /// Like [`Self::jobs`], and also returns the directories that have no readable record.
+    pub fn scan(&self) -> (Vec<Job>, Vec<PathBuf>) {
+        let (mut jobs, mut damaged) = (Vec::new(), Vec::new());
+        for entry in fs::read_dir(&self.0).into_iter().flatten().flatten() {
+            match Job::load(entry.path()) {
+                Ok(Some(job)) => jobs.push(job),
+                Ok(None) | Err(_) => damaged.push(entry.path()),
+            }
+        }
         jobs.sort_by_key(|job| Reverse(job.record.started_ms));
-        jobs
+        (jobs, damaged)
     }
 
     pub fn find(&self, name: &QueueName) -> Result<Option<Job>, Fault> {
@@ -102,6 +111,11 @@ impl Job {
         Store(self.path.parent().unwrap_or(&self.path).to_owned())
     }
 
+    /// The directory with the record and the ledger.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// The path of a further file in the job's directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.path.join(name)
@@ -153,8 +167,29 @@ impl Job {
 
     pub fn matcher(&self, ledger: &Ledger) -> Result<Matcher, Fault> {
         let group = self.record.source.as_ref().and_then(Source::group);
-        let read = DigestFile::read(&self.path, |digests| Matcher::new(digests, group, ledger));
-        read.map_err(|error| cannot_use(&self.path, &error))
+        self.read_digests(|digests| Matcher::new(digests, group, ledger))
+    }
+
+    /// Passes the digests of the positions from 1 on to `take`.
+    pub fn read_digests<T>(
+        &self,
+        take: impl FnOnce(&mut dyn Iterator<Item = Digest>) -> T,
+    ) -> Result<T, Fault> {
+        DigestFile::read(&self.path, take).map_err(|error| cannot_use(&self.path, &error))
+    }
+
+    /// How many successes the job has had that `ledger` or the digests no longer show.
+    pub fn lost_successes(&self, ledger: &Ledger) -> u64 {
+        let counts = ledger.totals().inputs;
+        // Release 0.6.0 did not record the number of successes.
+        let listed = self.record.sent.filter(|_| self.record.has_succeeded());
+        let expected = self
+            .record
+            .successes
+            .or(listed.map(|it| it.saturating_sub(counts.unlisted)));
+        let without_digest = DigestFile::count(&self.path).unwrap_or(0) + 1..=ledger.last_input();
+        let without_digest = without_digest.filter(|position| ledger.has_succeeded(*position));
+        expected.unwrap_or(0).saturating_sub(counts.done) + without_digest.count() as u64
     }
 
     /// Opens the digests for appending, after those of so many `inputs`.

@@ -16,6 +16,9 @@ use crate::run::line::work::Work;
 /// The reason that stays in the record if a session never concludes.
 const NO_CONCLUSION: &str = "it was killed, or its machine went down";
 
+/// A record keeps so many earlier job logs, which suffices for a log per day of the month or per week of the year.
+const MAX_JOBLOGS: usize = 64;
+
 pub enum Transition {
     /// A session starts. It prints to this file, if stdout is a file.
     Started {
@@ -64,6 +67,7 @@ pub struct Correction {
 #[derive(Default)]
 pub struct Outcome {
     pub end: Option<End>,
+    pub successes: Option<u64>,
     /// The tasks that the broker still has, although every input has an outcome.
     pub stale_tasks: Option<u64>,
     /// The options to go back to, because no worker could start with the new options.
@@ -113,9 +117,10 @@ impl Record {
                 self.change_work(|record| record.set_work(work));
                 if let Some(correction) = correction {
                     self.needs = correction.needs;
+                    self.hides_before_ms = self.hides_before();
                     self.keeps_ledger = correction.keeps_ledger;
                 }
-                self.joblog = joblog;
+                self.change_joblog(joblog);
             }
             Transition::Relocated {
                 directory,
@@ -144,7 +149,11 @@ impl Record {
         if let Some((earlier, call)) = old.workdir_place().zip(self.workdir_place()) {
             self.places.workdir = Some(earlier.followed_by(call));
         }
-        self.joblog = self.joblog.take().or(old.joblog);
+        self.hides_before_ms = old.hides_before();
+        self.successes = old.successes;
+        let joblog = std::mem::replace(&mut self.joblog, old.joblog);
+        self.earlier_joblogs = old.earlier_joblogs;
+        self.change_joblog(joblog);
         self.name = old.name;
         self.batch = old.batch;
         self.queues = old.queues;
@@ -152,8 +161,16 @@ impl Record {
         self.end = old.end;
     }
 
+    fn change_joblog(&mut self, joblog: Option<Word>) {
+        let logs = &mut self.earlier_joblogs;
+        logs.extend(std::mem::replace(&mut self.joblog, joblog));
+        logs.retain(|log| Some(log) != self.joblog.as_ref());
+        logs.drain(..logs.len().saturating_sub(MAX_JOBLOGS));
+    }
+
     fn conclude(&mut self, outcome: Outcome) {
         self.end = outcome.end.or(self.end);
+        self.successes = outcome.successes.or(self.successes);
         self.stop_reason = outcome.stop_reason;
         if let Some(count) = outcome.stale_tasks {
             self.queues.stale_tasks = count;

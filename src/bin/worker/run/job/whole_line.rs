@@ -15,9 +15,10 @@ pub fn whole_line(job: &Job, access_options: &str, redirection: &str) -> Option<
     let mut options = record.typed_options();
     options.retain(|option| !source.options().contains(option));
     options.extend_from_slice(source.options());
+    let name = (!record.consults_others).then(|| format!(" {}", job.name.as_option("-q")));
     let run = format!(
-        "worker run --resume {}{access_options}",
-        job.name.as_option("-q")
+        "worker run --resume{}{access_options}",
+        name.unwrap_or_default()
     );
     let (options, command) = (display(&options), display(&record.command));
     let mut parts = vec![&run, &options, "--", &command, source.lists()];

@@ -35,6 +35,25 @@ pub fn checked(path: &Path) -> Result<Word, Fault> {
     Ok(absolute.into_os_string().into())
 }
 
+/// The log that a session of the job with this `record` writes: the `given` log, or else the job's own. A log that
+/// was not asked for must not keep the job from running.
+pub fn for_session(
+    given: Option<&Path>,
+    record: &Record,
+    report: &Report,
+) -> Result<Option<Word>, Fault> {
+    if let Some(path) = given {
+        return checked(path).map(Some);
+    }
+    let own = record.joblog().map(|path| checked(&path)).transpose();
+    Ok(own.unwrap_or_else(|fault| {
+        report.warn(&format!(
+            "{fault}; going on without the job log of an earlier call"
+        ));
+        None
+    }))
+}
+
 impl JobLog {
     /// Opens the log of the job, if it has one.
     pub fn open(

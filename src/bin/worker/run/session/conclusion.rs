@@ -112,6 +112,7 @@ impl<'a> Conclusion<'a> {
         let counted = self.verdict.filter(|_| config.is_some());
         let outcome = Outcome {
             end,
+            successes: failure.is_none().then(|| self.sink.totals().inputs.done),
             stale_tasks: counted.map(|it| it.leftovers.unwrap_or_default().tasks),
             earlier_options: self.earlier_options.take(),
             stop_reason: self.stop_reason(failure.as_ref(), halted.as_ref()),

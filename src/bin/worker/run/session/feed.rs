@@ -1,17 +1,22 @@
 //! A list whose inputs get their positions in the job as they are read.
 
+use super::review::Review;
 use super::sink::LedgerSink;
-use crate::run::job::ledger::matching::{Matcher, Mismatch};
+use crate::run::job::ledger::matching::{Digest, Matcher, Mismatch, digest_of};
 use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
 use crate::run::job::store::Job;
 use crate::run::line::advice::WORDS_TIP;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
 use work_queue::base::{Fault, Kind};
 use work_queue::new_task::{Filter, List, NewTaskArgs, Record};
 use work_queue::output::{Report, Verbosity};
+
+/// So many inputs, or so many bytes of them, show which job a list belongs to.
+const SAMPLE_SIZE: usize = 10_000;
+const SAMPLE_BYTES: usize = 1 << 20;
 
 /// What the start of a list has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,23 +27,27 @@ pub enum Content {
     Work,
 }
 
+/// A list that is open, and belongs to no job yet.
+pub struct OpenList {
+    list: List,
+    /// The records that were read for the sample.
+    peeked: VecDeque<Record>,
+}
+
 pub struct Feed {
     list: List,
+    peeked: VecDeque<Record>,
     matcher: Matcher,
+    review: Review,
     /// The number of inputs that the job had before this list.
     inputs_before: u64,
     /// The records that are numbered and not passed on yet.
     ahead: VecDeque<Record>,
 }
 
-impl Feed {
+impl OpenList {
     /// Blocks on a named pipe, and while a CSV file is validated.
-    pub fn open(
-        args: &NewTaskArgs,
-        keep_order: bool,
-        matcher: Matcher,
-        report: &Report,
-    ) -> Result<Self, Fault> {
+    pub fn open(args: &NewTaskArgs, keep_order: bool, report: &Report) -> Result<Self, Fault> {
         let mut list = List::open(args, report)?;
         if list.is_typed() {
             report.note(WORDS_TIP);
@@ -46,12 +55,49 @@ impl Feed {
         if keep_order {
             list.keep_order();
         }
-        Ok(Self {
-            list,
+        let peeked = VecDeque::new();
+        Ok(Self { list, peeked })
+    }
+
+    /// The digests of the first inputs. This waits only for the first records of a pipe.
+    pub fn sample(&mut self, report: &Report) -> Result<HashSet<Digest>, Fault> {
+        let wanted = if self.list.may_stall() {
+            1
+        } else {
+            SAMPLE_SIZE
+        };
+        let mut bytes = 0;
+        while self.peeked.len() < wanted && bytes < SAMPLE_BYTES {
+            let Some(records) = self.list.read(report)? else {
+                break;
+            };
+            bytes += records.iter().map(|it| it.body.len()).sum::<usize>();
+            self.peeked.extend(records);
+        }
+        Ok(self.peeked.iter().map(|it| digest_of(&it.body)).collect())
+    }
+
+    /// Unless [`Feed::read_ahead`] or [`Feed::into_work`] follows, the list must not have been sampled.
+    pub fn into_feed(self, matcher: Matcher, review: Review) -> Feed {
+        Feed {
+            list: self.list,
+            peeked: self.peeked,
             inputs_before: matcher.inputs(),
             matcher,
+            review,
             ahead: VecDeque::new(),
-        })
+        }
+    }
+}
+
+impl Feed {
+    pub fn review(&self) -> Review {
+        self.review.clone()
+    }
+
+    /// The number of inputs that the job has with those that are read so far.
+    pub fn inputs(&self) -> u64 {
+        self.matcher.inputs()
     }
 
     pub fn inputs_before(&self) -> u64 {
@@ -90,6 +136,7 @@ impl Feed {
         iter::from_fn(move || {
             while self.ahead.is_empty() {
                 self.matcher.take_new();
+                self.matcher.take_removed();
                 match self.read(report).transpose()? {
                     Ok((_, records)) => self.ahead = records,
                     Err(fault) => return Some(Err(fault)),
@@ -102,17 +149,37 @@ impl Feed {
 
     /// How many records were read, and those with something left to do or to print.
     fn read(&mut self, report: &Report) -> Result<Option<(usize, VecDeque<Record>)>, Fault> {
-        let Some(mut records) = self.list.read(report)? else {
+        let records = if self.peeked.is_empty() {
+            self.list.read(report)?
+        } else {
+            Some(mem::take(&mut self.peeked))
+        };
+        let Some(mut records) = records else {
+            self.review.warn_about_changes();
             return self.matcher.check_end().map(|()| None).map_err(refusal);
         };
         let count = records.len();
-        self.matcher.assign(&mut records).map_err(refusal)?;
+        let assigned = self
+            .matcher
+            .assign(&mut records, &mut self.review.observer());
+        assigned.map_err(refusal)?;
         Ok(Some((count, records)))
     }
 
+    /// Records the digests of the inputs that a list with [`Content::Done`] has inherited from other jobs.
+    pub fn record_digests(&mut self, job: &Job) -> Result<(), Fault> {
+        let new = self.matcher.take_new();
+        if new.is_empty() {
+            return Ok(());
+        }
+        let recorded = job.open_digests(self.inputs_before)?.append(&new);
+        recorded.map_err(|error| job.cannot_write(&error))
+    }
+
     /// Enters a list with [`Content::Done`] in the ledger.
-    pub fn enter(mut self, sink: &LedgerSink) {
-        sink.admit(&mut self.ahead, self.matcher.take_removed());
+    pub fn enter(mut self, job: &Job, sink: &LedgerSink) {
+        sink.admit(&mut self.ahead, &self.matcher.take_removed());
+        self.review.finish(job);
     }
 
     /// The rest of the list, the filter for its sender, and the number of inputs that the job has so far.
@@ -127,9 +194,11 @@ impl Feed {
         let (mut matcher, mut ahead) = (self.matcher, self.ahead);
         let inputs = Arc::new(AtomicU64::new(self.inputs_before));
         let (job, count) = (job.clone(), Arc::clone(&inputs));
-        let report = report.for_thread(Verbosity::Normal);
+        let (review, report) = (self.review, report.for_thread(Verbosity::Normal));
         let filter = move |records: &mut VecDeque<Record>| {
-            matcher.assign(records).map_err(refusal)?;
+            matcher
+                .assign(records, &mut review.observer())
+                .map_err(refusal)?;
             if !ahead.is_empty() {
                 ahead.append(records);
                 *records = mem::take(&mut ahead);
@@ -144,7 +213,7 @@ impl Feed {
                 ));
             }
             if let Some(sink) = &sink {
-                sink.admit(records, matcher.take_removed());
+                sink.admit(records, &matcher.take_removed());
             }
             Ok(())
         };

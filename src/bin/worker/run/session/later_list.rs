@@ -10,6 +10,7 @@ use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection}
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::ledger::Entry;
+use crate::run::job::line_lock::LineLock;
 use crate::run::job::other_workers::Others;
 use crate::run::job::record::Record;
 use crate::run::job::store::{Job, Lock};
@@ -32,6 +33,10 @@ pub struct LaterList {
     /// The record that a new job would get from this command line.
     pub line: Record,
     pub feed: Feed,
+    /// What newer jobs of the line have changed about this job's inputs.
+    pub amendments: Vec<Entry>,
+    /// Keeps other calls from choosing among the line's jobs until this job is the latest.
+    pub line_lock: Option<LineLock>,
 }
 
 impl LaterList {
@@ -71,7 +76,9 @@ impl LaterList {
 
         // Until the new list is sent, the job must not seem complete.
         let job = &mut self.job;
+        amend(job, &self.amendments)?;
         job.advance(Transition::ListReplaced(self.line.into()))?;
+        self.line_lock.into_iter().for_each(LineLock::release);
         begin_list(
             job,
             self.feed.inputs_before(),
@@ -133,12 +140,14 @@ impl LaterList {
 
     /// Ends a call in whose list every input has succeeded. This needs no broker.
     pub fn conclude(mut self, broker: &Broker, report: &mut Report) -> anyhow::Result<ExitCode> {
-        let (started, job, inputs) = (Instant::now(), &mut self.job, self.feed.inputs_before());
+        let (started, job, inputs) = (Instant::now(), &mut self.job, self.feed.inputs());
         let is_first_call = !job.record.keeps_ledger;
         if job.store() != broker.store {
             self.line.host.clone_from(&job.record.host);
         }
-        let unlisted = begin_list(job, inputs, &Others::default(), report)?;
+        amend(job, &self.amendments)?;
+        let unlisted = begin_list(job, self.feed.inputs_before(), &Others::default(), report)?;
+        self.feed.record_digests(job)?;
         let line = self.line.into();
         // The conclusion saves the record.
         job.record.apply(Transition::ListFoundDone {
@@ -153,9 +162,24 @@ impl LaterList {
         if is_first_call {
             sink.warn_about_overwriting();
         }
-        self.feed.enter(&sink);
-        Conclusion::without_work(self.job, self.lock, broker, sink, started).finish(None, report)
+        self.feed.enter(job, &sink);
+        let conclusion = Conclusion::without_work(self.job, self.lock, broker, sink, started);
+        let code = conclusion.finish(None, report);
+        self.line_lock.into_iter().for_each(LineLock::release);
+        code
     }
+}
+
+/// Applies `entries` to the job's ledger. This must precede the record's change: once the job is the line's
+/// latest, its own ledger decides.
+fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    let (mut ledger, mut journal) = job.open_ledger()?;
+    entries.iter().for_each(|entry| ledger.apply(entry));
+    let written = journal.rewrite(&ledger);
+    written.map_err(|error| job.cannot_write(&error))
 }
 
 /// Adds the successes of `others` to the job's ledger, and begins a list after so many `inputs`. Returns how many

@@ -2,6 +2,7 @@
 //!
 //! - `start` prepares the session of a new job, and `resume` that of the short form of `--resume`.
 //! - `long_form` finds the job of a whole line, and `later_list` gives it the list.
+//! - The `review` of a list warns about inputs that are repeated or wrongly skipped.
 //! - In a session, the worker runs beside the `sending` of a `feed`. `sink` carries out the ledger's decisions, and
 //!   `halting` those of `--halt`. The `conclusion` chooses the exit code.
 
@@ -11,6 +12,7 @@ mod halting;
 mod later_list;
 pub(super) mod long_form;
 pub(super) mod resume;
+mod review;
 mod sending;
 mod signals;
 mod sink;
@@ -131,9 +133,10 @@ impl<'a> Session<'a> {
             shows_progress.then(|| ProgressDisplay::start(config, worker.has_hosts(), report));
         self.record_start();
         let sending = feed.zip(digests).map(|(feed, digests)| {
+            let review = feed.review();
             let parts =
                 feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report);
-            Sending::start(parts, &self.job, sink.clone(), self.broker, report)
+            Sending::start(parts, review, &self.job, sink.clone(), self.broker, report)
         });
         let sending = sending.transpose()?;
         let outcome = self.work(&worker, sending.as_ref(), &sink, report);

@@ -120,11 +120,11 @@ fn take_options(
     report.note(&format!("resuming job {}: {}", job.name, display(&line)));
     // Dead letters keep their causes unless they can run.
     worker.check_program()?;
-    let joblog = request.output.joblog.as_deref().map(joblog::checked);
+    let joblog = joblog::for_session(request.output.joblog.as_deref(), &job.record, report)?;
     job.advance(Transition::Resumed {
         work,
         correction,
-        joblog: joblog.transpose()?.or(job.record.joblog.clone()),
+        joblog,
     })
 }
 

@@ -1,5 +1,6 @@
 //! The thread that sends a job's list while the worker runs.
 
+use super::review::Review;
 use super::sink::{LedgerSink, SIGNAL_DELAY};
 use crate::broker::Watch;
 use crate::run::job::broker::{Broker, work_queue};
@@ -40,6 +41,7 @@ impl Sending {
     /// `--resume` needs the whole list.
     pub fn start(
         (list, filter, inputs): (List, Filter, Arc<AtomicU64>),
+        review: Review,
         job: &Job,
         sink: LedgerSink,
         broker: &Broker,
@@ -68,6 +70,7 @@ impl Sending {
         spawn("list", move || {
             let target = (work_queue(&job.name), job.record.batches().latest_number());
             let record = || {
+                review.warn_about_changes();
                 let count = inputs.load(Ordering::SeqCst);
                 if may_stall {
                     sleep_until(Instant::now() + SIGNAL_DELAY, &signalled)?;
@@ -82,6 +85,7 @@ impl Sending {
                 Ok(())
             };
             let (published, result) = list.send(target, filter, &connector, &mut report, record);
+            review.finish(&job);
             let _ = sender.send((published, result.map(|()| inputs.load(Ordering::SeqCst))));
         })?;
         Ok(Self {

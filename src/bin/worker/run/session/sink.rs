@@ -5,6 +5,7 @@ mod state;
 pub use state::SIGNAL_DELAY;
 
 use super::halting::{Halted, Halting};
+use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
 use crate::run::job::other_workers::Others;
 use crate::run::job::store::Job;
@@ -14,8 +15,8 @@ use crate::run::output::joblog::JobLog;
 use crate::run::output::stdout;
 use crate::run::output::summary::Earlier;
 use crate::sink::{
-    Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
-    Waker,
+    Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
+    TaskOutcome, Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -129,24 +130,27 @@ impl LedgerSink {
         self.state().unannounced_retries = Some(retries);
     }
 
-    /// Enters the next `records` of a later list, and removes those that have succeeded. So many have been
+    /// Enters the next `records` of a later list, and removes those that have succeeded. Others have been
     /// `removed` already.
-    pub fn admit(&self, records: &mut VecDeque<Record>, removed: u64) {
+    pub fn admit(&self, records: &mut VecDeque<Record>, removed: &Removed) {
         let state = &mut *self.state();
         let before = state.ledger.totals().inputs;
-        let entries = Entry::listed(records.iter().map(|record| record.number));
-        let length = removed + records.len() as u64;
+        let inherited = removed.inherited.iter();
+        let inherited = inherited.map(|position| Entry::settled(*position, Ending::Done));
+        let entries = inherited.chain(Entry::listed(records.iter().map(|record| record.number)));
+        let length = removed.count + records.len() as u64;
         records.retain(|record| !state.ledger.has_succeeded(record.number));
         let later = state.later.get_or_insert(Later {
             length: 0,
             earlier: Earlier { listed: 0, before },
         });
+        later.earlier.before.done += removed.inherited.len() as u64;
         later.length += length;
         later.earlier.listed += length - records.len() as u64;
         state.update(|state| {
-            for entry in &entries {
-                state.journal.append(entry, &Output::default())?;
-                state.ledger.apply(entry);
+            for entry in entries {
+                state.journal.append(&entry, &Output::default())?;
+                state.ledger.apply(&entry);
             }
             state.print_due()
         });

@@ -1,6 +1,7 @@
 //! Starts a new job.
 
-use super::feed::Feed;
+use super::feed::{Feed, OpenList};
+use super::review::{Changes, Repeats, Review};
 use super::signals::Signals;
 use super::{Origin, Session};
 use crate::admin;
@@ -51,7 +52,9 @@ pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow:
         report.note(NO_INPUT);
         return Ok(ExitCode::DONE);
     };
-    let feed = Feed::open(list, request.output.keeps_order, Matcher::default(), report)?;
+    let review = Review::new(Repeats::default(), Changes::new(&record), report);
+    let list = OpenList::open(list, request.output.keeps_order, report)?;
+    let feed = list.into_feed(Matcher::default(), review);
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
         return print_commands(&plan.worker.command, feed.into_work(&ledger, report));

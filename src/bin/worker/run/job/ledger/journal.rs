@@ -12,6 +12,7 @@ use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 use tempfile::NamedTempFile;
 
 const FILE: &str = "ledger";
@@ -108,6 +109,11 @@ impl Journal {
             }
         }
         Ok(journal)
+    }
+
+    /// When the ledger in `directory` was last written, by the clock of its file system.
+    pub fn modified(directory: &Path) -> io::Result<SystemTime> {
+        directory.join(FILE).metadata()?.modified()
     }
 
     /// Deletes the ledger of an earlier job in `directory`.

@@ -10,24 +10,53 @@ use work_queue::new_task::Record;
 pub type Digest = [u8; 16];
 
 /// Stands for a digest that a power cut has lost. It matches no input.
-const LOST: Digest = [0; 16];
+pub const LOST: Digest = [0; 16];
 
 /// The list does not have the lines of the group at this position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Mismatch(pub u64);
 
+/// What the job knows of an input of the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Match {
+    New,
+    /// The job has the input, which has not succeeded.
+    Unfinished,
+    Done,
+    /// The input is new to the job, and the line's job with this number has done it.
+    Inherited(u32),
+}
+
+/// How far an earlier input has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    Unfinished,
+    /// The input has succeeded, and its output is still to be printed.
+    Held,
+    Delivered,
+}
+
+/// The inputs that were removed from a list because nothing is left to do for them.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Removed {
+    pub count: u64,
+    /// The new positions of those that another job has done.
+    pub inherited: Vec<u64>,
+}
+
 /// Matches one list against the inputs that the job had before.
 #[derive(Default)]
 pub struct Matcher {
     known: Known,
-    /// For each earlier input, whether nothing is left to do or to print.
-    delivered: Vec<bool>,
+    /// The successes of the line's other jobs. Each has the number of its job in place of a position.
+    inherited: Values,
+    /// By position.
+    standings: Vec<Standing>,
     /// The digests of the inputs that are new to the job, until they are taken.
     new: Vec<Digest>,
     /// The number of inputs in the job.
     inputs: u64,
-    /// The number of inputs that were removed from the list, until it is taken.
-    removed: u64,
+    removed: Removed,
 }
 
 enum Known {
@@ -51,23 +80,46 @@ impl Matcher {
             Some(size) => Known::Groups(Groups::new(numbered.collect(), size).into()),
             None => Known::Values(Values::new(numbered, ledger)),
         };
+        let standing = |position| match (
+            ledger.has_succeeded(position),
+            ledger.is_delivered(position),
+        ) {
+            (false, _) => Standing::Unfinished,
+            (true, false) => Standing::Held,
+            (true, true) => Standing::Delivered,
+        };
         Self {
             known,
-            delivered: (0..=recorded).map(|it| ledger.is_delivered(it)).collect(),
+            standings: (0..=recorded).map(standing).collect(),
             inputs: ledger.last_input().max(recorded),
             ..Self::default()
         }
     }
 
-    /// Numbers the next `records` of the list, and removes those that are done and printed.
-    pub fn assign(&mut self, records: &mut VecDeque<Record>) -> Result<(), Mismatch> {
+    /// Also counts these inputs as done, each with the number of the job that has done it.
+    pub fn inherit(&mut self, successes: Vec<(Digest, u32)>) {
+        let value = |(digest, job)| Value {
+            digest,
+            position: job,
+            has_succeeded: true,
+            taken: 0,
+        };
+        self.inherited.all = successes.into_iter().map(value).collect();
+    }
+
+    /// Numbers the next `records` of the list, shows each to `observe`, and removes those that are done and printed.
+    pub fn assign(
+        &mut self,
+        records: &mut VecDeque<Record>,
+        observe: &mut impl FnMut(&Record, Match),
+    ) -> Result<(), Mismatch> {
         for mut record in mem::take(records) {
             let mut found = Vec::new();
             let digest = match &mut self.known {
                 Known::Values(values) => {
-                    let digest = truncated(digest(&SHA256, &record.body));
+                    let digest = digest_of(&record.body);
                     if let Some(number) = values.take(&digest) {
-                        self.keep(Record { number, ..record }, records);
+                        records.extend(self.keep(Record { number, ..record }, observe));
                         continue;
                     }
                     Some(digest)
@@ -75,29 +127,60 @@ impl Matcher {
                 Known::Groups(groups) => {
                     found = groups.take(&mut record.body)?;
                     let is_new = !record.body.is_empty();
-                    is_new.then(|| truncated(digest(&SHA256, &record.body)))
+                    is_new.then(|| digest_of(&record.body))
                 }
             };
             for group in found {
-                self.keep(group, records);
+                records.extend(self.keep(group, observe));
             }
             if let Some(digest) = digest {
-                self.new.push(digest);
-                self.inputs += 1;
-                record.number = self.inputs;
-                records.push_back(record);
+                records.extend(self.add(record, digest, observe));
             }
         }
         Ok(())
     }
 
-    fn keep(&mut self, record: Record, records: &mut VecDeque<Record>) {
+    /// Returns the record of an earlier input, unless nothing is left to do or to print.
+    fn keep(&mut self, record: Record, observe: &mut impl FnMut(&Record, Match)) -> Option<Record> {
         let index = usize::try_from(record.number).unwrap_or(usize::MAX);
-        if self.delivered.get(index) == Some(&true) {
-            self.removed += 1;
-        } else {
-            records.push_back(record);
+        let standing = self
+            .standings
+            .get(index)
+            .copied()
+            .unwrap_or(Standing::Unfinished);
+        observe(
+            &record,
+            if standing == Standing::Unfinished {
+                Match::Unfinished
+            } else {
+                Match::Done
+            },
+        );
+        self.removed.count += u64::from(standing == Standing::Delivered);
+        (standing != Standing::Delivered).then_some(record)
+    }
+
+    /// Gives a new input its position, and returns its record unless another job has done the input.
+    fn add(
+        &mut self,
+        mut record: Record,
+        digest: Digest,
+        observe: &mut impl FnMut(&Record, Match),
+    ) -> Option<Record> {
+        self.new.push(digest);
+        self.inputs += 1;
+        record.number = self.inputs;
+        let job = self
+            .inherited
+            .take(&digest)
+            .and_then(|it| it.try_into().ok());
+        observe(&record, job.map_or(Match::New, Match::Inherited));
+        if job.is_none() {
+            return Some(record);
         }
+        self.removed.count += 1;
+        self.removed.inherited.push(record.number);
+        None
     }
 
     /// Whether the rest of the list may still be refused.
@@ -122,8 +205,8 @@ impl Matcher {
         mem::take(&mut self.new)
     }
 
-    /// How many records were removed since the last call.
-    pub fn take_removed(&mut self) -> u64 {
+    /// The records that were removed since the last call.
+    pub fn take_removed(&mut self) -> Removed {
         mem::take(&mut self.removed)
     }
 }
@@ -232,6 +315,10 @@ impl Groups {
     fn mismatch(&self) -> Mismatch {
         Mismatch(self.expected.front().map_or(0, |(it, _)| (*it).into()))
     }
+}
+
+pub fn digest_of(body: &[u8]) -> Digest {
+    truncated(digest(&SHA256, body))
 }
 
 fn truncated(digest: ring::digest::Digest) -> Digest {

@@ -8,6 +8,7 @@
 //! still has.
 //!
 //! - [`matching`] finds the positions of a list's inputs by their `digests`, and `turns` orders their outputs.
+//! - [`merging`] adds what the other jobs of the same line have done.
 //! - [`mod@format`] encodes the entries, and reads them up to a torn one.
 //! - `journal` is the file, which has a `reserve` for a full disk, and `syncer` writes it to disk in the background.
 //! - `legacy` reads the files of release 0.4.0.
@@ -17,6 +18,7 @@ pub mod format;
 mod journal;
 mod legacy;
 pub mod matching;
+pub mod merging;
 mod reserve;
 mod syncer;
 mod turns;

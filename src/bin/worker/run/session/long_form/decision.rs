@@ -1,6 +1,11 @@
-//! Decides which job a line means, and what it refuses. No I/O.
+//! Decides which job a line means, what it refuses, and which other jobs it may repeat. No I/O.
 
+use crate::run::job::record::Kinship;
 use crate::run::session::feed::Content;
+use std::cmp::Reverse;
+
+/// So many jobs with another line are compared with a list.
+const MAX_SIMILAR: usize = 8;
 
 /// What is known before a call acts. An index refers to `jobs`.
 #[derive(Clone, Debug, Default)]
@@ -23,8 +28,17 @@ pub struct LineFacts {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct JobFacts {
-    /// The line names this job, or it names none and the job has the same line.
-    pub is_of_line: bool,
+    /// For a line that names its job, only that job has the same line.
+    pub kinship: Option<Kinship>,
+    /// When the job got its latest list.
+    pub started_ms: u64,
+    /// The line's jobs from before this time no longer count.
+    pub hides_before_ms: Option<u64>,
+    /// `--resume` with a command has started or continued the job.
+    pub was_resumed: bool,
+    /// How many of the list's first inputs the job has. This is known only if the line has several jobs.
+    pub listed: usize,
+    pub holds_output: bool,
     /// A command in this directory may mean the job.
     pub is_here: bool,
     pub has_same_command: bool,
@@ -50,11 +64,35 @@ pub enum Memory {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Refuse(Refusal),
-    /// The line may be meant to correct the `unfinished` job, which has another line.
     Start {
+        /// The line may be meant to correct this job, which has another line.
         unfinished: Option<usize>,
+        similar: Vec<(usize, Similarity)>,
     },
-    Continue(usize),
+    Continue {
+        job: usize,
+        /// The jobs that decide which inputs are done, the latest first. They include `job`.
+        consulted: Vec<usize>,
+        similar: Vec<(usize, Similarity)>,
+    },
+}
+
+/// Why an input that a job has done may run again. The first such input gets a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Similarity {
+    /// The job is consulted, but may have the input under another name.
+    Spelling,
+    /// A run without `--resume` has started over since the previous call with `--resume`.
+    StartedOver,
+    /// An earlier run has started over, and its list was cut short.
+    Hidden,
+    /// The job has not printed the output, and another job is continued.
+    HeldOutput,
+    /// The job does not remember its inputs.
+    EarlierRelease,
+    OtherReading,
+    SameDirectory,
+    Moved,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,22 +117,36 @@ pub enum Step {
     Send,
 }
 
+/// What is known when the start of the list has been matched against the job.
+#[derive(Clone, Copy, Debug)]
+pub struct ListFacts {
+    pub content: Content,
+    pub has_ended: bool,
+    /// Others have added tasks, which are in no list.
+    pub is_shared: bool,
+    /// The broker is running, and has tasks or dead letters that workers on this machine can remove.
+    pub has_leftovers: bool,
+}
+
 pub fn decide(facts: &Facts) -> Action {
     // Such a job has nothing left, and cannot tell what it has done.
     let is_obsolete = |job: &JobFacts| job.memory == Memory::EarlierRelease && job.has_ended;
-    let latest = facts.find(|job| job.is_of_line);
-    let latest = latest.filter(|index| facts.line.is_named || !is_obsolete(&facts.jobs[*index]));
-    let action = match latest {
-        Some(index) => continue_job(facts, index),
-        None => start(facts),
+    let action = match facts.find(JobFacts::is_of_line) {
+        Some(latest) if facts.line.is_named || !is_obsolete(&facts.jobs[latest]) => {
+            continue_line(facts, latest)
+        }
+        obsolete => start(facts, obsolete),
     };
     action.unwrap_or_else(Action::Refuse)
 }
 
-fn start(facts: &Facts) -> Result<Action, Refusal> {
-    check_joblog(facts, None)?;
+fn start(facts: &Facts, obsolete: Option<usize>) -> Result<Action, Refusal> {
+    check_joblog(facts, &[])?;
     if facts.line.is_named {
-        return Ok(Action::Start { unfinished: None });
+        return Ok(Action::Start {
+            unfinished: None,
+            similar: Vec::new(),
+        });
     }
     let latest = facts.find(|job| job.is_here);
     let other = latest.filter(|index| !facts.jobs[*index].has_same_command);
@@ -102,39 +154,116 @@ fn start(facts: &Facts) -> Result<Action, Refusal> {
         return Err(Refusal::MissingCommand(index));
     }
     let is_open = |job: &JobFacts| !job.has_ended && !job.is_running;
-    let unfinished = facts.find(|job| job.is_here && is_open(job) && job.memory == Memory::Digests);
-    Ok(Action::Start { unfinished })
+    let obsolete = obsolete.map(|index| (index, Similarity::EarlierRelease));
+    Ok(Action::Start {
+        unfinished: facts.find(|job| job.is_here && is_open(job) && job.memory == Memory::Digests),
+        similar: obsolete.into_iter().chain(of_other_lines(facts)).collect(),
+    })
 }
 
-fn continue_job(facts: &Facts, index: usize) -> Result<Action, Refusal> {
+fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
+    check_job(facts, latest)?;
+    let (consulted, hidden) = jobs_of_line(facts);
+    // Its inputs could run twice at once.
+    let is_in_the_way =
+        |index: &&usize| facts.jobs[**index].is_running && facts.jobs[**index].listed > 0;
+    if let Some(running) = consulted.iter().find(is_in_the_way) {
+        return Err(Refusal::Running(*running));
+    }
+    check_joblog(facts, &[&consulted[..], &hidden].concat())?;
+    // The job with most of the list keeps its name and the numbers of its inputs. Only a job that is continued can
+    // print the output that it holds.
+    let rank = |index: &usize| {
+        let job = &facts.jobs[*index];
+        (
+            job.holds_output && job.listed > 0,
+            job.listed,
+            Reverse(*index),
+        )
+    };
+    let job = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
+    let has_started_over = !facts.jobs[latest].was_resumed;
+    let similarity = |index: usize| match index {
+        _ if index != job && facts.jobs[index].holds_output => Similarity::HeldOutput,
+        _ if index != latest && has_started_over => Similarity::StartedOver,
+        _ if hidden.contains(&index) => Similarity::Hidden,
+        _ => Similarity::Spelling,
+    };
+    let own = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));
+    let own = own.map(|index| (*index, similarity(*index)));
+    let similar = own.chain(of_other_lines(facts)).collect();
+    Ok(Action::Continue {
+        job,
+        consulted,
+        similar,
+    })
+}
+
+/// Fails if the list cannot be matched against the line's latest job.
+fn check_job(facts: &Facts, index: usize) -> Result<(), Refusal> {
     let job = &facts.jobs[index];
     if job.is_running {
-        return Err(Refusal::Running(index));
+        Err(Refusal::Running(index))
+    } else if job.memory != Memory::Digests {
+        Err(Refusal::NoDigests(index))
+    } else if job.group != facts.line.group {
+        Err(Refusal::OtherGroups(index))
+    } else {
+        Ok(())
     }
-    if job.memory != Memory::Digests {
-        return Err(Refusal::NoDigests(index));
-    }
-    if job.group != facts.line.group {
-        return Err(Refusal::OtherGroups(index));
-    }
-    check_joblog(facts, Some(job))?;
-    Ok(Action::Continue(index))
 }
 
-fn check_joblog(facts: &Facts, job: Option<&JobFacts>) -> Result<(), Refusal> {
-    if !facts.line.has_used_joblog || job.is_some_and(|job| job.owns_joblog) {
+/// The line's jobs that count, and those that a newer job hides.
+fn jobs_of_line(facts: &Facts) -> (Vec<usize>, Vec<usize>) {
+    let (mut consulted, mut hidden, mut since_ms) = (Vec::new(), Vec::new(), 0);
+    for (index, job) in facts
+        .jobs
+        .iter()
+        .enumerate()
+        .filter(|(_, job)| job.is_of_line())
+    {
+        if job.memory != Memory::Digests {
+            // Nobody knows which inputs this job has had.
+            since_ms = u64::MAX;
+        } else if job.started_ms >= since_ms {
+            consulted.push(index);
+            since_ms = since_ms.max(job.hides_before_ms.unwrap_or(0));
+        } else {
+            hidden.push(index);
+        }
+    }
+    (consulted, hidden)
+}
+
+/// The latest jobs that have the line's command, but not its line.
+fn of_other_lines(facts: &Facts) -> impl Iterator<Item = (usize, Similarity)> {
+    let similar = facts.jobs.iter().enumerate().filter_map(|(index, job)| {
+        let similarity = match job.kinship? {
+            Kinship::SameLine => return None,
+            Kinship::OtherReading => Similarity::OtherReading,
+            Kinship::SameDirectory => Similarity::SameDirectory,
+            Kinship::Moved => Similarity::Moved,
+        };
+        Some((index, similarity))
+    });
+    similar.take(MAX_SIMILAR)
+}
+
+/// Fails if `--joblog` names a file that none of the `own` jobs has written.
+fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
+    if !facts.line.has_used_joblog || own.iter().any(|index| facts.jobs[*index].owns_joblog) {
         return Ok(());
     }
     let owner = facts.find(|job| job.is_here && job.owns_joblog);
     Err(Refusal::ForeignJoblog(owner))
 }
 
-/// In a job that `is_shared`, others have added tasks, which are in no list.
-pub fn next_step(content: Content, has_ended: bool, is_shared: bool) -> Step {
-    match content {
+pub fn next_step(facts: ListFacts) -> Step {
+    match facts.content {
         Content::Empty => Step::Nothing,
-        Content::Done if has_ended || !is_shared => Step::Conclude,
-        Content::Done | Content::Work => Step::Send,
+        Content::Work => Step::Send,
+        Content::Done if !facts.has_ended && (facts.is_shared || facts.has_leftovers) => Step::Send,
+        Content::Done => Step::Conclude,
     }
 }
 
@@ -142,6 +271,12 @@ impl Facts {
     /// The index of the latest job that meets the `condition`.
     fn find(&self, condition: impl Fn(&JobFacts) -> bool) -> Option<usize> {
         self.jobs.iter().position(condition)
+    }
+}
+
+impl JobFacts {
+    pub fn is_of_line(&self) -> bool {
+        self.kinship == Some(Kinship::SameLine)
     }
 }
 

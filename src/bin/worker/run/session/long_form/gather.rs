@@ -1,4 +1,4 @@
-//! Collects the facts for the decision, from the records and locks of the stored jobs.
+//! Collects the facts for the decision, from the stored jobs, their locks and the start of the list.
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
@@ -6,87 +6,160 @@ use crate::run::job::lookup;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::source::Source;
 use crate::run::job::store::{Job, Lock};
-use std::path::Path;
+use crate::run::job::word::Word;
+use crate::run::session::feed::OpenList;
+use std::path::{Path, PathBuf};
 use work_queue::base::Fault;
 use work_queue::new_task::joblog::has_content;
 use work_queue::output::Report;
 
+#[derive(Default)]
 pub struct Gathered {
     pub facts: Facts,
     /// The jobs that the facts describe, in the same order.
     pub jobs: Vec<Job>,
-    /// The lock of the line's latest job, unless that job is running or this is a dry run.
-    pub lock: Option<Lock>,
+    /// The directories of the jobs whose record cannot be read.
+    pub damaged: Vec<PathBuf>,
+    /// The line's latest job and its lock, unless that job is running or this is a dry run.
+    lock: Option<(usize, Lock)>,
+    /// The list, if it has been opened to tell the line's jobs apart.
+    list: Option<OpenList>,
 }
 
 impl Gathered {
     pub fn new(call: &Call, report: &Report) -> Result<Self, Fault> {
         let joblog = call.request.output.joblog.as_deref();
         let joblog = joblog.filter(|path| has_content(path));
-        let (mut jobs, latest) = candidates(call, joblog.is_some())?;
-        let (mut lock, mut is_locked) = (None, false);
-        if let Some(index) = latest.filter(|_| !call.request.is_dry_run) {
-            match (jobs[index].lock_with_note(report)?, jobs[index].reload()?) {
-                (Some(own), Some(job)) => (lock, jobs[index]) = (Some(own), job),
-                _ => is_locked = true,
+        let mut gathered = Self::default();
+        gathered.facts.line = LineFacts {
+            is_named: call.name.is_some(),
+            lacks_command: !call.request.has_command(),
+            group: group(&call.line),
+            has_used_joblog: joblog.is_some(),
+        };
+        gathered.find_jobs(call, joblog)?;
+        let jobs = gathered.facts.jobs.iter().enumerate();
+        let own = jobs.filter(|(_, job)| job.is_of_line());
+        let own: Vec<usize> = own.map(|(index, _)| index).collect();
+        if let Some(&latest) = own.first().filter(|_| !call.request.is_dry_run) {
+            let Some(lock) = gathered.take_lock(latest, report)? else {
+                gathered.facts.jobs[latest].is_running = true;
+                return Ok(gathered);
+            };
+            let job = &gathered.jobs[latest];
+            gathered.facts.jobs[latest] = describe(job, Some(Kinship::SameLine), call, joblog);
+            gathered.lock = Some((latest, lock));
+        }
+        if own.len() > 1 {
+            gathered.compare_with_list(&own, call, report)?;
+        }
+        Ok(gathered)
+    }
+
+    /// Locks a job and reads its record again. Returns `None` if the job is running, or has been deleted.
+    pub fn take_lock(&mut self, index: usize, report: &Report) -> Result<Option<Lock>, Fault> {
+        if let Some((_, lock)) = self.lock.take().filter(|(locked, _)| *locked == index) {
+            return Ok(Some(lock));
+        }
+        let job = &mut self.jobs[index];
+        let (Some(lock), Some(now)) = (job.lock_with_note(report)?, job.reload()?) else {
+            return Ok(None);
+        };
+        *job = now;
+        Ok(Some(lock))
+    }
+
+    pub fn take_list(&mut self, call: &Call, report: &Report) -> Result<OpenList, Fault> {
+        let open = || OpenList::open(&call.list, call.request.output.keeps_order, report);
+        self.list.take().map_or_else(open, Ok)
+    }
+
+    /// Releases the lock of a job that is not continued.
+    pub fn unlock(&mut self) {
+        self.lock = None;
+    }
+
+    /// A line that names its job needs the other jobs only to find the owner of a used `joblog`.
+    fn find_jobs(&mut self, call: &Call, joblog: Option<&Path>) -> Result<(), Fault> {
+        let mut found = Vec::new();
+        if let Some(name) = call.name {
+            let named = lookup::named_job(name, &call.line.directory(), &call.broker.store)?;
+            found.extend(named.map(|job| (job, Some(Kinship::SameLine))));
+            let others = joblog.into_iter().flat_map(|_| lookup::all_jobs().0);
+            found.extend(others.map(|job| (job, None)));
+        } else {
+            let (jobs, damaged) = lookup::all_jobs();
+            self.damaged = damaged;
+            for job in jobs {
+                let kinship = job.record.kinship(&call.line);
+                found.push((job, kinship));
             }
         }
-        let describe = |(index, job): (usize, &Job)| {
-            let is_latest = Some(index) == latest;
-            let is_here = job.record.belongs_to(&call.line.directory());
-            let has_ended = job.record.end.is_some();
-            JobFacts {
-                is_of_line: is_latest,
-                is_here,
-                has_same_command: job.record.command == call.line.command,
-                memory: memory(job),
-                has_ended,
-                is_running: if is_latest {
-                    is_locked
-                } else {
-                    !has_ended && job.is_running()
-                },
-                group: group(&job.record),
-                owns_joblog: joblog.is_some_and(|path| owns_joblog(job, path)),
+        for (job, kinship) in found {
+            if kinship.is_some() || job.record.runs_in(&call.line.directory()) {
+                self.facts.jobs.push(describe(&job, kinship, call, joblog));
+                self.jobs.push(job);
             }
-        };
-        let facts = Facts {
-            line: LineFacts {
-                is_named: call.name.is_some(),
-                lacks_command: !call.request.has_command(),
-                group: group(&call.line),
-                has_used_joblog: joblog.is_some(),
-            },
-            jobs: jobs.iter().enumerate().map(describe).collect(),
-        };
-        Ok(Self { facts, jobs, lock })
+        }
+        Ok(())
+    }
+
+    /// Adds the facts that are needed to choose among the line's `own` jobs.
+    fn compare_with_list(
+        &mut self,
+        own: &[usize],
+        call: &Call,
+        report: &Report,
+    ) -> Result<(), Fault> {
+        let mut list = self.take_list(call, report)?;
+        let sample = list.sample(report)?;
+        self.list = Some(list);
+        for &index in own {
+            let (job, facts) = (&self.jobs[index], &mut self.facts.jobs[index]);
+            if facts.memory != Memory::Digests {
+                continue;
+            }
+            let mut unseen = sample.clone();
+            facts.listed =
+                job.read_digests(|digests| digests.filter(|it| unseen.remove(it)).count())?;
+            if facts.has_ended || facts.listed == 0 {
+                continue;
+            }
+            facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
+            if self
+                .lock
+                .as_ref()
+                .is_some_and(|(locked, _)| *locked != index)
+            {
+                facts.is_running = job.lock_with_note(report)?.is_none();
+            }
+        }
+        Ok(())
     }
 }
 
-/// The jobs that may concern the line, and the index of its own latest job. A line that names its job needs the
-/// other jobs only to find the owner of a job log.
-fn candidates(call: &Call, has_used_joblog: bool) -> Result<(Vec<Job>, Option<usize>), Fault> {
-    let directory = call.line.directory();
-    let needs_others = call.name.is_none() || has_used_joblog;
-    let mut jobs = needs_others.then(lookup::all_jobs).unwrap_or_default();
-    jobs.retain(|job| job.record.runs_in(&directory));
-    let Some(name) = call.name else {
-        let latest = jobs
-            .iter()
-            .position(|job| job.record.kinship(&call.line) == Some(Kinship::SameLine));
-        return Ok((jobs, latest));
-    };
-    let named = lookup::named_job(name, &directory, &call.broker.store)?;
-    let latest = named.is_some().then_some(0);
-    jobs.splice(..0, named);
-    Ok((jobs, latest))
-}
-
-fn memory(job: &Job) -> Memory {
-    match job.record.source {
-        None => Memory::EarlierRelease,
-        Some(_) if job.has_digests() => Memory::Digests,
-        Some(_) => Memory::TooLong,
+/// Only its lock tells whether a job of the line is running, so that fact is added later.
+fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Path>) -> JobFacts {
+    let record = &job.record;
+    let has_ended = record.end.is_some();
+    JobFacts {
+        kinship,
+        started_ms: record.started_ms,
+        hides_before_ms: record.hides_before(),
+        was_resumed: record.keeps_ledger,
+        listed: 0,
+        holds_output: false,
+        is_here: record.belongs_to(&call.line.directory()),
+        has_same_command: record.command == call.line.command,
+        memory: match record.source {
+            None => Memory::EarlierRelease,
+            Some(_) if job.has_digests() => Memory::Digests,
+            Some(_) => Memory::TooLong,
+        },
+        has_ended,
+        is_running: kinship != Some(Kinship::SameLine) && !has_ended && job.is_running(),
+        group: group(record),
+        owns_joblog: joblog.is_some_and(|path| owns_joblog(record, path)),
     }
 }
 
@@ -94,7 +167,8 @@ pub fn group(record: &Record) -> Option<u32> {
     record.source.as_ref().and_then(Source::group)
 }
 
-fn owns_joblog(job: &Job, path: &Path) -> bool {
-    let own = job.record.joblog();
-    own.is_some_and(|own| own.canonicalize().ok() == path.canonicalize().ok())
+fn owns_joblog(record: &Record, path: &Path) -> bool {
+    let logs = record.joblog.iter().chain(&record.earlier_joblogs);
+    let mut logs = logs.map(Word::to_path);
+    logs.any(|own| own.canonicalize().ok() == path.canonicalize().ok())
 }

@@ -1,9 +1,10 @@
 //! The words for the decisions of the long form.
 
 use super::Call;
-use super::decision::Refusal;
+use super::decision::{Refusal, Similarity};
 use super::gather::group;
 use crate::run::job::broker::Broker;
+use crate::run::job::counts::DOUBTFUL;
 use crate::run::job::ledger::Totals;
 use crate::run::job::store::Job;
 use crate::run::job::word::{Word, display};
@@ -62,6 +63,69 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
             "the job log {log} exists, and belongs to no job; remove it, or choose another file"
         ),
     }
+}
+
+/// Why an input that `job` has done runs again, and how to avoid that.
+pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> String {
+    let name = &job.name;
+    let reason = match similarity {
+        Similarity::EarlierRelease => {
+            return format!(
+                "job {name} has run this line, but is from a release that did not remember its inputs; every input of the list runs, even if it has succeeded there"
+            );
+        }
+        Similarity::Spelling => {
+            return format!(
+                "job {name} compares inputs as text; to skip them, interrupt this run and spell the list as before"
+            );
+        }
+        Similarity::StartedOver | Similarity::Hidden => format!(
+            "this line was run without --resume after job {name}, and that run has not finished the input"
+        ),
+        Similarity::HeldOutput => format!("job {name} has not printed its output yet"),
+        Similarity::OtherReading => format!(
+            "job {name} has the same command, but other options for reading or passing its inputs"
+        ),
+        Similarity::SameDirectory => format!(
+            "job {name} has run the same command here, but belongs to another directory or link"
+        ),
+        Similarity::Moved => format!(
+            "job {name} has run the same command in {}, which seems to have moved here",
+            job.record
+                .workdir_place()
+                .unwrap_or(job.record.place())
+                .latest()
+                .display()
+        ),
+    };
+    if is_continued {
+        return reason;
+    }
+    format!(
+        "{reason}; to skip what job {name} has done, interrupt this run and add {}",
+        name.as_option("-q")
+    )
+}
+
+pub fn damaged_record(path: &Path) -> String {
+    format!(
+        "it may have been this line's job, whose record in {} cannot be read; that directory can be deleted",
+        path.display()
+    )
+}
+
+pub fn damaged_ledger(job: &Job, lost: u64) -> String {
+    format!(
+        "the ledger of job {} in {} has lost {}; they run again if the list has them",
+        job.name,
+        job.path().display(),
+        counted(lost, "finished input")
+    )
+}
+
+/// `job` has failed without a failed input, and is about to get more work.
+pub fn earlier_doubt(job: &Job) -> String {
+    format!("job {}: {DOUBTFUL}", job.name)
 }
 
 /// The user may have corrected a command, and expect its `job` to go on.

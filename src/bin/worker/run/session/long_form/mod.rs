@@ -1,29 +1,27 @@
 //! `--resume COMMAND`: finds the job of the line, and runs what is left of the list.
 //!
 //! `gather` collects the facts about the stored jobs, `decision` chooses the action without I/O, and this module
-//! carries it out. `messages` has the words for each decision, and `line` completes a line that names its job.
+//! or the `continuation` of a job carries it out. `messages` has the words for each decision, and `line` completes a line that names its job.
 
+mod continuation;
 mod decision;
 mod gather;
 mod line;
 mod messages;
 
-use super::feed::{Content, Feed};
-use super::later_list::LaterList;
+use super::feed::Content;
+use super::review::{Changes, Repeats, Review, Scope};
 use super::{resume, start};
 use crate::run::job::broker::Broker;
-use crate::run::job::destination;
 use crate::run::job::ledger::matching::Matcher;
 use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::line_lock::LineLock;
 use crate::run::job::lookup;
 use crate::run::job::record::Record;
-use crate::run::job::store::{Job, Lock};
 use crate::run::line::dry_run::print_commands;
 use crate::run::line::plan::Plan;
 use crate::run::line::request::Request;
-use crate::run::output::joblog;
-use decision::{Action, Step};
+use decision::{Action, Similarity};
 use gather::Gathered;
 use work_queue::base::{ExitCode, working_directory};
 use work_queue::cli::Common;
@@ -39,6 +37,7 @@ struct Call<'a> {
     /// This broker has not been started or asked.
     broker: &'a Broker,
     plan: Plan,
+    list: NewTaskArgs,
     /// The record that a new job would get from the line.
     line: Record,
     /// `None` in a dry run.
@@ -74,19 +73,27 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
         common,
         broker,
         plan,
+        list,
         line,
         line_lock: line_lock.transpose()?,
     };
-    let mut gathered = Gathered::new(&call, report)?;
+    let gathered = Gathered::new(&call, report)?;
     match decision::decide(&gathered.facts) {
         Action::Refuse(refusal) => Err(messages::refusal(refusal, &gathered.jobs, &call).into()),
-        Action::Start { unfinished } => {
-            let unfinished = unfinished.map(|index| &gathered.jobs[index]);
-            call.start(&list, unfinished, report)
+        Action::Start {
+            unfinished,
+            similar,
+        } => {
+            let repeats = call.repeats(&gathered, &similar, None);
+            call.start(gathered, unfinished, repeats, report)
         }
-        Action::Continue(index) => {
-            let job = gathered.jobs.swap_remove(index);
-            call.continue_job(job, gathered.lock, &list, report)
+        Action::Continue {
+            job,
+            consulted,
+            similar,
+        } => {
+            let repeats = call.repeats(&gathered, &similar, Some(job));
+            call.continue_job(gathered, job, &consulted, repeats, report)
         }
     }
 }
@@ -95,12 +102,15 @@ impl Call<'_> {
     /// Starts a new job. The line may be meant to correct the `unfinished` job.
     fn start(
         self,
-        list: &NewTaskArgs,
-        unfinished: Option<&Job>,
+        mut gathered: Gathered,
+        unfinished: Option<usize>,
+        repeats: Repeats,
         report: &mut Report,
     ) -> anyhow::Result<ExitCode> {
-        let keeps_order = self.request.output.keeps_order;
-        let mut feed = Feed::open(list, keeps_order, Matcher::default(), report)?;
+        gathered.unlock();
+        let review = Review::new(repeats, Changes::new(&self.line), report);
+        let list = gathered.take_list(&self, report)?;
+        let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
         if self.request.is_dry_run {
             return print_commands(&self.plan.worker.command, feed.into_work(&ledger, report));
@@ -109,8 +119,8 @@ impl Call<'_> {
             report.note("the list is empty");
             return Ok(ExitCode::DONE);
         }
-        if let Some(job) = unfinished {
-            report.note(&messages::may_correct(job));
+        if let Some(index) = unfinished {
+            report.note(&messages::may_correct(&gathered.jobs[index]));
         }
         let new = start::NewJob {
             name: self.name,
@@ -122,48 +132,38 @@ impl Call<'_> {
         new.run(self.request, self.common, report)
     }
 
-    /// Gives the list to `job`. A dry run has no `lock`.
-    fn continue_job(
-        mut self,
-        job: Job,
-        lock: Option<Lock>,
-        list: &NewTaskArgs,
-        report: &mut Report,
-    ) -> anyhow::Result<ExitCode> {
-        self.line_lock.into_iter().for_each(LineLock::release);
-        let ledger = job.read_ledger()?;
-        let totals = ledger.totals();
-        if lock.is_some() {
-            destination::report_losses(&job, totals, report);
-        }
-        let keeps_order = self.request.output.keeps_order;
-        let mut feed = Feed::open(list, keeps_order, job.matcher(&ledger)?, report)?;
-        let Some(lock) = lock else {
-            return print_commands(&self.plan.worker.command, feed.into_work(&ledger, report));
+    /// Prepares the warning for an input that a `similar` or a damaged job has done.
+    fn repeats(
+        &self,
+        gathered: &Gathered,
+        similar: &[(usize, Similarity)],
+        continued: Option<usize>,
+    ) -> Repeats {
+        let (typed, place) = match self.line.workdir().zip(self.line.workdir_place()) {
+            Some(workdir) => workdir,
+            None => (self.line.directory(), self.line.place()),
         };
-        let content = feed.read_ahead(&ledger, report)?;
-        drop(ledger);
-        let is_shared = totals.is_shared || self.plan.worker.passes_url();
-        let step = decision::next_step(content, job.record.end.is_some(), is_shared);
-        if step == Step::Nothing {
-            report.note(&messages::empty_list(&job, feed.inputs_before(), totals));
-            return Ok(ExitCode::DONE);
+        let mut repeats = Repeats::new(&[typed, place.latest()]);
+        for &(index, similarity) in similar {
+            let job = &gathered.jobs[index];
+            let text = messages::explain(similarity, job, Some(index) == continued);
+            let scope = match similarity {
+                Similarity::EarlierRelease => {
+                    repeats.warn_before_any_work(text);
+                    continue;
+                }
+                Similarity::Spelling => Scope::Spellings,
+                Similarity::StartedOver | Similarity::HeldOutput => Scope::AllInputs,
+                Similarity::Hidden
+                | Similarity::OtherReading
+                | Similarity::SameDirectory
+                | Similarity::Moved => Scope::NewInputs,
+            };
+            repeats.compare_with(job.path(), scope, text);
         }
-        if self.name.is_some() {
-            line::compare_lines(&job, &self.line, step == Step::Send, report)?;
+        for path in &gathered.damaged {
+            repeats.compare_with(path, Scope::NewInputs, messages::damaged_record(path));
         }
-        let log = self.request.output.joblog.as_deref();
-        self.line.joblog = log.map(joblog::checked).transpose()?;
-        let later = LaterList {
-            job,
-            lock,
-            line: self.line,
-            feed,
-        };
-        if step == Step::Send {
-            later.send(self.request, self.common, report)
-        } else {
-            later.conclude(self.broker, report)
-        }
+        repeats
     }
 }

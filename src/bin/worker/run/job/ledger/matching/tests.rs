@@ -90,7 +90,7 @@ impl Job {
                 .flatten()
             {
                 let mut records = records(&[&input.to_string()]);
-                matcher.assign(&mut records).unwrap();
+                matcher.assign(&mut records, &mut |_, _| {}).unwrap();
                 self.digests.extend(matcher.take_new());
                 for Record { number, .. } in records {
                     assert_eq!(self.inputs.entry(number).or_insert(*input), input);
@@ -191,11 +191,11 @@ fn fuzz_lists_and_crashes() {
 /// The groups of `later` that are left, after a list of the `earlier` ones whose first has succeeded.
 fn regrouped(earlier: &[&str], later: &[&str]) -> Result<Vec<(u64, String)>, Mismatch> {
     let (mut first, mut ledger) = (Matcher::default(), Ledger::new(Order::AsFinished));
-    first.assign(&mut records(earlier))?;
+    first.assign(&mut records(earlier), &mut |_, _| {})?;
     ledger.apply(&Entry::settled(1, Ending::Done));
     let mut matcher = Matcher::new(first.take_new().into_iter(), Some(2), &ledger);
     let mut left = records(later);
-    matcher.assign(&mut left)?;
+    matcher.assign(&mut left, &mut |_, _| {})?;
     matcher.check_end()?;
     let text = |it: Record| (it.number, String::from_utf8(it.body).unwrap());
     Ok(left.into_iter().map(text).collect())

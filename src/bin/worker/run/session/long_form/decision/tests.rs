@@ -1,7 +1,9 @@
+use super::Similarity::*;
 use super::*;
 
 /// Builds facts from a description of the line, and of the jobs from the latest on, separated by semicolons.
-/// Without further words, a job has this line, runs in this directory and is unfinished.
+/// Without further words, a job has this line and directory, was started with `--resume`, and is unfinished.
+/// A number says how many inputs of the list it has.
 fn facts(line: &str, jobs: &str) -> Facts {
     let has = |word| line.split(' ').any(|it| it == word);
     let jobs = jobs.split(';').filter(|it| !it.is_empty());
@@ -12,13 +14,15 @@ fn facts(line: &str, jobs: &str) -> Facts {
             group: None,
             has_used_joblog: has("joblog"),
         },
-        jobs: jobs.map(job).collect(),
+        jobs: jobs.zip((1..=100).rev()).map(job).collect(),
     }
 }
 
-fn job(description: &str) -> JobFacts {
+fn job((description, started_ms): (&str, u64)) -> JobFacts {
     let mut job = JobFacts {
-        is_of_line: true,
+        kinship: Some(Kinship::SameLine),
+        started_ms,
+        was_resumed: true,
         is_here: true,
         has_same_command: true,
         ..JobFacts::default()
@@ -26,33 +30,126 @@ fn job(description: &str) -> JobFacts {
     for word in description.split_whitespace() {
         match word {
             "job" => {}
+            "plain" => job.was_resumed = false,
+            "cut-short" => job.hides_before_ms = Some(started_ms),
             "ended" => job.has_ended = true,
             "running" => job.is_running = true,
+            "held" => job.holds_output = true,
             "0.5.0" => job.memory = Memory::EarlierRelease,
             "too-long" => job.memory = Memory::TooLong,
             "groups" => job.group = Some(2),
             "joblog" => job.owns_joblog = true,
-            "other-command" => (job.is_of_line, job.has_same_command) = (false, false),
-            _ => panic!("unknown word {word}"),
+            "other-command" => (job.kinship, job.has_same_command) = (None, false),
+            "not-named" => job.kinship = None,
+            "-0" => job.kinship = Some(Kinship::OtherReading),
+            "elsewhere" => (job.kinship, job.is_here) = (None, false),
+            "visited" => (job.kinship, job.is_here) = (Some(Kinship::SameDirectory), false),
+            "moved" => (job.kinship, job.is_here) = (Some(Kinship::Moved), false),
+            number => job.listed = number.parse().unwrap(),
         }
     }
     job
 }
 
 #[test]
-fn a_line_starts_or_continues_a_job() {
-    let start = |unfinished| Action::Start { unfinished };
-    for (line, jobs, expected) in [
-        ("", "", start(None)),
-        ("", "job; job", Action::Continue(0)),
-        ("", "other-command; ended", Action::Continue(1)),
-        ("", "other-command", start(Some(0))),
-        ("", "other-command running", start(None)),
-        ("named", "other-command", start(None)),
-        ("", "0.5.0 ended", start(None)),
-        ("joblog", "joblog", Action::Continue(0)),
+fn a_new_job_knows_what_it_may_repeat() {
+    for (line, jobs, unfinished, similar) in [
+        ("", "", None, &[][..]),
+        ("", "elsewhere ended", None, &[]),
+        ("", "moved ended", None, &[(0, Moved)]),
+        ("", "visited ended", None, &[(0, SameDirectory)]),
+        ("", "-0 ended", None, &[(0, OtherReading)]),
+        ("", "0.5.0 ended; ended", None, &[(0, EarlierRelease)]),
+        ("", "other-command", Some(0), &[]),
+        ("", "other-command running", None, &[]),
+        ("named", "not-named", None, &[]),
     ] {
+        let similar = similar.to_vec();
+        let expected = Action::Start {
+            unfinished,
+            similar,
+        };
         assert_eq!(decide(&facts(line, jobs)), expected, "{line}: {jobs}");
+    }
+}
+
+#[test]
+fn the_job_with_most_of_the_list_is_continued() {
+    for (case, jobs, expected, expected_consulted) in [
+        ("the same line again", "ended", 0, &[0][..]),
+        (
+            "another command in between",
+            "other-command; ended",
+            1,
+            &[1],
+        ),
+        ("one input by hand", "plain ended 1; ended 20", 1, &[0, 1]),
+        (
+            "the whole list without --resume",
+            "plain 20; ended 20",
+            0,
+            &[0, 1],
+        ),
+        (
+            "a small job after an unrelated job",
+            "plain 2; plain ended 0",
+            0,
+            &[0, 1],
+        ),
+        ("only new names", "plain ended 0; ended 0", 0, &[0, 1]),
+        ("held output", "plain held 19; ended 20", 0, &[0, 1]),
+        (
+            "a list that was cut short",
+            "plain cut-short 1; ended 20",
+            0,
+            &[0],
+        ),
+        (
+            "the same, after one input by hand",
+            "plain 1; cut-short 5; ended 20",
+            1,
+            &[0, 1],
+        ),
+        (
+            "a job that cannot tell",
+            "plain 1; 0.5.0 ended; ended 20",
+            0,
+            &[0],
+        ),
+        (
+            "an unrelated list is running",
+            "ended 3; running 0",
+            0,
+            &[0, 1],
+        ),
+        ("-q", "ended; not-named ended", 0, &[0]),
+    ] {
+        let Action::Continue { job, consulted, .. } = decide(&facts("", jobs)) else {
+            panic!("{case}");
+        };
+        assert_eq!((job, &*consulted), (expected, expected_consulted), "{case}");
+    }
+}
+
+#[test]
+fn a_continued_job_knows_what_it_may_repeat() {
+    for (jobs, expected) in [
+        ("ended", &[Spelling][..]),
+        ("plain 30; plain 30", &[Spelling, StartedOver]),
+        ("30; plain 30", &[Spelling, Spelling]),
+        ("plain cut-short 1; ended 20", &[Spelling, StartedOver]),
+        ("cut-short 1; ended 20", &[Spelling, Hidden]),
+        ("held 5; held 2", &[Spelling, HeldOutput]),
+        (
+            "ended; -0; moved; elsewhere",
+            &[Spelling, OtherReading, Moved],
+        ),
+    ] {
+        let Action::Continue { similar, .. } = decide(&facts("", jobs)) else {
+            panic!("{jobs}");
+        };
+        let expected = Vec::from_iter(expected.iter().copied().enumerate());
+        assert_eq!(similar, expected, "{jobs}");
     }
 }
 
@@ -60,6 +157,7 @@ fn a_line_starts_or_continues_a_job() {
 fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
     for (line, jobs, expected) in [
         ("", "running groups", Refusal::Running(0)),
+        ("", "plain ended 1; running 20", Refusal::Running(1)),
         ("", "0.5.0", Refusal::NoDigests(0)),
         ("named", "0.5.0 ended", Refusal::NoDigests(0)),
         ("", "too-long ended", Refusal::NoDigests(0)),
@@ -78,14 +176,29 @@ fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
 }
 
 #[test]
-fn the_broker_is_needed_only_for_work() {
-    for (content, has_ended, is_shared, expected) in [
-        (Content::Empty, false, true, Step::Nothing),
-        (Content::Work, true, false, Step::Send),
-        (Content::Done, false, false, Step::Conclude),
-        (Content::Done, true, true, Step::Conclude),
-        (Content::Done, false, true, Step::Send),
+fn the_log_of_any_job_of_the_line_is_continued() {
+    for jobs in ["joblog", "plain 1; joblog 0", "plain cut-short; joblog"] {
+        let action = decide(&facts("joblog", jobs));
+        assert!(matches!(action, Action::Continue { job: 0, .. }), "{jobs}");
+    }
+}
+
+#[test]
+fn the_broker_is_needed_only_for_what_it_has_or_gets() {
+    for (content, job, expected) in [
+        (Content::Empty, "shared leftovers", Step::Nothing),
+        (Content::Work, "ended", Step::Send),
+        (Content::Done, "", Step::Conclude),
+        (Content::Done, "ended shared", Step::Conclude),
+        (Content::Done, "shared", Step::Send),
+        (Content::Done, "leftovers", Step::Send),
     ] {
-        assert_eq!(next_step(content, has_ended, is_shared), expected);
+        let step = next_step(ListFacts {
+            content,
+            has_ended: job.contains("ended"),
+            is_shared: job.contains("shared"),
+            has_leftovers: job.contains("leftovers"),
+        });
+        assert_eq!(step, expected, "{content:?} {job}");
     }
 }

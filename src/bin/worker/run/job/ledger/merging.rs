@@ -1,0 +1,190 @@
+//! Combines the jobs of one line: the latest job that has an input decides whether that input is done. No I/O.
+//!
+//! Equal inputs are counted, so the rule applies to each occurrence of a value. The successes of a job are its first
+//! occurrences.
+
+use super::matching::{Digest, LOST};
+use super::{Entry, Ledger};
+use crate::sink::Ending;
+use std::collections::HashMap;
+
+/// Takes the jobs from the latest to the oldest. They are numbered from 0 in that order.
+#[derive(Default)]
+pub struct Merger {
+    /// Sorted by value and occurrence.
+    inputs: Vec<Input>,
+    jobs: u32,
+    verdicts: Verdicts,
+}
+
+#[derive(Clone, Copy)]
+struct Input {
+    digest: Digest,
+    occurrence: u32,
+    /// The job that decides.
+    job: u32,
+    is_done: bool,
+    /// The input's position in the job from which it was read.
+    position: u32,
+    /// The continued job has the input.
+    is_own: bool,
+}
+
+/// What the other jobs of a line mean for the job that is continued.
+#[derive(Debug, Default)]
+pub struct Verdicts {
+    /// The changes to its ledger, where a newer job has come to another result.
+    pub entries: Vec<Entry>,
+    /// The newer job that has done the input at each of these positions.
+    pub done_by: HashMap<u64, u32>,
+    /// The finished inputs that it does not have, each with the job that has done it.
+    pub inherited: Vec<(Digest, u32)>,
+}
+
+impl Merger {
+    /// Adds the next job, whose `digests` are those of the positions from 1 on.
+    pub fn add(
+        &mut self,
+        digests: impl Iterator<Item = Digest>,
+        ledger: &Ledger,
+        is_continued: bool,
+    ) {
+        let mut added = Vec::new();
+        for input in self.occurrences(digests, ledger, is_continued) {
+            match self.inputs.binary_search_by_key(&input.key(), Input::key) {
+                Ok(index) if is_continued => {
+                    self.inputs[index].is_own = true;
+                    self.verdicts.overrule(&input, &self.inputs[index]);
+                }
+                Ok(_) => {}
+                Err(_) => added.push(input),
+            }
+        }
+        self.inputs.append(&mut added);
+        self.inputs.sort_by_key(Input::key);
+        self.jobs += 1;
+    }
+
+    pub fn finish(self) -> Verdicts {
+        let inherited = self.inputs.iter().filter(|it| it.is_done && !it.is_own);
+        Verdicts {
+            inherited: inherited.map(|it| (it.digest, it.job)).collect(),
+            ..self.verdicts
+        }
+    }
+
+    fn occurrences(
+        &self,
+        digests: impl Iterator<Item = Digest>,
+        ledger: &Ledger,
+        is_own: bool,
+    ) -> Vec<Input> {
+        let input = |(position, digest): (u32, Digest)| Input {
+            digest,
+            occurrence: 0,
+            job: self.jobs,
+            // Only the continued job can print the output that it holds.
+            is_done: if is_own {
+                ledger.has_succeeded(position.into())
+            } else {
+                ledger.is_delivered(position.into())
+            },
+            position,
+            is_own,
+        };
+        let numbered = (1..).zip(digests).filter(|(_, digest)| *digest != LOST);
+        let mut inputs: Vec<Input> = numbered.map(input).collect();
+        inputs.sort_unstable_by_key(|it| (it.key(), !it.is_done, it.position));
+        for equal in inputs.chunk_by_mut(|one, other| one.digest == other.digest) {
+            for (input, occurrence) in equal.iter_mut().zip(0..) {
+                input.occurrence = occurrence;
+            }
+        }
+        inputs
+    }
+}
+
+impl Input {
+    fn key(&self) -> (u128, u32) {
+        (u128::from_le_bytes(self.digest), self.occurrence)
+    }
+}
+
+impl Verdicts {
+    fn overrule(&mut self, own: &Input, newer: &Input) {
+        let position = u64::from(own.position);
+        if newer.is_done {
+            self.done_by.insert(position, newer.job);
+        }
+        match (own.is_done, newer.is_done) {
+            (false, true) => self.entries.push(Entry::settled(position, Ending::Done)),
+            (true, false) => self.entries.push(Entry::Failed(position..position + 1)),
+            (true, true) | (false, false) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::job::ledger::Order;
+
+    /// Each job is a word with a letter per input, in upper case if the input has succeeded. Returns the continued
+    /// job as it is after the merge, and the inputs that it inherits.
+    fn merged(jobs: &str, continued: usize) -> (String, String) {
+        let (mut merger, mut ledgers) = (Merger::default(), Vec::new());
+        for (index, job) in jobs.split(' ').enumerate() {
+            let mut ledger = Ledger::new(Order::AsFinished);
+            for (position, _) in (1..)
+                .zip(job.bytes())
+                .filter(|(_, it)| it.is_ascii_uppercase())
+            {
+                ledger.apply(&Entry::settled(position, Ending::Done));
+            }
+            let digests = job.bytes().map(|it| [it.to_ascii_uppercase(); 16]);
+            merger.add(digests, &ledger, index == continued);
+            ledgers.push((job, ledger));
+        }
+        let (verdicts, (job, mut ledger)) = (merger.finish(), ledgers.swap_remove(continued));
+        verdicts
+            .entries
+            .iter()
+            .for_each(|entry| ledger.apply(entry));
+        let letter = |(position, letter): (u64, char)| {
+            if ledger.has_succeeded(position) {
+                letter.to_ascii_uppercase()
+            } else {
+                letter.to_ascii_lowercase()
+            }
+        };
+        let inherited = verdicts
+            .inherited
+            .iter()
+            .map(|(digest, _)| char::from(digest[0]));
+        (
+            (1..).zip(job.chars()).map(letter).collect(),
+            inherited.collect(),
+        )
+    }
+
+    #[test]
+    fn the_latest_job_that_has_an_input_decides() {
+        for (jobs, continued, own, inherited) in [
+            ("B AbC", 1, "ABC", ""),
+            ("b ABC", 1, "AbC", ""),
+            ("b ABC", 0, "b", "AC"),
+            ("Abc ABC", 0, "Abc", ""),
+            ("D c ABC", 2, "ABc", "D"),
+            ("d A D", 1, "A", ""),
+            ("A aAA", 1, "aAA", ""),
+            ("a AAA", 1, "aAA", ""),
+            ("A AAA", 0, "A", "AA"),
+        ] {
+            assert_eq!(
+                merged(jobs, continued),
+                (own.into(), inherited.into()),
+                "{jobs}"
+            );
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! Matches the list against the job that the line continues, and sends what is left.
+
+use super::decision::{self, ListFacts, Step};
+use super::gather::Gathered;
+use super::{Call, line, messages};
+use crate::admin;
+use crate::broker as private;
+use crate::observe::Leftovers;
+use crate::run::job::broker::{Broker, with_connection};
+use crate::run::job::destination;
+use crate::run::job::ledger::Ledger;
+use crate::run::job::ledger::merging::{Merger, Verdicts};
+use crate::run::job::line_lock::LineLock;
+use crate::run::job::record::End;
+use crate::run::job::store::Job;
+use crate::run::line::dry_run::print_commands;
+use crate::run::output::joblog;
+use crate::run::session::feed::Content;
+use crate::run::session::later_list::LaterList;
+use crate::run::session::review::{Changes, Repeats, Review};
+use work_queue::base::private_broker::runs_here;
+use work_queue::base::{ExitCode, Fault, interrupt_handle};
+use work_queue::output::{Report, Verbosity};
+
+impl Call<'_> {
+    /// Gives the list to the job at `index`. The `consulted` jobs decide which inputs are done.
+    pub(super) fn continue_job(
+        mut self,
+        mut gathered: Gathered,
+        index: usize,
+        consulted: &[usize],
+        mut repeats: Repeats,
+        report: &mut Report,
+    ) -> anyhow::Result<ExitCode> {
+        let mut lock = None;
+        if !self.request.is_dry_run {
+            let taken = gathered.take_lock(index, report)?;
+            lock = Some(taken.ok_or_else(|| self.broker.is_running(&gathered.jobs[index]))?);
+        }
+        self.line.consults_others = consulted.len() > 1;
+        if !self.line.consults_others {
+            self.line_lock
+                .take()
+                .into_iter()
+                .for_each(LineLock::release);
+        }
+        let job = gathered.jobs[index].clone();
+        let mut ledger = job.read_ledger()?;
+        let totals = ledger.totals();
+        if lock.is_some() {
+            destination::report_losses(&job, totals, report);
+        }
+        if let count @ 1.. = job.lost_successes(&ledger) {
+            repeats.warn_before_any_work(messages::damaged_ledger(&job, count));
+        }
+
+        let jobs: Vec<&Job> = consulted.iter().map(|it| &gathered.jobs[*it]).collect();
+        let continued = consulted.iter().position(|it| *it == index).unwrap_or(0);
+        let verdicts = merge(&jobs, continued, &ledger)?;
+        verdicts
+            .entries
+            .iter()
+            .for_each(|entry| ledger.apply(entry));
+        let mut matcher = job.matcher(&ledger)?;
+        matcher.inherit(verdicts.inherited);
+        let mut changes = Changes::new(&self.line);
+        changes.compare_with(&jobs, continued, verdicts.done_by);
+        let review = Review::new(repeats, changes, report);
+        let mut feed = gathered
+            .take_list(&self, report)?
+            .into_feed(matcher, review);
+        let Some(lock) = lock else {
+            return print_commands(&self.plan.worker.command, feed.into_work(&ledger, report));
+        };
+        let content = feed.read_ahead(&ledger, report)?;
+        drop(ledger);
+
+        let has_ended = job.record.end.is_some();
+        let step = decision::next_step(ListFacts {
+            content,
+            has_ended,
+            is_shared: totals.is_shared || self.plan.worker.passes_url(),
+            has_leftovers: content == Content::Done
+                && !has_ended
+                && self.has_leftovers(&job, report),
+        });
+        if step == Step::Nothing {
+            report.note(&messages::empty_list(&job, feed.inputs_before(), totals));
+            return Ok(ExitCode::DONE);
+        }
+        self.check_line(&job, step, report)?;
+        let later = LaterList {
+            job,
+            lock,
+            line: self.line,
+            feed,
+            amendments: verdicts.entries,
+            line_lock: self.line_lock,
+        };
+        if step == Step::Send {
+            later.send(self.request, self.common, report)
+        } else {
+            later.conclude(self.broker, report)
+        }
+    }
+
+    /// Says how the line differs from that of `job`, and chooses the job log.
+    fn check_line(&mut self, job: &Job, step: Step, report: &Report) -> Result<(), Fault> {
+        if self.name.is_some() {
+            line::compare_lines(job, &self.line, step == Step::Send, report)?;
+        }
+        if step == Step::Send && job.record.end == Some(End::Failed) {
+            report.warn_always(&messages::earlier_doubt(job));
+        }
+        self.line.joblog = match (self.request.output.joblog.as_deref(), step) {
+            (None, Step::Conclude) => job.record.joblog.clone(),
+            (given, _) => joblog::for_session(given, &job.record, report)?,
+        };
+        Ok(())
+    }
+
+    /// Whether a broker that is already running has something left of `job`. A list without work must neither
+    /// start a broker, nor wait for one, nor depend on hosts.
+    fn has_leftovers(&self, job: &Job, report: &Report) -> bool {
+        let is_running = || private::directory(report).is_ok_and(|it| runs_here(&it));
+        let is_stopped = self.broker.is_private && !is_running();
+        if is_stopped || job.store() != self.broker.store || self.plan.work.has_hosts() {
+            return false;
+        }
+        let silent = report.for_thread(Verbosity::Quiet);
+        let count = || -> anyhow::Result<Option<Leftovers>> {
+            let (_handle, never) = interrupt_handle();
+            let broker = Broker::open(self.common, &self.request.given, &silent)?;
+            let connector = broker.connector(admin::RETRY_FOR, &never, None)?;
+            let count = |connection: &mut _| Leftovers::count(connection, &job.name);
+            Ok(with_connection(
+                &connector.without_retries(),
+                &silent,
+                count,
+            )?)
+        };
+        count()
+            .ok()
+            .flatten()
+            .is_some_and(|it| it.tasks + it.dead > 0)
+    }
+}
+
+/// What the other `jobs` of the line mean for the `continued` job, which has this `ledger`.
+fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
+    let mut merger = Merger::default();
+    for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {
+        let other = (index != continued)
+            .then(|| job.read_ledger())
+            .transpose()?;
+        let ledger = other.as_ref().unwrap_or(ledger);
+        job.read_digests(|digests| merger.add(digests, ledger, index == continued))?;
+    }
+    Ok(merger.finish())
+}

@@ -1,0 +1,64 @@
+//! Looks at each input of a list, to warn before work is repeated and after it is skipped.
+//!
+//! - `repeats` notices an input that is about to run although a similar job has done it.
+//! - `changes` notices a skipped input whose file is new, with the help of the `directories` of the previous call.
+
+mod changes;
+mod directories;
+mod repeats;
+
+pub use changes::Changes;
+pub use repeats::{Repeats, Scope};
+
+use crate::run::job::ledger::matching::Match;
+use crate::run::job::store::Job;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use work_queue::new_task::Record;
+use work_queue::output::{Report, Verbosity};
+
+/// The thread that reads the list has a clone.
+#[derive(Clone)]
+pub struct Review(Arc<Mutex<State>>);
+
+struct State {
+    repeats: Repeats,
+    changes: Changes,
+    report: Report,
+}
+
+impl Review {
+    pub fn new(repeats: Repeats, changes: Changes, report: &Report) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            repeats,
+            changes,
+            report: report.for_thread(Verbosity::Verbose),
+        })))
+    }
+
+    /// Returns the function that takes the next records.
+    pub fn observer(&self) -> impl FnMut(&Record, Match) {
+        let mut state = self.state();
+        move |record, found| {
+            state.changes.observe(record, found);
+            if let Some(warning) = state.repeats.check(&record.body, found) {
+                state.report.warn_always(&warning);
+            }
+        }
+    }
+
+    /// Warns about the changed files that have been found since the last call of this function.
+    pub fn warn_about_changes(&self) {
+        let state = &mut *self.state();
+        state.changes.warn(&state.report);
+    }
+
+    /// Call this when the list has ended, or has been given up. `job` has got the list.
+    pub fn finish(&self, job: &Job) {
+        self.warn_about_changes();
+        self.state().changes.remember(job);
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
