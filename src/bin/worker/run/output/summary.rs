@@ -3,8 +3,9 @@
 use super::failures::Failures;
 use crate::admin::{self, columns::compact};
 use crate::run::job::broker::Broker;
-use crate::run::job::counts::{Figures, INCOMPLETE, State};
+use crate::run::job::counts::{DOUBTFUL, Figures, INCOMPLETE, State};
 use crate::run::job::ledger::{Counts, Totals};
+use crate::run::job::record::End;
 use crate::run::job::store::Job;
 use crate::run::job::whole_line::redirection;
 use std::time::Duration;
@@ -60,8 +61,7 @@ impl Summary<'_> {
         let resume = self.next_line();
         if report.is_quiet() || report.is_json() {
             if code != ExitCode::DONE {
-                let fault = Fault::new(Kind::Other, self.totals());
-                report.error(&fault.with_commands(resume.into_iter().collect()).into());
+                self.print_as_error(resume, report);
             }
             return;
         }
@@ -82,6 +82,17 @@ impl Summary<'_> {
         for line in lines {
             report.line_on_stderr(&line);
         }
+    }
+
+    /// The only lines under `--quiet` and beside JSON events, which name the failed inputs themselves.
+    fn print_as_error(&self, resume: Option<String>, report: &Report) {
+        let text = [vec![self.totals()], self.remarks()].concat().join("; ");
+        let mut lines = Vec::new();
+        if !report.is_json() {
+            lines = self.failures.one_by_one();
+        }
+        lines.extend(resume);
+        report.error(&Fault::new(Kind::Other, text).with_commands(lines).into());
     }
 
     fn lines_with_work_left(
@@ -126,13 +137,18 @@ impl Summary<'_> {
 
     /// A reader such as `head` has seen enough, so one line suffices.
     pub fn print_for_closed_pipe(&self, report: &Report) {
-        report.note(&match self.next_line() {
+        let text = match self.next_line() {
             Some(line) => format!("stdout was closed; to continue: {line}"),
             None => format!(
                 "stdout was closed before job {} had its whole list",
                 self.job.name
             ),
-        });
+        };
+        if report.is_quiet() {
+            report.warn_always(&text);
+        } else {
+            report.note(&text);
+        }
     }
 
     /// The line that continues the job. The short form serves if the broker has all that is left.
@@ -163,6 +179,7 @@ impl Summary<'_> {
                 .iter()
                 .map(|it| format!("halted, because {it} (--halt)")),
         );
+        lines.extend((self.job.record.end == Some(End::Failed)).then(|| DOUBTFUL.to_owned()));
         let before = self.earlier.map_or(0, |it| it.before.retried);
         if let count @ 1.. =
             (self.totals.inputs.retried + self.totals.added.retried).saturating_sub(before)

@@ -188,7 +188,10 @@ impl<'a> Conclusion<'a> {
         self.job.remove(self.lock);
         match self.errors.into_iter().next() {
             Some(error) => Err(error),
-            None if self.verdict.is_none() => Ok(ExitCode::NOT_ACCEPTED),
+            None if self.verdict.is_none() => {
+                let text = "the run was stopped before its list had an input";
+                Err(Fault::new(Kind::NotAccepted, text).into())
+            }
             None => {
                 report.note(&format!("the list is empty; {WORDS_TIP}"));
                 Ok(ExitCode::DONE)
