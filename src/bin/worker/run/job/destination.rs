@@ -31,6 +31,9 @@ struct Output {
     to: Destination,
     /// The number of successes whose output had gone elsewhere before.
     after: u64,
+    /// The file was opened with `>>`.
+    #[serde(default)]
+    is_appended: bool,
 }
 
 impl Destination {
@@ -58,7 +61,12 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             redirection(job).trim_start()
         ));
     }
-    let Some(Output { to, after }) = read(job) else {
+    let Some(Output {
+        to,
+        after,
+        is_appended,
+    }) = read(job)
+    else {
         return;
     };
     let count = printed(totals).saturating_sub(after);
@@ -70,10 +78,14 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
             if !(is_empty() || (*WAS_EMPTY && to == Destination::of_stdout())) {
                 return;
             }
+            let is_stdout = to == Destination::of_stdout();
+            // Whoever appends loses nothing to this command. An empty file has then been rotated.
+            if !(if is_stdout { is_stdout_appended() } else { is_appended }) {
             report.warn_always(&format!(
                 "{} has been emptied, so the output of {inputs} is gone, and they do not run again; append with `>>`",
                 display(std::slice::from_ref(path))
             ));
+            }
         }
         Destination::Pipe if job.record.end.is_none() => report.warn(&format!(
             "the output of {inputs} went to a pipe, and is not printed again; whatever its reader had not saved is lost"
@@ -87,20 +99,28 @@ pub fn report_losses(job: &Job, totals: Totals, report: &Report) {
 /// Records where this session prints. The record only serves messages, so an error is ignored.
 pub fn remember(job: &Job, totals: Totals) {
     let to = Destination::of_stdout();
-    if read(job).is_none_or(|earlier| earlier.to != to) {
-        let after = printed(totals);
-        let json = serde_json::to_vec(&Output { to, after }).unwrap_or_default();
+    let (earlier, is_appended) = (read(job).filter(|it| it.to == to), is_stdout_appended());
+    if earlier
+        .as_ref()
+        .is_none_or(|it| it.is_appended != is_appended)
+    {
+        let after = earlier.map_or(printed(totals), |it| it.after);
+        let json = serde_json::to_vec(&Output {
+            to,
+            after,
+            is_appended,
+        })
+        .unwrap_or_default();
         let _ = replace_file(&job.file(FILE), &json);
     }
 }
 
 /// Warns if repeating the command line would empty the file of its output.
 pub fn warn_about_overwriting(report: &Report) {
-    let appends = fcntl_getfl(io::stdout()).is_ok_and(|flags| flags.contains(OFlags::APPEND));
     let identity = |stat: rustix::fs::Stat| (stat.st_dev, stat.st_ino);
     // A file that also takes stderr is a log.
     let is_log = fstat(io::stdout()).map(identity) == fstat(io::stderr()).map(identity);
-    if stdout_file().is_some() && !appends && !is_log {
+    if stdout_file().is_some() && !is_stdout_appended() && !is_log {
         report.warn_always(
             "the same line again would empty the file after `>`, and print only what is left; append with `>>`",
         );
@@ -129,6 +149,10 @@ pub fn instead_of_log(job: &Job) -> String {
     format!(
         "the job's {latest}output went to {place}; to keep each input's next time, add --log-dir DIR"
     )
+}
+
+fn is_stdout_appended() -> bool {
+    fcntl_getfl(io::stdout()).is_ok_and(|flags| flags.contains(OFlags::APPEND))
 }
 
 fn read(job: &Job) -> Option<Output> {
