@@ -99,3 +99,22 @@ fn is_added_since(attempt: &Attempt<'_>, record: &Record) -> bool {
         .is_some_and(|it| record.batches().is_replaced(&it));
     !is_input && attempt.end_ms() >= record.started_ms
 }
+
+/// Whether the history of the queue in `config` has an input of this job. Its batch IDs are random, so that proves
+/// that the queue is the job's.
+pub fn is_in_history(
+    record: &Record,
+    config: &admin::Config,
+    report: &Report,
+) -> Result<bool, Fault> {
+    let (batches, mut is_found) = (record.batches(), false);
+    let is_own = |batch: &str| batch == batches.latest() || batches.is_replaced(batch);
+    let mut silent = report.for_thread(Verbosity::Quiet);
+    let read = admin::attempts(config, &mut silent, |_, attempt| {
+        is_found = is_found || attempt.batch().is_some_and(|batch| is_own(&batch));
+    });
+    match read {
+        Err(fault) if fault.kind == Kind::Interrupted => Err(fault),
+        _ => Ok(is_found),
+    }
+}

@@ -11,7 +11,7 @@ use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::ledger::Entry;
 use crate::run::job::line_lock::LineLock;
-use crate::run::job::other_workers::Others;
+use crate::run::job::other_workers::{Others, is_in_history};
 use crate::run::job::record::Record;
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::transition::Transition;
@@ -51,7 +51,9 @@ impl LaterList {
         let signals = Signals::install()?;
         let connector = broker.connector(admin::RETRY_FOR, &signals.first, None)?;
         let config = admin_config(&connector, &self.job.name)?;
-        let arrive = |connection: &mut Connection| self.arrive(request, &broker, connection);
+        let arrive = |connection: &mut Connection| {
+            self.arrive(request, &broker, &config, connection, report)
+        };
         let (has_workers, leftovers) = with_connection(&connector, report, arrive)?;
         self.job.name.hint_as_job();
         report.note(&format!(
@@ -113,23 +115,14 @@ impl LaterList {
         &mut self,
         request: &Request,
         broker: &Broker,
+        config: &admin::Config,
         connection: &mut Connection,
+        report: &Report,
     ) -> Result<(bool, Option<Leftovers>), Fault> {
         let job = &mut self.job;
         let (has_workers, leftovers) = count_with_workers(connection, &job.name)?;
         if job.store() != broker.store {
-            let was_here = job
-                .record
-                .queues
-                .earlier_stores
-                .contains(&broker.store.0.as_path().into());
-            if broker.store.find(&job.name)?.is_some() || (leftovers.is_some() && !was_here) {
-                let text = format!(
-                    "job {} of {} cannot continue on this broker, where its name is in use",
-                    job.name, job.record.host
-                );
-                return Err(Fault::new(Kind::Queue, text));
-            }
+            check_name_is_free(job, leftovers.is_some(), broker, config, report)?;
             job.move_to(&broker.store)?;
         }
         if leftovers.is_none() {
@@ -168,6 +161,35 @@ impl LaterList {
         self.line_lock.into_iter().for_each(LineLock::release);
         code
     }
+}
+
+/// Fails if `broker`, on which `job` is not recorded, has another job or queue of that name. The job's own queue is
+/// there if the job has been on this broker before, perhaps under another name of the broker.
+fn check_name_is_free(
+    job: &Job,
+    has_queue: bool,
+    broker: &Broker,
+    config: &admin::Config,
+    report: &Report,
+) -> Result<(), Fault> {
+    let (name, record) = (&job.name, &job.record);
+    let was_here = record
+        .queues
+        .earlier_stores
+        .contains(&broker.store.0.as_path().into());
+    let discard = if broker.store.find(name)?.is_some() {
+        broker.job_hint("delete --yes", name)
+    } else if has_queue && !was_here && !is_in_history(record, config, report)? {
+        broker.hint(&format!("delete --yes {}", name.as_option("-q")))
+    } else {
+        return Ok(());
+    };
+    let text = format!(
+        "job {name} of {} cannot continue on this broker, where its name is in use; give the URL with which the job \
+         has run before, or discard what has that name here, with all its tasks:",
+        record.host
+    );
+    Err(Fault::new(Kind::Queue, text).with_commands(vec![discard]))
 }
 
 /// Applies `entries` to the job's ledger. This must precede the record's change: once the job is the line's
