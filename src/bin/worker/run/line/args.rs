@@ -18,6 +18,7 @@ use work_queue::queues::QueueName;
 const USAGE: &str = "worker run [OPTIONS] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] COMMAND [ARG]... < LIST
        worker run [OPTIONS] < COMMANDS
+       worker run [OPTIONS] --resume [-q NAME] COMMAND [ARG]... ::: INPUT...
        worker run [OPTIONS] --resume [NAME]";
 
 #[derive(Args, Clone, Debug)]
@@ -31,10 +32,10 @@ pub struct RunArgs {
     #[arg(short, long)]
     pub keep_order: bool,
 
-    /// Run what has not succeeded; with COMMAND, start the job if there is none
+    /// Run what has not succeeded; with COMMAND, name the job with -q instead of NAME
     ///
-    /// With COMMAND and a list, this continues the job that -q names, or else this directory's latest job with
-    /// the same command. Inputs are matched by value: one that has succeeded counts as done, even if its file,
+    /// With COMMAND and a list, this continues the job that -q names, or else this directory's job with the
+    /// same command, and starts that job if there is none. Inputs are matched by value: one that has succeeded counts as done, even if its file,
     /// the script or a variable has changed since. Collect the output with `>>`.
     ///
     /// Without COMMAND, job NAME or this directory's latest unfinished job continues with its recorded command

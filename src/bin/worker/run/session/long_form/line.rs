@@ -7,8 +7,7 @@ use crate::run::job::store::Job;
 use crate::run::job::word::display;
 use crate::run::line::name::{Name, is_among, is_internal};
 use crate::run::line::request::Request;
-use crate::run::line::spellings::is_program;
-use work_queue::base::{Fault, Kind};
+use work_queue::base::Fault;
 use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
@@ -54,22 +53,6 @@ pub fn completed(request: &Request, record: &Record) -> Request {
     request.output.keeps_order |= record.keep_order && !request.output.is_json;
     request.words.splice(..0, work.command);
     request
-}
-
-/// Fails if the command begins with the name of a job, and that is no program.
-pub fn check_first_word(request: &Request) -> Result<(), Fault> {
-    let word = request.words.first().cloned().unwrap_or_default();
-    let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
-    match name.filter(|it| !is_program(it.as_str().as_ref())) {
-        Some(name) => Err(Fault::new(
-            Kind::Config,
-            format!(
-                "`{name}` is a job, not a program; before a list, write: --resume {}",
-                name.as_option("-q")
-            ),
-        )),
-        None => Ok(()),
-    }
 }
 
 /// Says how the `line` differs from that of the job which it names. Fails if it only seems to be the same.

@@ -2,9 +2,11 @@
 //!
 //! `gather` collects the facts about the stored jobs, `decision` chooses the action without I/O, and this module
 //! or the `continuation` of a job carries it out. `messages` has the words for each decision, and `line` completes a line that names its job.
+//! The `first_word` of a command may be meant as a name.
 
 mod continuation;
 mod decision;
+mod first_word;
 mod gather;
 mod line;
 mod messages;
@@ -58,9 +60,10 @@ pub fn run(request: &Request, common: &Common, report: &mut Report) -> anyhow::R
         _ => request.clone(),
     };
     if name.is_none() {
-        line::check_first_word(request)?;
+        first_word::check(request)?;
     }
-    let (mut plan, mut line) = start::prepare(request, report)?;
+    let (mut plan, mut line) =
+        start::prepare(request, report).map_err(|fault| first_word::with_advice(fault, request))?;
     line.keeps_ledger = true;
     let Some(list) = plan.list.take() else {
         report.note(start::NO_INPUT);
@@ -118,6 +121,9 @@ impl Call<'_> {
         if feed.read_ahead(&ledger, report)? == Content::Empty {
             report.note("the list is empty");
             return Ok(ExitCode::DONE);
+        }
+        if let Some(text) = first_word::warning(self.request) {
+            report.warn_always(&text);
         }
         if let Some(index) = unfinished {
             report.note(&messages::may_correct(&gathered.jobs[index]));

@@ -1,0 +1,87 @@
+//! Before a list or a placeholder, the word after `--resume` begins the command. Users may mean it as the job's name.
+
+use crate::run::job::lookup;
+use crate::run::job::word::{Word, display};
+use crate::run::line::inputs::is_separator;
+use crate::run::line::request::Request;
+use crate::run::line::spellings::is_program;
+use std::env;
+use std::ffi::{OsStr, OsString};
+use work_queue::base::{Fault, Kind};
+use work_queue::queues::QueueName;
+
+/// Programs whose first argument is usually another program. A version may follow the name.
+const LAUNCHERS: &str = "bash bun chronic command dash deno doas env exec flock gdb ionice julia ksh ltrace lua mpiexec \
+    mpirun nice node nohup perl php python Rscript ruby setsid sh source srun strace sudo time tclsh unbuffer valgrind \
+    xargs xvfb-run zsh";
+
+/// Fails if the command begins with the name of a job, and that is no program.
+pub fn check(request: &Request) -> Result<(), Fault> {
+    let word = request.words.first().cloned().unwrap_or_default();
+    let name = word.to_string_lossy().parse().ok().filter(lookup::is_job);
+    let Some(name) = name.filter(|it| !is_program(it.as_str().as_ref())) else {
+        return Ok(());
+    };
+    let text = format!(
+        "`{name}` is a job, not a program; before a list, write: --resume {}",
+        name.as_option("-q")
+    );
+    Err(Fault::new(Kind::Config, text))
+}
+
+/// Adds the line with `-q` to the `fault` of a command whose first word is no program, if that word may be a name.
+pub fn with_advice(fault: Fault, request: &Request) -> Fault {
+    let has_further_word = request.words.get(1).is_some_and(|word| !is_separator(word));
+    match line_with_name(request) {
+        Some((name, line)) if has_further_word && !is_program(name.as_str().as_ref()) => {
+            Fault::new(
+                fault.kind,
+                format!("{fault}; if `{name}` is the job's name:"),
+            )
+            .with_commands(vec![line])
+        }
+        _ => fault,
+    }
+}
+
+/// The warning for a new job whose program gets the path of another program as its first argument.
+pub fn warning(request: &Request) -> Option<String> {
+    let is_path = |word: &&OsString| word.as_encoded_bytes().contains(&b'/');
+    let second = request
+        .words
+        .get(1)
+        .filter(is_path)
+        .filter(|it| is_program(it))?;
+    let (name, line) = line_with_name(request)?;
+    let stem = name
+        .as_str()
+        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let is_launcher = LAUNCHERS.split_whitespace().any(|it| it == stem);
+    (!is_launcher).then(|| format!(
+        "running the program `{name}` with the argument {}; if that is meant, write `--resume --`; if `{name}` is the job's name, write: {line}",
+        display(&[second.clone().into()])
+    ))
+}
+
+/// The word that directly follows `--resume`, and this call's line with `-q` before that word.
+fn line_with_name(request: &Request) -> Option<(QueueName, String)> {
+    let first = request.words.first().filter(|_| request.name.is_none())?;
+    let is_plain = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    let name = first
+        .to_str()
+        .filter(|it| it.chars().all(is_plain))?
+        .parse()
+        .ok()?;
+    let mut typed: Vec<OsString> = env::args_os().skip(1).collect();
+    let at = typed.iter().position(|word| word == "--resume")? + 1;
+    if typed.get(at) != Some(first) {
+        return None;
+    }
+    typed.insert(at, "-q".into());
+    // A glob may have given thousands of inputs.
+    let lists = typed.iter().position(|word| word == OsStr::new(":::"));
+    typed.truncate(lists.unwrap_or(typed.len()));
+    let words: Vec<Word> = typed.into_iter().map(Word::from).collect();
+    let lists = lists.map_or("", |_| " ::: <INPUTS>");
+    Some((name, format!("worker {}{lists}", display(&words))))
+}
