@@ -6,6 +6,7 @@ use crate::admin::management::Address;
 use crate::admin::{self, Action, Config, Refresh};
 use crate::run::{self, Job};
 use crate::terms;
+use serde_json::json;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
 use work_queue::cli::Common;
@@ -81,9 +82,16 @@ fn on_job(
         next_step(report);
     }
     let is_status = matches!(action, Action::Status(Refresh::Once));
+    let is_wait = matches!(action, Action::Wait(_));
+    if is_wait && run::note_if_done(job, &config.connector, report) {
+        report.json_event("idle", || json!({ "queue": job.name.as_str(), "dead": 0 }));
+        report.flush();
+        return report.result().map(|()| ExitCode::DONE);
+    }
     let lacks_queue = || Presence::of(&job.name, &config.connector) == Presence::NoQueue;
     match carry_out(action, &config, common, report) {
-        Ok(code) if is_status => {
+        Ok(code) if is_status || is_wait => {
+            run::note_if_done(job, &config.connector, report);
             next_step(report);
             Ok(code)
         }

@@ -18,6 +18,7 @@ pub use job::delete::{delete_if_elsewhere, delete_queue};
 pub use job::destination::instead_of_log;
 pub use job::list::{list_jobs, note_next_step};
 pub use job::lookup::{has_jobs, is_job, latest_here, select_job};
+pub use job::stale::note_if_done;
 pub use job::store::Job;
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;

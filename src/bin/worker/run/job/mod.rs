@@ -9,6 +9,7 @@
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
 //!   `relocation` follows a moved directory.
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
+//!   A job that is done may have `stale` tasks.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
 
 pub(super) mod broker;
@@ -30,6 +31,7 @@ pub(super) mod prune;
 pub(super) mod record;
 pub(super) mod relocation;
 pub(super) mod source;
+pub(super) mod stale;
 pub(super) mod store;
 pub(super) mod transition;
 pub(super) mod whole_line;

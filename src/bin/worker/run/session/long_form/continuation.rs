@@ -18,8 +18,8 @@ use crate::run::output::joblog;
 use crate::run::session::feed::Content;
 use crate::run::session::later_list::LaterList;
 use crate::run::session::review::{Changes, Repeats, Review};
-use work_queue::base::private_broker::runs_here;
-use work_queue::base::{ExitCode, Fault, interrupt_handle};
+use std::path::PathBuf;
+use work_queue::base::{ExitCode, Fault, interrupt_handle, private_broker};
 use work_queue::output::{Report, Verbosity};
 
 impl Call<'_> {
@@ -122,8 +122,8 @@ impl Call<'_> {
     /// Whether a broker that is already running has something left of `job`. A list without work must neither
     /// start a broker, nor wait for one, nor depend on hosts.
     fn has_leftovers(&self, job: &Job, report: &Report) -> bool {
-        let is_running = || private::directory(report).is_ok_and(|it| runs_here(&it));
-        let is_stopped = self.broker.is_private && !is_running();
+        let runs = |directory: PathBuf| private_broker::is_running(&directory).unwrap_or(false);
+        let is_stopped = self.broker.is_private && !private::directory(report).is_ok_and(runs);
         if is_stopped || job.store() != self.broker.store || self.plan.work.has_hosts() {
             return false;
         }

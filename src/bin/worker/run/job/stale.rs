@@ -1,0 +1,32 @@
+//! The tasks that an earlier list has left in the queue of a job that is done.
+//!
+//! They stay there if the last list needed no broker, or if they are retries that were not due yet. No run will start
+//! them, so `status` and `wait` must not take them for work.
+
+use super::broker::with_connection;
+use super::store::Job;
+use crate::observe::Leftovers;
+use work_queue::amqp::connector::Connector;
+use work_queue::base::counted;
+use work_queue::output::Report;
+
+/// Says that `job` is done if its queue has such tasks, and neither other tasks nor workers. Returns whether it has.
+pub fn note_if_done(job: &Job, connector: &Connector, report: &Report) -> bool {
+    let queues = &job.record.queues;
+    if !job.record.has_succeeded() || !queues.has_stale_tasks {
+        return false;
+    }
+    let count = |connection: &mut _| Leftovers::count(connection, &job.name);
+    let leftovers = with_connection(&connector.without_retries(), report, count);
+    let idle = leftovers.ok().flatten().filter(|it| it.consumers == 0);
+    let stale = idle.map(|it| it.tasks + it.dead);
+    let Some(count) = stale.filter(|count| (1..=queues.stale_tasks).contains(count)) else {
+        return false;
+    };
+    report.note(&format!(
+        "job {} is done; its queue still has {} of an earlier list, which will not run",
+        job.name,
+        counted(count, "task")
+    ));
+    true
+}
