@@ -60,7 +60,7 @@ impl Request {
                 .iter()
                 .any(|name| name.is_in(&args.given));
         // After `--resume NAME`, the /dev/null of `nohup` is no list either.
-        let has_stdin = !io::stdin().is_terminal() && !(resumed.is_some() && is_stdin_device());
+        let lacks_stdin = io::stdin().is_terminal() || (resumed.is_some() && is_stdin_device());
         Self {
             form: match args.resume {
                 None => Form::New,
@@ -74,7 +74,7 @@ impl Request {
                 files: args.arg_file.clone(),
                 is_linked: args.link,
                 expects_no_empty_input: args.no_run_if_empty > 0,
-                is_missing: !has_list && !has_stdin,
+                is_missing: !has_list && lacks_stdin,
             },
             output: OutputRequest {
                 keeps_order: args.keep_order,

@@ -199,7 +199,9 @@ fn amend(job: &Job, entries: &[Entry]) -> Result<(), Fault> {
         return Ok(());
     }
     let (mut ledger, mut journal) = job.open_ledger()?;
-    entries.iter().for_each(|entry| ledger.apply(entry));
+    for entry in entries {
+        ledger.apply(entry);
+    }
     let written = journal.rewrite(&ledger);
     written.map_err(|error| job.cannot_write(&error))
 }

@@ -34,8 +34,6 @@ pub struct JobFacts {
     pub started_ms: u64,
     /// The line's jobs from before this time no longer count.
     pub hides_before_ms: Option<u64>,
-    /// `--resume` with a command has started or continued the job.
-    pub was_resumed: bool,
     /// How many of the list's first inputs the job has. This is known only if the line has several jobs.
     pub listed: usize,
     pub holds_output: bool,
@@ -82,10 +80,8 @@ pub enum Action {
 pub enum Similarity {
     /// The job is consulted, but may have the input under another name.
     Spelling,
-    /// A run without `--resume` has started over since the previous call with `--resume`.
+    /// A newer job of the line has started over.
     StartedOver,
-    /// An earlier run has started over, and its list was cut short.
-    Hidden,
     /// The job has not printed the output, and another job is continued.
     HeldOutput,
     /// The job does not remember its inputs.
@@ -182,11 +178,9 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
         )
     };
     let job = consulted.iter().copied().max_by_key(rank).unwrap_or(latest);
-    let has_started_over = !facts.jobs[latest].was_resumed;
     let similarity = |index: usize| match index {
         _ if index != job && facts.jobs[index].holds_output => Similarity::HeldOutput,
-        _ if index != latest && has_started_over => Similarity::StartedOver,
-        _ if hidden.contains(&index) => Similarity::Hidden,
+        _ if index != latest => Similarity::StartedOver,
         _ => Similarity::Spelling,
     };
     let own = consulted.iter().chain(hidden.iter().take(MAX_SIMILAR));

@@ -146,7 +146,6 @@ fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Pa
         kinship,
         started_ms: record.started_ms,
         hides_before_ms: record.hides_before(),
-        was_resumed: record.keeps_ledger,
         listed: 0,
         holds_output: false,
         is_here: record.belongs_to(&call.line.directory()),

@@ -9,6 +9,7 @@ use crate::run::job::ledger::Totals;
 use crate::run::job::store::Job;
 use crate::run::job::word::{Word, display};
 use crate::run::session::feed::too_long;
+use crate::run::session::review::Explanation;
 use std::path::Path;
 use work_queue::base::{Fault, Kind, counted};
 
@@ -66,52 +67,70 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
 }
 
 /// Why an input that `job` has done runs again, and how to avoid that.
-pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> String {
-    let name = &job.name;
+pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explanation {
+    let (name, record) = (&job.name, &job.record);
     let reason = match similarity {
-        Similarity::EarlierRelease => {
-            return format!(
-                "job {name} has run this line, but is from a release that did not remember its inputs; every input of the list runs, even if it has succeeded there"
-            );
-        }
-        Similarity::Spelling => {
-            return format!(
-                "job {name} compares inputs as text; to skip them, interrupt this run and spell the list as before"
-            );
-        }
-        Similarity::StartedOver | Similarity::Hidden => format!(
+        Similarity::Spelling | Similarity::EarlierRelease => None,
+        Similarity::StartedOver => Some(format!(
             "this line was run without --resume after job {name}, and that run has not finished the input"
-        ),
-        Similarity::HeldOutput => format!("job {name} has not printed its output yet"),
-        Similarity::OtherReading => format!(
+        )),
+        Similarity::HeldOutput => Some(format!("job {name} has not printed its output yet")),
+        Similarity::OtherReading => Some(format!(
             "job {name} has the same command, but other options for reading or passing its inputs"
-        ),
-        Similarity::SameDirectory => format!(
+        )),
+        Similarity::SameDirectory => Some(format!(
             "job {name} has run the same command here, but belongs to another directory or link"
-        ),
-        Similarity::Moved => format!(
+        )),
+        Similarity::Moved => Some(format!(
             "job {name} has run the same command in {}, which seems to have moved here",
-            job.record
+            record
                 .workdir_place()
-                .unwrap_or(job.record.place())
+                .unwrap_or(record.place())
                 .latest()
                 .display()
-        ),
+        )),
     };
-    if is_continued {
-        return reason;
+    let option = format!("add {}", name.as_option("-q"));
+    let is_of_line = matches!(
+        similarity,
+        Similarity::Spelling | Similarity::StartedOver | Similarity::HeldOutput
+    );
+    let further_step = if is_of_line {
+        String::new()
+    } else {
+        format!(", and {option}")
+    };
+    let advice = format!("to skip what job {name} has done, interrupt this run and");
+    Explanation {
+        same_spelling: reason.map(|reason| {
+            if is_continued {
+                reason
+            } else {
+                format!("{reason}; {advice} {option}")
+            }
+        }),
+        other_spelling: format!(
+            "inputs are compared as text; {advice} spell the list as before{further_step}"
+        ),
     }
+}
+
+pub fn earlier_release(job: &Job) -> String {
     format!(
-        "{reason}; to skip what job {name} has done, interrupt this run and add {}",
-        name.as_option("-q")
+        "job {} has run this line, but is from a release that did not remember its inputs; every input of the list runs, even if it has succeeded there",
+        job.name
     )
 }
 
-pub fn damaged_record(path: &Path) -> String {
-    format!(
-        "it may have been this line's job, whose record in {} cannot be read; that directory can be deleted",
+pub fn damaged_record(path: &Path) -> Explanation {
+    let text = format!(
+        "the record of that job in {} cannot be read, so it may have had this line; that directory can be deleted",
         path.display()
-    )
+    );
+    Explanation {
+        same_spelling: Some(text.clone()),
+        other_spelling: text,
+    }
 }
 
 pub fn damaged_ledger(job: &Job, lost: u64) -> String {

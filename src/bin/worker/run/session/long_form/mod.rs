@@ -12,7 +12,7 @@ mod line;
 mod messages;
 
 use super::feed::Content;
-use super::review::{Changes, Repeats, Review, Scope};
+use super::review::{Changes, Repeats, Review};
 use super::{resume, start};
 use crate::run::job::broker::Broker;
 use crate::run::job::ledger::matching::Matcher;
@@ -152,23 +152,15 @@ impl Call<'_> {
         let mut repeats = Repeats::new(&[typed, place.latest()]);
         for &(index, similarity) in similar {
             let job = &gathered.jobs[index];
-            let text = messages::explain(similarity, job, Some(index) == continued);
-            let scope = match similarity {
-                Similarity::EarlierRelease => {
-                    repeats.warn_before_any_work(text);
-                    continue;
-                }
-                Similarity::Spelling => Scope::Spellings,
-                Similarity::StartedOver | Similarity::HeldOutput => Scope::AllInputs,
-                Similarity::Hidden
-                | Similarity::OtherReading
-                | Similarity::SameDirectory
-                | Similarity::Moved => Scope::NewInputs,
-            };
-            repeats.compare_with(job.path(), scope, text);
+            if similarity == Similarity::EarlierRelease {
+                repeats.warn_before_any_work(messages::earlier_release(job));
+            } else {
+                let explanation = messages::explain(similarity, job, Some(index) == continued);
+                repeats.compare_with(job.path(), explanation);
+            }
         }
         for path in &gathered.damaged {
-            repeats.compare_with(path, Scope::NewInputs, messages::damaged_record(path));
+            repeats.compare_with(path, messages::damaged_record(path));
         }
         repeats
     }

@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_long_list_is_checked_to_its_end_at_a_bounded_cost() {
         let mut sample = Sample::default();
-        let checked = Vec::from_iter((1..=10_000_000).filter(|_| sample.takes_next()));
+        let checked: Vec<_> = (1..=10_000_000).filter(|_| sample.takes_next()).collect();
         assert!(checked.iter().copied().take(20_000).eq(1..=20_000));
         assert!(checked.len() < 35_000 && checked.last() > Some(&9_990_000));
     }

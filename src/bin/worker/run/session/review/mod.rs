@@ -8,7 +8,7 @@ mod directories;
 mod repeats;
 
 pub use changes::Changes;
-pub use repeats::{Repeats, Scope};
+pub use repeats::{Explanation, Repeats};
 
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::store::Job;

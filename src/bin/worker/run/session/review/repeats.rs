@@ -7,15 +7,11 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use work_queue::task::line;
 
-/// The inputs that are compared with the successes of a job.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    /// Other spellings of the inputs that are new to the continued job.
-    Spellings,
-    /// Those inputs, in any spelling.
-    NewInputs,
-    /// Also the inputs that the continued job has not finished.
-    AllInputs,
+/// What follows the name of a repeated input in the warning.
+pub struct Explanation {
+    /// `None` if the job's successes are skipped anyway, unless the list has an input more often.
+    pub same_spelling: Option<String>,
+    pub other_spelling: String,
 }
 
 #[derive(Default)]
@@ -30,8 +26,7 @@ pub struct Repeats {
 struct Source {
     /// The directory with the job's ledger.
     path: PathBuf,
-    scope: Scope,
-    explanation: String,
+    explanation: Explanation,
     /// The sorted starts of the digests. They are read only when an input is about to run.
     successes: Option<Vec<u64>>,
 }
@@ -48,11 +43,10 @@ impl Repeats {
         }
     }
 
-    /// Compares inputs with the successes of the job in `path`. The `explanation` follows the name of a repeated input.
-    pub fn compare_with(&mut self, path: &Path, scope: Scope, explanation: String) {
+    /// Compares inputs with the successes of the job in `path`.
+    pub fn compare_with(&mut self, path: &Path, explanation: Explanation) {
         self.sources.push(Source {
             path: path.to_owned(),
-            scope,
             explanation,
             successes: None,
         });
@@ -67,38 +61,28 @@ impl Repeats {
         if !matches!(found, Match::New | Match::Unfinished) {
             return None;
         }
-        let warning = self
-            .unconditional
-            .take()
-            .or_else(|| self.find(body, found))?;
+        let warning = self.unconditional.take().or_else(|| self.find(body))?;
         self.sources.clear();
         Some(warning)
     }
 
-    fn find(&mut self, body: &[u8], found: Match) -> Option<String> {
+    fn find(&mut self, body: &[u8]) -> Option<String> {
         if self.sources.is_empty() {
             return None;
         }
         let own = key(&digest_of(body));
-        let others = (found == Match::New).then(|| spellings(body, &self.directories));
-        let others = others.into_iter().flatten();
+        let others = spellings(body, &self.directories).into_iter();
         let others: Vec<_> = others.map(|it| (key(&digest_of(&it)), it)).collect();
         self.sources.iter_mut().find_map(|source| {
-            let is_compared = match source.scope {
-                Scope::Spellings => false,
-                Scope::NewInputs => found == Match::New,
-                Scope::AllInputs => true,
-            };
-            let earlier = if is_compared && source.has(own) {
-                String::new()
+            let (earlier, explanation) = if source.has(own) {
+                (String::new(), source.explanation.same_spelling.as_ref()?)
             } else {
                 let (_, spelling) = others.iter().find(|(key, _)| source.has(*key))?;
-                format!(" as `{}`", line(spelling))
+                (format!(" as `{}`", line(spelling)), &source.explanation.other_spelling)
             };
             Some(format!(
-                "input `{}` has succeeded before{earlier}, and runs again, as other inputs may; {}",
-                line(body),
-                source.explanation
+                "input `{}` has succeeded before{earlier}, and runs again, as other inputs may; {explanation}",
+                line(body)
             ))
         })
     }
@@ -161,12 +145,8 @@ mod tests {
         let names = ["a", "./a", "/d/a", "a/", "./a/", "/d/a/"];
         for name in names {
             let mut found = spellings(name.as_bytes(), &[b"/d/".to_vec()]);
-            let mut others = Vec::from_iter(
-                names
-                    .iter()
-                    .filter(|it| **it != name)
-                    .map(|it| it.as_bytes()),
-            );
+            let mut others = names.map(str::as_bytes).to_vec();
+            others.retain(|other| *other != name.as_bytes());
             found.sort_unstable();
             others.sort_unstable();
             assert_eq!(found, others, "{name}");

@@ -2,7 +2,7 @@ use super::Similarity::*;
 use super::*;
 
 /// Builds facts from a description of the line, and of the jobs from the latest on, separated by semicolons.
-/// Without further words, a job has this line and directory, was started with `--resume`, and is unfinished.
+/// Without further words, a job has this line and directory, and is unfinished.
 /// A number says how many inputs of the list it has.
 fn facts(line: &str, jobs: &str) -> Facts {
     let has = |word| line.split(' ').any(|it| it == word);
@@ -22,7 +22,6 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
     let mut job = JobFacts {
         kinship: Some(Kinship::SameLine),
         started_ms,
-        was_resumed: true,
         is_here: true,
         has_same_command: true,
         ..JobFacts::default()
@@ -30,7 +29,6 @@ fn job((description, started_ms): (&str, u64)) -> JobFacts {
     for word in description.split_whitespace() {
         match word {
             "job" => {}
-            "plain" => job.was_resumed = false,
             "cut-short" => job.hides_before_ms = Some(started_ms),
             "ended" => job.has_ended = true,
             "running" => job.is_running = true,
@@ -83,36 +81,36 @@ fn the_job_with_most_of_the_list_is_continued() {
             1,
             &[1],
         ),
-        ("one input by hand", "plain ended 1; ended 20", 1, &[0, 1]),
+        ("one input by hand", "ended 1; ended 20", 1, &[0, 1]),
         (
             "the whole list without --resume",
-            "plain 20; ended 20",
+            "20; ended 20",
             0,
             &[0, 1],
         ),
         (
             "a small job after an unrelated job",
-            "plain 2; plain ended 0",
+            "2; ended 0",
             0,
             &[0, 1],
         ),
-        ("only new names", "plain ended 0; ended 0", 0, &[0, 1]),
-        ("held output", "plain held 19; ended 20", 0, &[0, 1]),
+        ("only new names", "ended 0; ended 0", 0, &[0, 1]),
+        ("held output", "held 19; ended 20", 0, &[0, 1]),
         (
             "a list that was cut short",
-            "plain cut-short 1; ended 20",
+            "cut-short 1; ended 20",
             0,
             &[0],
         ),
         (
             "the same, after one input by hand",
-            "plain 1; cut-short 5; ended 20",
+            "1; cut-short 5; ended 20",
             1,
             &[0, 1],
         ),
         (
             "a job that cannot tell",
-            "plain 1; 0.5.0 ended; ended 20",
+            "1; 0.5.0 ended; ended 20",
             0,
             &[0],
         ),
@@ -135,10 +133,8 @@ fn the_job_with_most_of_the_list_is_continued() {
 fn a_continued_job_knows_what_it_may_repeat() {
     for (jobs, expected) in [
         ("ended", &[Spelling][..]),
-        ("plain 30; plain 30", &[Spelling, StartedOver]),
-        ("30; plain 30", &[Spelling, Spelling]),
-        ("plain cut-short 1; ended 20", &[Spelling, StartedOver]),
-        ("cut-short 1; ended 20", &[Spelling, Hidden]),
+        ("30; 30", &[Spelling, StartedOver]),
+        ("cut-short 1; ended 20", &[Spelling, StartedOver]),
         ("held 5; held 2", &[Spelling, HeldOutput]),
         (
             "ended; -0; moved; elsewhere",
@@ -148,7 +144,7 @@ fn a_continued_job_knows_what_it_may_repeat() {
         let Action::Continue { similar, .. } = decide(&facts("", jobs)) else {
             panic!("{jobs}");
         };
-        let expected = Vec::from_iter(expected.iter().copied().enumerate());
+        let expected: Vec<_> = expected.iter().copied().enumerate().collect();
         assert_eq!(similar, expected, "{jobs}");
     }
 }
@@ -157,7 +153,7 @@ fn a_continued_job_knows_what_it_may_repeat() {
 fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
     for (line, jobs, expected) in [
         ("", "running groups", Refusal::Running(0)),
-        ("", "plain ended 1; running 20", Refusal::Running(1)),
+        ("", "ended 1; running 20", Refusal::Running(1)),
         ("", "0.5.0", Refusal::NoDigests(0)),
         ("named", "0.5.0 ended", Refusal::NoDigests(0)),
         ("", "too-long ended", Refusal::NoDigests(0)),
@@ -177,7 +173,7 @@ fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
 
 #[test]
 fn the_log_of_any_job_of_the_line_is_continued() {
-    for jobs in ["joblog", "plain 1; joblog 0", "plain cut-short; joblog"] {
+    for jobs in ["joblog", "1; joblog 0", "cut-short; joblog"] {
         let action = decide(&facts("joblog", jobs));
         assert!(matches!(action, Action::Continue { job: 0, .. }), "{jobs}");
     }
