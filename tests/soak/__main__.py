@@ -1,5 +1,5 @@
 """Both commands under fire on real brokers: many short jobs, each checked against the rules in ledger.py,
-pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py and lists.py.
+pauses.py, bad_hosts.py, ordinary.py, runs.py, hosts.py, crashes.py, lists.py and directories.py.
 scripts/soak says how to use it."""
 
 import argparse

@@ -19,6 +19,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from broker import BIN, Site
+from directories import CallsInDirectories
 from lists import ChangingList, OnChangingNodes
 from runs import STUCK, Run
 
@@ -205,5 +206,7 @@ def run_until_ended(soak):
                 soak.figures.append(RunOnPrivateBroker(soak, site, number).run())
                 soak.figures.append(OnChangingNodes(soak, site, number).run())
             soak.figures.append(ChangingList(soak, site, number).run())
+            if number % 2 == 0:
+                soak.figures.append(CallsInDirectories(soak, site, number).run())
     finally:
         site.broker("stop")

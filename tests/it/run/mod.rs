@@ -27,7 +27,16 @@ mod ledger;
 /// `--resume` with a command, which runs what has not succeeded of a list.
 mod long_form;
 
-/// The same after the broker has lost the job, or on another broker.
+/// Which job such a line continues, and what it says before it repeats or skips an input.
+mod which_job;
+
+/// What counts as done in such a call, and how the call ends.
+mod endings;
+
+/// Two machines with one home, whose locks are local.
+mod two_nodes;
+
+/// `--resume` after the broker has lost the job, or on another broker.
 mod lost_broker;
 
 /// How subcommands find a job with `--job`.

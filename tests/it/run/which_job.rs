@@ -1,0 +1,268 @@
+use super::User;
+use crate::env::{self, Ended};
+
+impl User {
+    /// Runs a script in which `call` is a quiet cron line, and `pause` lets the clock of the files advance.
+    fn cron(&self, script: &str) -> Ended {
+        let functions =
+            "call() { worker run --quiet -k --resume \"$@\"; }; pause() { sleep 0.02; }";
+        self.bash(&format!("set -e; {functions}; {script}"))
+            .expect(0)
+    }
+
+    fn silently(&self, script: &str) -> String {
+        let ended = self.cron(script);
+        assert_eq!(ended.stderr, "", "{script}");
+        ended
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// Returns the output of a script that warns exactly once, with `text`.
+    fn warned(&self, script: &str, text: &str) -> String {
+        let ended = self.cron(script).says(text);
+        assert_eq!(ended.stderr.lines().count(), 1, "{ended}");
+        ended
+            .stdout
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+}
+
+#[test]
+fn a_workdir_has_one_job_however_it_is_spelt() {
+    let script = "for name in sub sub/ ./sub link $PWD/sub/../sub; do call --workdir $name echo ::: a b; ln -sfn sub link; done";
+    assert_eq!(User::new().silently(script), "a b");
+}
+
+#[test]
+fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
+    let user = User::new();
+    let within = |directory: &str| format!("cd {directory}; call cat ::: a b");
+    user.silently("for day in mon tue wed; do mkdir $day; echo $day | tee $day/a > $day/b; done; ln -s mon latest");
+    assert_eq!(user.silently(&within("latest")), "mon mon");
+    user.silently("ln -sfn tue latest");
+    assert_eq!(user.silently(&within("mon")), "");
+    assert_eq!(user.warned(&within("latest"), "skipping 2 inputs"), "");
+    assert_eq!(user.silently(&within("latest")), "");
+    assert_eq!(
+        user.warned(&within("tue"), "belongs to another directory"),
+        "tue tue"
+    );
+    user.silently("ln -sfn wed latest");
+    assert_eq!(user.silently(&within("wed")), "wed wed");
+}
+
+#[test]
+fn a_deployment_with_a_shared_inbox_repeats_nothing_and_stays_quiet() {
+    let user = User::new();
+    user.silently("mkdir inbox; touch inbox/a");
+    let deploy = |release: u8| {
+        format!(
+            "mkdir r{release}; ln -s ../inbox r{release}/inbox; ln -sfn r{release} current; cd current; call echo ::: inbox/*"
+        )
+    };
+    assert_eq!(user.silently(&deploy(1)), "inbox/a");
+    assert_eq!(
+        user.silently(&format!("touch inbox/b; {}", deploy(2))),
+        "inbox/b"
+    );
+}
+
+#[test]
+fn the_short_form_goes_to_the_directory_of_its_list() {
+    let user = User::new();
+    user.bash("mkdir mon tue; ln -s mon latest; cd latest; worker run --retries 0 cat ::: a b")
+        .expect(1);
+    let name = user.latest_name();
+    user.silently("ln -sfn tue latest; echo mon > mon/a; echo tue | tee tue/a > tue/b");
+    assert_eq!(
+        user.worker(&format!("run --resume {name}"))
+            .expect(1)
+            .stdout,
+        "mon\n"
+    );
+    assert_eq!(
+        user.warned("cd latest; worker run --quiet --resume", "now leads to"),
+        "tue"
+    );
+}
+
+#[test]
+fn the_latest_job_that_has_an_input_decides() {
+    let user = User::new();
+    let line = "'test ! -e no-{} && echo {#}{}'";
+    let by_hand = |input: &str| user.bash(&format!("worker run --retries 0 {line} ::: {input}"));
+    user.bash(&format!(
+        "touch no-c; worker run --retries 0 --resume {line} ::: a b c d"
+    ))
+    .expect(1);
+    user.silently("rm no-c; touch no-b");
+    by_hand("c").expect(0);
+    by_hand("e").expect(0);
+    by_hand("b").expect(1);
+    let call = format!("rm -f no-b; call {line} ::: a b c d e f");
+    assert_eq!(
+        user.warned(&call, "input `b` has succeeded before"),
+        "2b 6f"
+    );
+    assert_eq!(user.silently(&call), "");
+    // The large job has taken over what it needs.
+    let jobs = user.jobs();
+    assert_eq!((jobs.len(), &jobs[3]["done"]), (4, &6.into()));
+    let small = jobs[0]["name"].as_str().unwrap();
+    assert_eq!(
+        user.silently(&format!("call -q {small} {line} ::: c a")),
+        "2a"
+    );
+}
+
+#[test]
+fn the_successes_of_several_jobs_need_no_broker() {
+    let user = User::new();
+    user.silently("worker run --quiet echo ::: a b c; worker run --quiet echo ::: d d");
+    let all = user
+        .bash("unset AMQP_URL; worker run --resume echo ::: a b c d d")
+        .expect(0);
+    assert_eq!(all.says("0 done, 5 done earlier").stdout, "");
+    assert!(!user.path("../state/work-queue/broker").exists());
+    let name = user.latest_name();
+    assert_eq!(
+        user.silently(&format!("call -q {name} echo ::: d d d a")),
+        "d"
+    );
+}
+
+#[test]
+fn a_run_without_resume_starts_over_and_the_next_call_says_so() {
+    for list in ["::: a b c", "< <(echo a; exec sleep 5 2>&-)"] {
+        let user = User::new();
+        user.silently("call echo ::: a b c");
+        let first = user.latest_name();
+        user.bash(&format!("worker run -j 1 --max-tasks 1 echo {list}"))
+            .expect(75);
+        assert_eq!(
+            user.warned("call echo ::: a b c", &format!("add -q {first}")),
+            "b c"
+        );
+        assert_eq!(user.silently("call echo ::: a b c"), "");
+    }
+}
+
+#[test]
+fn a_running_job_of_the_line_is_not_overtaken() {
+    let user = User::new();
+    let run = user.start("--resume", "slow a");
+    user.wait_until_ran("a slow");
+    user.start("", "a").ended().expect(0);
+    user.again("", "slow a").expect(75).says("is running");
+    user.write("go", "");
+    run.ended().expect(0);
+    assert_eq!(user.ran(), "a a slow");
+}
+
+#[test]
+fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
+    let user = User::new();
+    user.silently("mkdir draft other; cd draft; call echo ::: a b");
+    let advice = format!("add -q {}", user.latest_name());
+    assert_eq!(user.silently("cd other; call echo ::: a b"), "a b");
+    assert_eq!(
+        user.warned("cd draft; call echo ::: c ./a ./b", "as `a`"),
+        "c ./a ./b"
+    );
+    assert_eq!(user.silently("cd draft; printf 'x\\0' | call -0 echo"), "x");
+    assert_eq!(
+        user.warned("cd draft; printf 'b\\0' | call -0 echo", &advice),
+        "b"
+    );
+    assert_eq!(
+        user.silently("mv draft final; cd final; call echo ::: d"),
+        "d"
+    );
+    assert_eq!(
+        user.warned("cd final; call echo ::: d a", "seems to have moved here"),
+        "a"
+    );
+}
+
+#[test]
+fn the_same_inputs_in_a_new_temporary_directory_are_no_repeat() {
+    let script =
+        "for n in 1 2; do mkdir tmp$n; (cd tmp$n; call echo ::: a); rmdir tmp$n; pause; done";
+    assert_eq!(User::new().silently(script), "a a");
+}
+
+#[test]
+fn a_job_that_has_lost_its_memory_says_so() {
+    let old_record =
+        r#"sed -i 's/"source"/"unknown"/; s/"keeps_ledger": true/"x": 0/' "$job/record.json""#;
+    for (damage, text) in [
+        (r#": > "$job/ledger""#, "has lost 2 finished inputs"),
+        (r#": > "$job/digests""#, "has lost 2 finished inputs"),
+        (r#": > "$job/record.json""#, "cannot be read"),
+        (old_record, "did not remember its inputs"),
+    ] {
+        let user = User::new();
+        user.silently("call echo ::: a b");
+        let name = user.latest_name();
+        let script =
+            format!("job=$(echo ../state/work-queue/jobs/*/*); {damage}; call echo ::: a b");
+        assert_eq!(user.warned(&script, text), "a b");
+        assert_eq!(user.silently("call echo ::: a b c"), "c");
+        user.worker(&format!("delete --yes -q {name}"));
+    }
+}
+
+#[test]
+fn a_skipped_file_that_has_changed_is_named_once() {
+    let user = User::new();
+    let call = "call 'echo edited >> {}; echo {}' ::: in/*";
+    user.silently(&format!(
+        "mkdir in next; touch in/a in/b in/c spare next/a next/b; {call}; {call}"
+    ));
+    for (change, text) in [
+        (
+            "echo more >> in/a",
+            "skipping 1 input whose file is new or has changed since the previous call: `in/a`;",
+        ),
+        ("mv spare in/b", ": `in/b`;"),
+        ("touch -d yesterday in/b in/c", "2 inputs"),
+        ("mv in old; mv next in", ": `in/a`, `in/b`;"),
+    ] {
+        assert_eq!(user.warned(&format!("pause; {change}; {call}"), text), "");
+        assert_eq!(user.silently(call), "");
+    }
+    // The warning's advice leaves nothing to warn about.
+    let redo = "pause; touch in/a; worker run --quiet 'echo edited >> {}; echo {}' ::: in/a";
+    assert_eq!(user.silently(&format!("{redo}; {call}")), "in/a");
+}
+
+#[test]
+fn the_warning_about_a_changed_file_also_comes_beside_work() {
+    let user = User::new();
+    user.silently("touch z; call echo ::: z");
+    let pipe = "pause; touch z; { echo new; sleep 0.3; echo z; } | call echo {}";
+    assert_eq!(user.warned(pipe, ": `z`;"), "new");
+}
+
+#[test]
+fn a_month_of_ordinary_calls_prints_nothing() {
+    let (user, name) = (User::new(), env::unique("inbox"));
+    let month = format!(
+        r#"mkdir inbox
+for day in $(seq 30); do
+    [ $((day % 5)) = 0 ] || touch inbox/$day
+    rm -f inbox/$((day - 4))
+    case $day in 7 | 21) mv log log.$day ;; 14 | 28) cp log log.$day; : > log ;; esac
+    if [ $day -le 15 ]; then name=; else name="-q {name}"; fi
+    [ $day != 16 ] || {{ rm inbox/*; touch inbox/16; }}
+    find inbox -type f | call $name --joblog "jobs-${{name:+named}}$((day % 7))" echo >> log
+done
+cat log* | sort -u | wc -l; cat log* | wc -l"#
+    );
+    assert_eq!(user.silently(&month), "24 24");
+}
