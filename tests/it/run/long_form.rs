@@ -327,7 +327,7 @@ fn a_named_job_says_how_its_line_differs() {
         .says("the variable TO");
     let moved = run("mkdir other; cd other;", "echo ::: a b").expect(0);
     moved
-        .says("gets another command")
+        .says("changes; it was")
         .says("counts as done here too");
 }
 

@@ -48,10 +48,7 @@ fn a_changed_link_continues_the_job_and_the_real_directories_keep_their_own() {
     assert_eq!(user.silently(&within("mon")), "");
     assert_eq!(user.warned(&within("latest"), "skipping 2 inputs"), "");
     assert_eq!(user.silently(&within("latest")), "");
-    assert_eq!(
-        user.warned(&within("tue"), "belongs to another directory"),
-        "tue tue"
-    );
+    assert_eq!(user.warned(&within("tue"), "through a link"), "tue tue");
     user.silently("ln -sfn wed latest");
     assert_eq!(user.silently(&within("wed")), "wed wed");
 }
@@ -73,22 +70,82 @@ fn a_deployment_with_a_shared_inbox_repeats_nothing_and_stays_quiet() {
 }
 
 #[test]
-fn the_short_form_goes_to_the_directory_of_its_list() {
+fn the_short_form_says_that_the_link_of_its_list_has_changed() {
     let user = User::new();
-    user.bash("mkdir mon tue; ln -s mon latest; cd latest; worker run --retries 0 cat ::: a b")
+    user.bash("mkdir mon tue; ln -s mon latest; cd latest; worker run --retries 0 cat ::: a b c")
         .expect(1);
-    let name = user.latest_name();
-    user.silently("ln -sfn tue latest; echo mon > mon/a; echo tue | tee tue/a > tue/b");
+    let resume = format!("worker run --resume {}", user.latest_name());
+    user.silently("ln -sfn tue latest; echo tue > tue/a; echo mon | tee mon/b > mon/c");
+    let through_link = user
+        .bash(&resume)
+        .expect(1)
+        .says("now leads to")
+        .says("/mon\n");
+    assert_eq!(through_link.stdout, "tue\n");
     assert_eq!(
-        user.worker(&format!("run --resume {name}"))
-            .expect(1)
-            .stdout,
-        "mon\n"
+        user.silently(&format!("{resume} --quiet --workdir mon")),
+        "mon mon"
     );
+}
+
+#[test]
+fn the_short_form_says_that_a_newer_job_has_finished_its_inputs() {
+    let user = User::new();
+    user.start("--retries 0", "bad").ended().expect(1);
+    let failed = user.latest_name();
+    user.write("fixed", "");
+    user.start("", "bad").ended().expect(0);
+    user.worker(&format!("run --quiet --resume {failed}"))
+        .expect(0)
+        .says("may repeat 1 input");
+}
+
+#[test]
+fn a_group_that_is_run_by_hand_does_not_hide_a_list_that_has_grown() {
+    let user = User::new();
+    let line = "-n 2 --stdin paste -s -d ''";
+    let script = format!(
+        "call {line} ::: a; call {line} ::: a b c; worker run --quiet {line} ::: a b; worker run --quiet {line} ::: z; call {line} ::: a b c d"
+    );
+    assert_eq!(user.silently(&script), "a b c ab z d");
+}
+
+#[test]
+fn a_short_list_does_not_use_up_the_warning_about_other_files() {
+    let user = User::new();
+    user.silently("mkdir one two; touch {one,two}/{a,b,c,d,x}; ln -s one link; cd link; call echo ::: a b c d");
     assert_eq!(
-        user.warned("cd latest; worker run --quiet --resume", "now leads to"),
-        "tue"
+        user.silently("cd link; pause; touch b; pause; call echo ::: a"),
+        ""
     );
+    assert_eq!(user.warned("cd link; call echo ::: a b c d", ": `b`;"), "");
+    assert_eq!(
+        user.silently("ln -sfn two link; cd link; call echo ::: x"),
+        "x"
+    );
+    let warned = user
+        .cron("cd link; call echo ::: a b c d x")
+        .says("4 inputs");
+    let listing = warned
+        .stderr
+        .split([' ', ';'])
+        .find(|it| it.ends_with("/changed"))
+        .unwrap();
+    assert_eq!(
+        user.silently(&format!("worker run --quiet -k echo :::: {listing}")),
+        "a b c d"
+    );
+}
+
+#[test]
+fn a_renamed_directory_keeps_its_files_and_its_log() {
+    let user = User::new();
+    user.silently("mkdir old; cd old; touch a; call --joblog log echo ::: a");
+    let option = format!("-q {}", user.latest_name());
+    let refused = user.bash("mv old new; cd new; worker run --resume --joblog log echo ::: a");
+    refused.expect(78).says(&option);
+    let named = format!("cd new; pause; ln a backup; call {option} --joblog log echo ::: a b");
+    assert_eq!(user.warned(&named, "counts as done here too"), "b");
 }
 
 #[test]
@@ -180,11 +237,15 @@ fn a_call_says_what_it_repeats_and_how_to_avoid_that() {
         "b"
     );
     assert_eq!(
+        user.warned("cd draft; call 'echo {}' ::: a", "other quotes"),
+        "a"
+    );
+    assert_eq!(
         user.silently("mv draft final; cd final; call echo ::: d"),
         "d"
     );
     assert_eq!(
-        user.warned("cd final; call echo ::: d a", "seems to have moved here"),
+        user.warned("cd final; call echo ::: d a", "has moved here"),
         "a"
     );
 }

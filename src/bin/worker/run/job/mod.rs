@@ -6,6 +6,7 @@
 //!   `whole_line` is written again.
 //! - A `lock` with its `heartbeat` keeps two calls from running one job, and a `line_lock` from starting it.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
+//!   `line_jobs` combines the ledgers of the jobs that have one line.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
 //!   `relocation` follows a moved directory.
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
@@ -19,6 +20,7 @@ pub(super) mod delete;
 pub(super) mod destination;
 mod heartbeat;
 pub mod ledger;
+pub(super) mod line_jobs;
 pub(super) mod line_lock;
 pub(super) mod list;
 mod lock;

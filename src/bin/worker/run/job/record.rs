@@ -10,6 +10,7 @@ use crate::run::line::scope::{Scope, within};
 use crate::run::line::work::Work;
 use crate::sink::Batches;
 use serde::{Deserialize, Serialize};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use work_queue::history::now_ms;
@@ -83,7 +84,7 @@ pub struct Places {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {
     SameLine,
-    /// The list is read or passed in another way, as with an added `-0`.
+    /// The list is read or passed in another way, as with an added `-0` or with quotes around the command.
     OtherReading,
     /// The job's commands have run in the line's directory, but the job belongs elsewhere.
     SameDirectory,
@@ -139,6 +140,11 @@ impl Record {
         place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
     }
 
+    /// The place in which the commands run.
+    pub fn commands_place(&self) -> Place {
+        self.workdir_place().unwrap_or_else(|| self.place())
+    }
+
     /// Records where the working directory and `--workdir` lead now.
     pub fn locate(&mut self) {
         self.places = Places {
@@ -154,11 +160,14 @@ impl Record {
             == Relation::Own
     }
 
-    /// The directory that the names in the latest list refer to. Its link may lead elsewhere by now.
+    /// The directory in which the rest of the latest list runs: the typed directory, or the real one if a link is gone.
     pub fn list_directory(&self) -> PathBuf {
         let (typed, real) = (self.directory(), self.place().latest());
-        let is_relinked = real.is_dir() && typed.canonicalize().ok().as_ref() != Some(&real);
-        if is_relinked { real } else { typed }
+        if real.is_dir() && !typed.is_dir() {
+            real
+        } else {
+            typed
+        }
     }
 
     /// Whether the rest of the latest list may run in `directory`.
@@ -191,7 +200,8 @@ impl Record {
 
     /// What this job is to the `line` of a call, which is the record that a new job would get.
     pub fn kinship(&self, line: &Self) -> Option<Kinship> {
-        if self.command != line.command {
+        let is_same_command = self.command == line.command;
+        if !is_same_command && as_one_word(&self.command) != as_one_word(&line.command) {
             return None;
         }
         let (own_workdir, other_workdir) = (self.workdir_place(), line.workdir_place());
@@ -202,15 +212,14 @@ impl Record {
         if has_same_workdir && self.runs_in(&line.directory()) {
             let sources = self.source.as_ref().zip(line.source.as_ref());
             let reads_alike = sources.is_none_or(|(own, other)| own.reading() == other.reading());
-            let is_same = reads_alike && self.format() == line.format();
+            let is_same = is_same_command && reads_alike && self.format() == line.format();
             return Some(if is_same {
                 Kinship::SameLine
             } else {
                 Kinship::OtherReading
             });
         }
-        let own = own_workdir.unwrap_or_else(|| self.place());
-        match own.relation_to(&other_workdir.unwrap_or_else(|| line.place())) {
+        match self.commands_place().relation_to(&line.commands_place()) {
             Relation::Own | Relation::Visited => Some(Kinship::SameDirectory),
             Relation::Moved => Some(Kinship::Moved),
             Relation::Other => None,
@@ -253,6 +262,11 @@ impl Record {
     pub fn has_succeeded(&self) -> bool {
         self.end == Some(End::Succeeded)
     }
+}
+
+fn as_one_word(command: &[Word]) -> OsString {
+    let words: Vec<_> = command.iter().map(Word::to_os_string).collect();
+    words.join(" ".as_ref())
 }
 
 /// Whether a worker has started this process, directly or not. Every command gets its slot's number.

@@ -187,9 +187,15 @@ impl Job {
             .record
             .successes
             .or(listed.map(|it| it.saturating_sub(counts.unlisted)));
+        // A success that was taken back is recorded as a failure.
+        let revoked: u64 = ledger
+            .failed_earlier()
+            .iter()
+            .map(|it| it.end - it.start)
+            .sum();
         let without_digest = DigestFile::count(&self.path).unwrap_or(0) + 1..=ledger.last_input();
         let without_digest = without_digest.filter(|position| ledger.has_succeeded(*position));
-        expected.unwrap_or(0).saturating_sub(counts.done) + without_digest.count() as u64
+        expected.unwrap_or(0).saturating_sub(counts.done + revoked) + without_digest.count() as u64
     }
 
     /// Opens the digests for appending, after those of so many `inputs`.

@@ -2,11 +2,11 @@
 
 use super::review::Review;
 use super::sink::LedgerSink;
-use crate::run::job::ledger::matching::{Digest, Matcher, Mismatch, digest_of};
+use crate::run::job::ledger::matching::{Matcher, Mismatch};
 use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
 use crate::run::job::store::Job;
 use crate::run::line::advice::WORDS_TIP;
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{iter, mem};
@@ -59,8 +59,8 @@ impl OpenList {
         Ok(Self { list, peeked })
     }
 
-    /// The digests of the first inputs. This waits only for the first records of a pipe.
-    pub fn sample(&mut self, report: &Report) -> Result<HashSet<Digest>, Fault> {
+    /// The first inputs, and whether they are the whole list. This waits only for the first records of a pipe.
+    pub fn sample(&mut self, report: &Report) -> Result<(&VecDeque<Record>, bool), Fault> {
         let wanted = if self.list.may_stall() {
             1
         } else {
@@ -69,12 +69,12 @@ impl OpenList {
         let mut bytes = 0;
         while self.peeked.len() < wanted && bytes < SAMPLE_BYTES {
             let Some(records) = self.list.read(report)? else {
-                break;
+                return Ok((&self.peeked, true));
             };
             bytes += records.iter().map(|it| it.body.len()).sum::<usize>();
             self.peeked.extend(records);
         }
-        Ok(self.peeked.iter().map(|it| digest_of(&it.body)).collect())
+        Ok((&self.peeked, false))
     }
 
     /// Unless [`Feed::read_ahead`] or [`Feed::into_work`] follows, the list must not have been sampled.

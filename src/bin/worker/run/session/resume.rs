@@ -8,6 +8,7 @@ use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::choice::{self, Choice};
 use crate::run::job::destination;
+use crate::run::job::line_jobs;
 use crate::run::job::lookup::select_job;
 use crate::run::job::needs::Needs;
 use crate::run::job::place::Place;
@@ -76,6 +77,7 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
         return Err(restart_in_directory(&job, &given, &request.words, common).into());
     }
     warn_about_changed_link(&job, report);
+    line_jobs::warn_if_superseded(&job, report);
     destination::report_losses(&job, job.read_ledger()?.totals(), report);
     let Some(leftovers) = leftovers else {
         return Err(queue_is_gone(&job, &broker, report)?.into());
@@ -150,11 +152,12 @@ fn warn_about_changed_link(job: &Job, report: &Report) {
     let (earlier, now) = (place.latest(), Place::of(&path).latest());
     if earlier != now {
         report.warn_always(&format!(
-            "job {} has got its list in {}, but {} now leads to {}; the rest of the list runs there",
+            "the list of job {} is from {}, but {} now leads to {}, where the rest runs; to use the earlier directory, add --workdir {}",
             job.name,
             earlier.display(),
             path.display(),
-            now.display()
+            now.display(),
+            display(&[earlier.as_path().into()])
         ));
     }
 }

@@ -8,8 +8,7 @@ use crate::broker as private;
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
 use crate::run::job::destination;
-use crate::run::job::ledger::Ledger;
-use crate::run::job::ledger::merging::{Merger, Verdicts};
+use crate::run::job::line_jobs::merge;
 use crate::run::job::line_lock::LineLock;
 use crate::run::job::record::End;
 use crate::run::job::store::Job;
@@ -64,7 +63,7 @@ impl Call<'_> {
         let mut matcher = job.matcher(&ledger)?;
         matcher.inherit(verdicts.inherited);
         let mut changes = Changes::new(&self.line);
-        changes.compare_with(&jobs, continued, verdicts.done_by);
+        changes.compare_with(&jobs, continued, matcher.inputs(), verdicts.done_by);
         let review = Review::new(repeats, changes, report);
         let mut feed = gathered
             .take_list(&self, report)?
@@ -144,17 +143,4 @@ impl Call<'_> {
             .flatten()
             .is_some_and(|it| it.tasks + it.dead > 0)
     }
-}
-
-/// What the other `jobs` of the line mean for the `continued` job, which has this `ledger`.
-fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
-    let mut merger = Merger::default();
-    for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {
-        let other = (index != continued)
-            .then(|| job.read_ledger())
-            .transpose()?;
-        let ledger = other.as_ref().unwrap_or(ledger);
-        job.read_digests(|digests| merger.add(digests, ledger, index == continued))?;
-    }
-    Ok(merger.finish())
 }

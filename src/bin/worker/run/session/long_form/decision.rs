@@ -24,6 +24,8 @@ pub struct LineFacts {
     pub group: Option<u32>,
     /// `--joblog` names a file that is not empty.
     pub has_used_joblog: bool,
+    /// The list goes on after the inputs that were compared with the jobs.
+    pub has_unseen_inputs: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -161,8 +163,10 @@ fn continue_line(facts: &Facts, latest: usize) -> Result<Action, Refusal> {
     check_job(facts, latest)?;
     let (consulted, hidden) = jobs_of_line(facts);
     // Its inputs could run twice at once.
-    let is_in_the_way =
-        |index: &&usize| facts.jobs[**index].is_running && facts.jobs[**index].listed > 0;
+    let is_in_the_way = |index: &&usize| {
+        let job = &facts.jobs[**index];
+        job.is_running && (job.listed > 0 || facts.line.has_unseen_inputs)
+    };
     if let Some(running) = consulted.iter().find(is_in_the_way) {
         return Err(Refusal::Running(*running));
     }
@@ -248,7 +252,7 @@ fn check_joblog(facts: &Facts, own: &[usize]) -> Result<(), Refusal> {
     if !facts.line.has_used_joblog || own.iter().any(|index| facts.jobs[*index].owns_joblog) {
         return Ok(());
     }
-    let owner = facts.find(|job| job.is_here && job.owns_joblog);
+    let owner = facts.find(|job| (job.is_here || job.kinship.is_some()) && job.owns_joblog);
     Err(Refusal::ForeignJoblog(owner))
 }
 

@@ -2,14 +2,18 @@
 
 use super::Call;
 use super::decision::{Facts, JobFacts, LineFacts, Memory};
+use crate::run::job::ledger::matching::{Match, digest_of};
+use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::lookup;
 use crate::run::job::record::{Kinship, Record};
 use crate::run::job::source::Source;
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::word::Word;
 use crate::run::session::feed::OpenList;
+use std::collections::{HashSet, VecDeque};
 use std::path::{Path, PathBuf};
 use work_queue::base::Fault;
+use work_queue::new_task::Record as Input;
 use work_queue::new_task::joblog::has_content;
 use work_queue::output::Report;
 
@@ -36,6 +40,7 @@ impl Gathered {
             lacks_command: !call.request.has_command(),
             group: group(&call.line),
             has_used_joblog: joblog.is_some(),
+            has_unseen_inputs: false,
         };
         gathered.find_jobs(call, joblog)?;
         let jobs = gathered.facts.jobs.iter().enumerate();
@@ -112,17 +117,21 @@ impl Gathered {
         report: &Report,
     ) -> Result<(), Fault> {
         let mut list = self.take_list(call, report)?;
-        let sample = list.sample(report)?;
-        self.list = Some(list);
+        let (sample, is_whole) = list.sample(report)?;
+        self.facts.line.has_unseen_inputs = !is_whole;
+        let digests: HashSet<_> = sample.iter().map(|it| digest_of(&it.body)).collect();
         for &index in own {
             let (job, facts) = (&self.jobs[index], &mut self.facts.jobs[index]);
             if facts.memory != Memory::Digests {
                 continue;
             }
-            let mut unseen = sample.clone();
-            facts.listed =
-                job.read_digests(|digests| digests.filter(|it| unseen.remove(it)).count())?;
-            if facts.has_ended || facts.listed == 0 {
+            facts.listed = if facts.group.is_some() {
+                count_groups(job, sample.clone())?
+            } else {
+                let mut unseen = digests.clone();
+                job.read_digests(|own| own.filter(|it| unseen.remove(it)).count())?
+            };
+            if facts.has_ended || (facts.listed == 0 && is_whole) {
                 continue;
             }
             facts.holds_output = job.read_ledger()?.totals().held_successes > 0;
@@ -134,8 +143,18 @@ impl Gathered {
                 facts.is_running = job.lock_with_note(report)?.is_none();
             }
         }
+        self.list = Some(list);
         Ok(())
     }
+}
+
+/// How many groups of `job` the `sample` begins with. The groups of a list that has grown have different sizes.
+fn count_groups(job: &Job, mut sample: VecDeque<Input>) -> Result<usize, Fault> {
+    let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
+    let assigned = matcher.assign(&mut sample, &mut |_, found| {
+        count += usize::from(found != Match::New)
+    });
+    Ok(if assigned.is_ok() { count } else { 0 })
 }
 
 /// Only its lock tells whether a job of the line is running, so that fact is added later.
@@ -158,7 +177,7 @@ fn describe(job: &Job, kinship: Option<Kinship>, call: &Call, joblog: Option<&Pa
         has_ended,
         is_running: kinship != Some(Kinship::SameLine) && !has_ended && job.is_running(),
         group: group(record),
-        owns_joblog: joblog.is_some_and(|path| owns_joblog(record, path)),
+        owns_joblog: joblog.is_some_and(|path| owns_joblog(record, path, &call.line)),
     }
 }
 
@@ -166,8 +185,14 @@ pub fn group(record: &Record) -> Option<u32> {
     record.source.as_ref().and_then(Source::group)
 }
 
-fn owns_joblog(record: &Record, path: &Path) -> bool {
+/// A log with the same file name has moved with the job if the `line` runs in another real directory, as it does after
+/// a rename or a deployment.
+fn owns_joblog(record: &Record, path: &Path, line: &Record) -> bool {
+    let has_moved = record.place().latest() != line.place().latest();
+    let is_own = |log: PathBuf| {
+        log.canonicalize().ok() == path.canonicalize().ok()
+            || (has_moved && log.file_name() == path.file_name())
+    };
     let logs = record.joblog.iter().chain(&record.earlier_joblogs);
-    let mut logs = logs.map(Word::to_path);
-    logs.any(|own| own.canonicalize().ok() == path.canonicalize().ok())
+    logs.map(Word::to_path).any(is_own)
 }

@@ -65,7 +65,7 @@ pub fn compare_lines(
     let (name, old) = (&job.name, &job.record);
     if old.command != line.command {
         report.note(&format!(
-            "job {name} gets another command than {}",
+            "the command of job {name} changes; it was: {}",
             display(&old.command)
         ));
     } else if has_work && old.end.is_none() {

@@ -68,50 +68,45 @@ fn foreign_joblog(path: &Path, owner: Option<&Job>) -> String {
 
 /// Why an input that `job` has done runs again, and how to avoid that.
 pub fn explain(similarity: Similarity, job: &Job, is_continued: bool) -> Explanation {
-    let (name, record) = (&job.name, &job.record);
-    let reason = match similarity {
+    let name = &job.name;
+    let add_name = format!("add {}", name.as_option("-q"));
+    let advice = format!("to skip what job {name} has done, interrupt this run and");
+    let same_spelling = match similarity {
         Similarity::Spelling | Similarity::EarlierRelease => None,
+        Similarity::StartedOver if is_continued => Some(
+            "the input has failed or was interrupted in a later run without --resume".to_owned(),
+        ),
         Similarity::StartedOver => Some(format!(
-            "this line was run without --resume after job {name}, and that run has not finished the input"
+            "this line was started again without --resume after job {name}; {advice} {add_name}"
         )),
-        Similarity::HeldOutput => Some(format!("job {name} has not printed its output yet")),
+        Similarity::HeldOutput => Some(format!(
+            "job {name} has not printed its output yet; {advice} {add_name}"
+        )),
         Similarity::OtherReading => Some(format!(
-            "job {name} has the same command, but other options for reading or passing its inputs"
+            "job {name} has the same command, but with other quotes or other options for its inputs; \
+             {advice} type the line as before, or {add_name}"
         )),
         Similarity::SameDirectory => Some(format!(
-            "job {name} has run the same command here, but belongs to another directory or link"
+            "job {name} has reached this directory through a link or with --workdir; {advice} {add_name}"
         )),
         Similarity::Moved => Some(format!(
-            "job {name} has run the same command in {}, which seems to have moved here",
-            record
-                .workdir_place()
-                .unwrap_or(record.place())
-                .latest()
-                .display()
+            "job {name} has run the same command in {}; if that directory has moved here, interrupt this run and {add_name}",
+            job.record.commands_place().latest().display()
         )),
     };
-    let option = format!("add {}", name.as_option("-q"));
-    let is_of_line = matches!(
-        similarity,
-        Similarity::Spelling | Similarity::StartedOver | Similarity::HeldOutput
-    );
-    let further_step = if is_of_line {
-        String::new()
-    } else {
-        format!(", and {option}")
+    let respell = format!("inputs are compared as text; {advice} spell the list as before");
+    let other_spelling = match similarity {
+        Similarity::Moved => "inputs are compared as text, and the directory seems to have moved; \
+            to skip finished inputs, interrupt this run and remove them from the list"
+            .to_owned(),
+        Similarity::OtherReading | Similarity::SameDirectory => {
+            format!("{respell}, and {add_name}")
+        }
+        _ => respell,
     };
-    let advice = format!("to skip what job {name} has done, interrupt this run and");
     Explanation {
-        same_spelling: reason.map(|reason| {
-            if is_continued {
-                reason
-            } else {
-                format!("{reason}; {advice} {option}")
-            }
-        }),
-        other_spelling: format!(
-            "inputs are compared as text; {advice} spell the list as before{further_step}"
-        ),
+        same_spelling,
+        other_spelling,
     }
 }
 

@@ -12,7 +12,7 @@ mod line;
 mod messages;
 
 use super::feed::Content;
-use super::review::{Changes, Repeats, Review};
+use super::review::{Changes, Repeats, Review, Spellings};
 use super::{resume, start};
 use crate::run::job::broker::Broker;
 use crate::run::job::ledger::matching::Matcher;
@@ -145,11 +145,12 @@ impl Call<'_> {
         similar: &[(usize, Similarity)],
         continued: Option<usize>,
     ) -> Repeats {
-        let (typed, place) = match self.line.workdir().zip(self.line.workdir_place()) {
-            Some(workdir) => workdir,
-            None => (self.line.directory(), self.line.place()),
-        };
-        let mut repeats = Repeats::new(&[typed, place.latest()]);
+        let typed = self.line.workdir().unwrap_or(self.line.directory());
+        let mut spellings = Spellings::new(typed, self.line.commands_place().latest());
+        for (index, _) in similar.iter().filter(|(_, it)| *it == Similarity::Moved) {
+            spellings.add_move(&gathered.jobs[*index].record.commands_place().latest());
+        }
+        let mut repeats = Repeats::new(spellings);
         for &(index, similarity) in similar {
             let job = &gathered.jobs[index];
             if similarity == Similarity::EarlierRelease {
@@ -159,7 +160,9 @@ impl Call<'_> {
                 repeats.compare_with(job.path(), explanation);
             }
         }
-        for path in &gathered.damaged {
+        // An earlier call of such a job has had the chance to warn.
+        let was_resumed = continued.is_some_and(|index| gathered.jobs[index].record.keeps_ledger);
+        for path in gathered.damaged.iter().filter(|_| !was_resumed) {
             repeats.compare_with(path, messages::damaged_record(path));
         }
         repeats

@@ -1,7 +1,7 @@
 //! Warns about skipped inputs whose files have changed since the previous call.
 
-use super::directories::{Directories, Remembered};
-use crate::run::job::ledger::Journal;
+use super::directories::Directories;
+use super::previous::{Previous, Seen, write_private};
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::record::Record as JobRecord;
 use crate::run::job::source::Source;
@@ -13,7 +13,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use work_queue::base::counted;
+use work_queue::base::{counted, quoted};
 use work_queue::new_task::Record;
 use work_queue::output::Report;
 use work_queue::task::line;
@@ -22,6 +22,9 @@ use work_queue::task::line;
 /// rest of the call, so the distance between further checks doubles after every [`CHECKS_PER_STEP`].
 const FULLY_CHECKED: u64 = 20_000;
 const CHECKS_PER_STEP: u64 = 1_000;
+
+/// The file in the job's directory that lists the changed files, one per line.
+const LISTING: &str = "changed";
 
 /// So many inputs are named in the warning.
 const MAX_NAMED: usize = 3;
@@ -38,21 +41,19 @@ pub struct Changes {
     has_groups: bool,
     directories: Directories,
     /// The previous call of each job of the line, the latest first.
-    previous_calls: Vec<Option<PreviousCall>>,
+    previous_calls: Vec<Option<Previous>>,
     /// The index of the continued job among those jobs.
     continued: usize,
     /// The index of the newer job that has done the input at a position.
     done_by: HashMap<u64, u32>,
     inputs: u64,
     sample: Sample,
-    /// The number of changed inputs and the first names, until the warning is printed.
-    changed: u64,
-    names: Vec<String>,
-}
-
-struct PreviousCall {
-    ended: SystemTime,
-    directories: Remembered,
+    /// For each input that the continued job has had, whether this list has it.
+    is_listed: Vec<bool>,
+    /// A changed file of each skipped input, until the warning is printed.
+    changed: Vec<PathBuf>,
+    /// Gets all those names if the warning cannot show them.
+    listing: Option<PathBuf>,
 }
 
 /// Chooses the skipped inputs that are checked.
@@ -78,16 +79,26 @@ impl Changes {
             done_by: HashMap::new(),
             inputs: 0,
             sample: Sample::default(),
-            changed: 0,
-            names: Vec::new(),
+            is_listed: Vec::new(),
+            changed: Vec::new(),
+            listing: None,
         }
     }
 
-    /// Call this before the ledger of the `continued` job is written. The numbers are indexes of `jobs`.
-    pub fn compare_with(&mut self, jobs: &[&Job], continued: usize, done_by: HashMap<u64, u32>) {
-        self.previous_calls = jobs.iter().copied().map(PreviousCall::of).collect();
+    /// Call this before the ledger of the `continued` job is written. That job has had so many `inputs`. The other
+    /// numbers are indexes of `jobs`.
+    pub fn compare_with(
+        &mut self,
+        jobs: &[&Job],
+        continued: usize,
+        inputs: u64,
+        done_by: HashMap<u64, u32>,
+    ) {
+        self.previous_calls = jobs.iter().copied().map(Previous::of).collect();
         self.continued = continued;
         self.done_by = done_by;
+        self.is_listed = vec![false; inputs.try_into().unwrap_or(0)];
+        self.listing = jobs.get(continued).map(|job| job.file(LISTING));
     }
 
     pub fn observe(&mut self, record: &Record, found: Match) {
@@ -97,56 +108,80 @@ impl Changes {
                 self.directories.add(file);
             }
         }
+        let index = usize::try_from(record.number.wrapping_sub(1)).unwrap_or(usize::MAX);
+        if let Some(is_listed) = self.is_listed.get_mut(index) {
+            *is_listed = true;
+        }
         let is_skipped = matches!(found, Match::Done | Match::Inherited(_));
         if !is_skipped || !self.sample.takes_next() {
             return;
         }
-        let job = match found {
-            Match::Inherited(job) => job as usize,
-            _ => self
-                .done_by
-                .get(&record.number)
-                .map_or(self.continued, |job| *job as usize),
+        let (job, position) = match (found, self.done_by.get(&record.number).copied()) {
+            (Match::Inherited(job), _) | (_, Some(job)) => (job as usize, None),
+            _ => (self.continued, Some(record.number)),
         };
-        if let Some(file) = self
-            .files(&record.body)
-            .find(|file| self.has_changed(file, job))
-        {
-            self.changed += 1;
-            if self.names.len() < MAX_NAMED {
-                self.names
-                    .push(format!("`{}`", line(file.as_os_str().as_bytes())));
-            }
-        }
+        let mut files = self.files(&record.body);
+        let changed = files.find(|file| self.has_changed(file, job, position));
+        self.changed.extend(changed.map(Path::to_owned));
     }
 
     pub fn warn(&mut self, report: &Report) {
-        let (count, names) = (
-            std::mem::take(&mut self.changed),
-            std::mem::take(&mut self.names),
-        );
+        let changed = std::mem::take(&mut self.changed);
         let Sample {
             skipped, checked, ..
         } = self.sample;
-        let is_partial = checked < skipped;
-        if count > 0 {
+        if !changed.is_empty() {
             report.warn_always(&format!(
-                "skipping {}{} whose file is new or has changed since the previous call: {}{}; \
-                 a name that has succeeded counts as done; to redo such inputs, run the command on them without --resume and -q",
-                if is_partial { "at least " } else { "" },
-                counted(count, "input"),
-                names.join(", "),
-                if count > names.len() as u64 { " and more" } else { "" },
+                "skipping {}{} whose file is new or has changed since the previous call: {}; \
+                 to redo such an input, run the command on it in a new job, without --resume",
+                if checked < skipped { "at least " } else { "" },
+                counted(changed.len() as u64, "input"),
+                self.describe(&changed),
             ));
-        } else if is_partial {
+        } else if checked < skipped {
             report.detail(&format!(
                 "only {checked} of the {skipped} skipped inputs were checked for changed files"
             ));
         }
     }
 
+    /// Names the first `files`, and writes the list of all if there are more.
+    fn describe(&self, files: &[PathBuf]) -> String {
+        let names: Vec<_> = files.iter().map(|it| it.as_os_str().as_bytes()).collect();
+        let shown = names
+            .iter()
+            .take(MAX_NAMED)
+            .map(|name| format!("`{}`", line(name)));
+        let shown = shown.collect::<Vec<_>>().join(", ");
+        if names.len() <= MAX_NAMED {
+            return shown;
+        }
+        let content = [names.join(&b'\n'), vec![b'\n']].concat();
+        match self
+            .listing
+            .as_ref()
+            .filter(|path| write_private(path, &content))
+        {
+            Some(path) => format!(
+                "{shown} and the others in {}",
+                quoted(path.as_os_str().as_bytes())
+            ),
+            None => format!("{shown} and others"),
+        }
+    }
+
+    /// Stores what this call has seen, for the next call of `job`.
     pub fn remember(&self, job: &Job) {
-        self.directories.remember(job);
+        let previous = self
+            .previous_calls
+            .get(self.continued)
+            .and_then(Option::as_ref);
+        let earlier = previous.map(|it| it.seen.clone()).unwrap_or_default();
+        let (directories, has_moved) = self.directories.after(&earlier);
+        let seen = Seen::after_call(directories, previous, &self.is_listed, has_moved);
+        if seen != earlier {
+            seen.save(job);
+        }
     }
 
     /// The files that an input may name.
@@ -159,7 +194,7 @@ impl Changes {
             .map(|name| Path::new(OsStr::from_bytes(name)))
     }
 
-    fn has_changed(&mut self, file: &Path, job: usize) -> bool {
+    fn has_changed(&mut self, file: &Path, job: usize, position: Option<u64>) -> bool {
         let (Some(base), Some(Some(previous))) = (&self.base, self.previous_calls.get(job)) else {
             return false;
         };
@@ -172,22 +207,8 @@ impl Changes {
             .into_iter()
             .flatten()
             .filter_map(|it| change_time(&it));
-        times.any(|time| time > previous.ended)
-            || self.directories.has_changed(file, &previous.directories)
-    }
-}
-
-impl PreviousCall {
-    /// The ledger's last write follows every success, even in a call that was killed. Its time comes from a file
-    /// system's clock, as those of the inputs do.
-    fn of(job: &Job) -> Option<Self> {
-        let written = Journal::modified(job.path()).ok()?;
-        // A file system that keeps only whole seconds has rounded the time down.
-        let is_rounded = written.duration_since(UNIX_EPOCH).ok()?.subsec_nanos() == 0;
-        Some(Self {
-            ended: written.checked_add(Duration::from_secs(is_rounded.into()))?,
-            directories: Remembered::of(job),
-        })
+        times.any(|time| time > previous.listed_at(position))
+            || self.directories.has_changed(file, &previous.seen)
     }
 }
 
@@ -212,13 +233,16 @@ fn change_time(metadata: &Metadata) -> Option<SystemTime> {
     if metadata.is_dir() {
         return metadata.created().ok();
     }
-    let since_1970 = Duration::new(
-        metadata.ctime().try_into().ok()?,
+    let seconds = metadata.ctime().try_into().ok()?;
+    let changed = UNIX_EPOCH.checked_add(Duration::new(
+        seconds,
         metadata.ctime_nsec().try_into().ok()?,
-    );
-    UNIX_EPOCH
-        .checked_add(since_1970)
-        .filter(|_| metadata.is_file() || metadata.is_symlink())
+    ));
+    // A backup with hard links changes the time of every file.
+    if metadata.nlink() > 1 {
+        return changed.min(metadata.modified().ok().max(metadata.created().ok()));
+    }
+    changed.filter(|_| metadata.is_file() || metadata.is_symlink())
 }
 
 #[cfg(test)]

@@ -1,20 +1,14 @@
-//! Remembers where the directories of a list have led, to notice a changed link or a directory that was swapped.
+//! Looks where the directories of a list lead, to notice a changed link or a directory that was swapped.
 
+use super::previous::Seen;
 use crate::run::job::place::Identity;
-use crate::run::job::store::{Job, file_name};
+use crate::run::job::store::file_name;
 use std::collections::HashMap;
-use std::fs;
 use std::path::{Path, PathBuf};
-
-const FILE: &str = "directories.json";
 
 /// A call looks at so many directories, and a job remembers twice as many. A file in any other directory is judged
 /// by the closest directory above it that is remembered.
 const MAX_DIRECTORIES: usize = 64;
-
-/// Stored data. For each directory as an input names it, a digest of that name and a digest of what it has led to.
-#[derive(Default, PartialEq)]
-pub struct Remembered(Vec<(String, String)>);
 
 /// The directories as they are during this call.
 pub struct Directories {
@@ -24,17 +18,6 @@ pub struct Directories {
     seen: Vec<(PathBuf, Option<String>)>,
     /// The fingerprints of remembered directories, by the digests of their names.
     fingerprints: HashMap<String, Option<String>>,
-}
-
-impl Remembered {
-    pub fn of(job: &Job) -> Self {
-        let bytes = fs::read(job.file(FILE)).unwrap_or_default();
-        Self(serde_json::from_slice(&bytes).unwrap_or_default())
-    }
-
-    fn fingerprint(&self, key: &str) -> Option<&String> {
-        self.0.iter().find(|(it, _)| it == key).map(|(_, it)| it)
-    }
 }
 
 impl Directories {
@@ -68,10 +51,10 @@ impl Directories {
     }
 
     /// Whether `file` lies in another directory than a file of this name did `earlier`.
-    pub fn has_changed(&mut self, file: &Path, earlier: &Remembered) -> bool {
+    pub fn has_changed(&mut self, file: &Path, earlier: &Seen) -> bool {
         let closest = file.ancestors().skip(1).find_map(|directory| {
             let key = key(directory);
-            earlier.fingerprint(&key).map(|old| (directory, key, old))
+            find(&earlier.directories, &key).map(|old| (directory, key, old))
         });
         closest.is_some_and(|(directory, key, old)| {
             let entry = self.fingerprints.entry(key);
@@ -82,39 +65,42 @@ impl Directories {
         })
     }
 
-    /// Stores the directories of this call, and then older ones. They only serve a warning, so errors are ignored.
-    pub fn remember(&self, job: &Job) {
+    /// The directories to remember: those of this call, and then older ones. Also returns whether any has changed.
+    pub fn after(&self, earlier: &Seen) -> (Vec<(String, String)>, bool) {
         let seen = self.seen.iter();
         let seen = seen.filter_map(|(path, fingerprint)| Some((key(path), fingerprint.clone()?)));
-        let (mut now, earlier) = (Remembered(seen.collect()), Remembered::of(job));
-        for (key, old) in &earlier.0 {
-            let current = self.fingerprints.get(key).cloned().flatten();
-            if now.fingerprint(key).is_none() && now.0.len() < 2 * MAX_DIRECTORIES {
-                now.0.push((key.clone(), current.unwrap_or(old.clone())));
+        let mut now: Vec<_> = seen.collect();
+        let mut has_changed = false;
+        for (key, old) in &earlier.directories {
+            if find(&now, key).is_none() && now.len() < 2 * MAX_DIRECTORIES {
+                let current = self.fingerprints.get(key).cloned().flatten();
+                now.push((key.clone(), current.unwrap_or(old.clone())));
             }
+            has_changed |= find(&now, key).is_some_and(|current| current != old);
         }
-        if now != earlier {
-            let _ = fs::write(
-                job.file(FILE),
-                serde_json::to_vec(&now.0).unwrap_or_default(),
-            );
-        }
+        (now, has_changed)
     }
+}
+
+fn find<'a>(directories: &'a [(String, String)], key: &str) -> Option<&'a String> {
+    let found = directories.iter().find(|(other, _)| other == key);
+    found.map(|(_, fingerprint)| fingerprint)
 }
 
 fn key(directory: &Path) -> String {
     file_name(&directory.to_string_lossy())
 }
 
-/// Some network file systems make up their inode numbers, so an inode counts only beside a time of creation.
+/// Stays the same when the directory is renamed, if its time of creation is known. An inode number alone would not do,
+/// because some network file systems make them up.
 fn fingerprint(directory: &Path) -> Option<String> {
-    let (real, identity) = (directory.canonicalize().ok()?, Identity::of(directory)?);
-    let birth = identity
-        .created
-        .map(|time| format!("{} {}", identity.inode, time.as_nanos()));
-    Some(file_name(&format!(
-        "{}\0{}",
-        real.display(),
-        birth.unwrap_or_default()
-    )))
+    let Identity { inode, created, .. } = Identity::of(directory)?;
+    Some(file_name(&match created {
+        Some(time) => format!("{inode} {}", time.as_nanos()),
+        None => directory
+            .canonicalize()
+            .ok()?
+            .to_string_lossy()
+            .into_owned(),
+    }))
 }

@@ -1,14 +1,19 @@
 //! Looks at each input of a list, to warn before work is repeated and after it is skipped.
 //!
-//! - `repeats` notices an input that is about to run although a similar job has done it.
-//! - `changes` notices a skipped input whose file is new, with the help of the `directories` of the previous call.
+//! - `repeats` notices an input that is about to run although a similar job has done it, in any of its
+//!   `spellings`.
+//! - `changes` notices a skipped input whose file is new, by comparing the file and its `directories` with what
+//!   the `previous` calls have seen.
 
 mod changes;
 mod directories;
+mod previous;
 mod repeats;
+mod spellings;
 
 pub use changes::Changes;
 pub use repeats::{Explanation, Repeats};
+pub use spellings::Spellings;
 
 use crate::run::job::ledger::matching::Match;
 use crate::run::job::store::Job;

@@ -1,9 +1,9 @@
 //! Says once that a call repeats what a similar job has done.
 
+use super::spellings::Spellings;
 use crate::run::job::ledger::matching::{Digest, Match, digest_of};
 use crate::run::job::ledger::{DigestFile, Journal, Ledger, Order};
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use work_queue::task::line;
 
@@ -19,8 +19,7 @@ pub struct Repeats {
     sources: Vec<Source>,
     /// The warning for any input that runs, if a job cannot tell what it has done.
     unconditional: Option<String>,
-    /// The names of the commands' directory, each with a slash at its end.
-    directories: Vec<Vec<u8>>,
+    spellings: Spellings,
 }
 
 struct Source {
@@ -32,13 +31,9 @@ struct Source {
 }
 
 impl Repeats {
-    /// An input may be spelt with one of the `directories` before it.
-    pub fn new(directories: &[PathBuf]) -> Self {
-        let with_slash = |path: &PathBuf| path.join("").as_os_str().as_bytes().to_vec();
-        let mut directories: Vec<_> = directories.iter().map(with_slash).collect();
-        directories.dedup();
+    pub fn new(spellings: Spellings) -> Self {
         Self {
-            directories,
+            spellings,
             ..Self::default()
         }
     }
@@ -71,7 +66,7 @@ impl Repeats {
             return None;
         }
         let own = key(&digest_of(body));
-        let others = spellings(body, &self.directories).into_iter();
+        let others = self.spellings.of(body).into_iter();
         let others: Vec<_> = others.map(|it| (key(&digest_of(&it)), it)).collect();
         self.sources.iter_mut().find_map(|source| {
             let (earlier, explanation) = if source.has(own) {
@@ -81,7 +76,7 @@ impl Repeats {
                 (format!(" as `{}`", line(spelling)), &source.explanation.other_spelling)
             };
             Some(format!(
-                "input `{}` has succeeded before{earlier}, and runs again, as other inputs may; {explanation}",
+                "input `{}` has succeeded before{earlier}, and runs again; further inputs may follow; {explanation}",
                 line(body)
             ))
         })
@@ -113,43 +108,4 @@ fn successes(path: &Path) -> io::Result<Vec<u64>> {
 /// Half a digest is enough for a warning.
 fn key(digest: &Digest) -> u64 {
     u64::from_le_bytes(digest.first_chunk().copied().unwrap_or_default())
-}
-
-/// The other names that a glob, `find .` or `find "$PWD"` gives to the file `name`.
-fn spellings(name: &[u8], directories: &[Vec<u8>]) -> Vec<Vec<u8>> {
-    const MAX_PATH: usize = 4096;
-    if name.is_empty() || name.len() > MAX_PATH {
-        return Vec::new();
-    }
-    let prefixes = || {
-        directories
-            .iter()
-            .map(Vec::as_slice)
-            .chain([&b"./"[..], b""])
-    };
-    let bare = prefixes()
-        .find_map(|prefix| name.strip_prefix(prefix))
-        .unwrap_or(name);
-    let bare = bare.strip_suffix(b"/").unwrap_or(bare);
-    let all =
-        prefixes().flat_map(|prefix| [[prefix, bare].concat(), [prefix, bare, b"/"].concat()]);
-    all.filter(|other| other != name).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_file_has_a_relative_and_an_absolute_name() {
-        let names = ["a", "./a", "/d/a", "a/", "./a/", "/d/a/"];
-        for name in names {
-            let mut found = spellings(name.as_bytes(), &[b"/d/".to_vec()]);
-            let mut others = names.map(str::as_bytes).to_vec();
-            others.retain(|other| *other != name.as_bytes());
-            found.sort_unstable();
-            others.sort_unstable();
-            assert_eq!(found, others, "{name}");
-        }
-    }
 }

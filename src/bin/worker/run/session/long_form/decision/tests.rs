@@ -13,6 +13,7 @@ fn facts(line: &str, jobs: &str) -> Facts {
             lacks_command: has("no-command"),
             group: None,
             has_used_joblog: has("joblog"),
+            has_unseen_inputs: has("pipe"),
         },
         jobs: jobs.zip((1..=100).rev()).map(job).collect(),
     }
@@ -154,6 +155,8 @@ fn a_line_that_could_repeat_or_overwrite_something_is_refused() {
     for (line, jobs, expected) in [
         ("", "running groups", Refusal::Running(0)),
         ("", "ended 1; running 20", Refusal::Running(1)),
+        ("pipe", "ended 1; running 0", Refusal::Running(1)),
+        ("joblog", "moved joblog", Refusal::ForeignJoblog(Some(0))),
         ("", "0.5.0", Refusal::NoDigests(0)),
         ("named", "0.5.0 ended", Refusal::NoDigests(0)),
         ("", "too-long ended", Refusal::NoDigests(0)),

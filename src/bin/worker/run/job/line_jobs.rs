@@ -1,0 +1,52 @@
+//! Reads the jobs of one line together.
+
+use super::ledger::merging::{Merger, Verdicts};
+use super::ledger::{Entry, Ledger};
+use super::lookup::all_jobs;
+use super::record::Kinship;
+use super::store::Job;
+use work_queue::base::{Fault, counted};
+use work_queue::output::Report;
+
+/// What the other `jobs` of the line, the latest first, mean for the `continued` job, which has this `ledger`.
+pub fn merge(jobs: &[&Job], continued: usize, ledger: &Ledger) -> Result<Verdicts, Fault> {
+    let mut merger = Merger::default();
+    for (index, job) in jobs.iter().enumerate().filter(|_| jobs.len() > 1) {
+        let other = (index != continued)
+            .then(|| job.read_ledger())
+            .transpose()?;
+        let ledger = other.as_ref().unwrap_or(ledger);
+        job.read_digests(|digests| merger.add(digests, ledger, index == continued))?;
+    }
+    Ok(merger.finish())
+}
+
+/// Warns if the short form of `--resume` is about to run inputs of `job` that a newer job of its line has done.
+pub fn warn_if_superseded(job: &Job, report: &Report) {
+    let is_newer = |other: &Job| {
+        other.record.started_ms > job.record.started_ms
+            && other.record.kinship(&job.record) == Some(Kinship::SameLine)
+    };
+    let newer: Vec<Job> = all_jobs().0.into_iter().filter(is_newer).collect();
+    let Some(latest) = newer.first() else {
+        return;
+    };
+    let jobs: Vec<&Job> = newer.iter().chain([job]).collect();
+    let verdicts = job
+        .read_ledger()
+        .and_then(|ledger| merge(&jobs, newer.len(), &ledger));
+    let entries = verdicts.map(|it| it.entries).unwrap_or_default();
+    if let count @ 1.. = entries
+        .iter()
+        .filter(|it| matches!(it, Entry::Settled(..)))
+        .count()
+    {
+        report.warn_always(&format!(
+            "job {} may repeat {} that newer jobs such as {} have finished; to skip what they have done, \
+             interrupt this run and type the whole line with --resume",
+            job.name,
+            counted(count as u64, "input"),
+            latest.name
+        ));
+    }
+}
