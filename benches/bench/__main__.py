@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from . import docs, facts, table
+from . import docs, facts, table, targets
 from .lab import Lab
 from .report import Report
 from .row import Row
@@ -83,7 +83,11 @@ def main() -> int:
     report.save(lab.scratch)
     if args.json:
         args.json.write_text(report.json())
-    print(table.page(report.version, report.facts, rows), table.details(rows), sep="\n\n")
+    print(table.page(report.version, report.facts, rows), table.peers_in_detail(rows), sep="\n\n", end="\n\n")
+    print(targets.all_targets(rows))
+    # With fewer tasks, the results are not comparable.
+    if not args.quick:
+        print("\n" + targets.regressions(rows, docs.results_page(lab.root, report)))
     if args.docs:
         docs.write(lab.root, report)
     return code or int(any(row.has_failed for row in rows))

@@ -119,12 +119,6 @@ def digits(metric: str, value: float) -> str:
     return format(value, METRICS[metric][1])
 
 
-def shown_median(metric: str, samples: list[Sample]) -> float | None:
-    """The median, rounded as `show` prints it."""
-    values = figures(metric, samples)
-    return float(digits(metric, statistics.median(values)).replace(",", "")) if values else None
-
-
 def show(metric: str, samples: list[Sample], spread: bool = False) -> str:
     values = figures(metric, samples)
     if not values:

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from .measure import Sample
-from .row import OVER, Contender, Goal, Row, figures, show, shown_median
+from .row import OVER, Contender, Goal, Row, figures, show
 
 
 @dataclass
@@ -32,16 +32,15 @@ class Pair:
         return self.ratio(with_range=False).startswith("**")
 
     def ratio(self, with_range: bool) -> str:
-        """The ratio of the two printed figures, so that readers can check it. The range is that of the rounds."""
+        """The median of the ratios within each round, and optionally their range."""
         row = self.row
         top, bottom = (self.ours, self.peer) if row.is_higher_better else (self.peer, self.ours)
-        dividend, divisor = (shown_median(row.metric, row.samples.get(one.name, [])) for one in (top, bottom))
-        if not dividend or not divisor:
+        ratios = row.ratios(Goal(row.metric, ">=", 1, bottom.name, top.name))
+        if not ratios:
             return "–"
-        text = number(dividend / divisor)
-        if with_range:
-            text += spread(row.ratios(Goal(row.metric, ">=", 1, bottom.name, top.name)))
-        return f"**{text}**" if round(dividend / divisor, 2) < 1 else text
+        middle = statistics.median(ratios)
+        text = number(middle) + (spread(ratios) if with_range else "")
+        return f"**{text}**" if round(middle, 2) < 1 else text
 
 
 def pairs(row: Row) -> list[Pair]:
@@ -154,24 +153,9 @@ def comparisons(chosen: list[Pair], with_range: bool) -> str:
     return markdown(["work", "ours", "peer", "ratio", "note on the peer"], lines)
 
 
-def details(rows: list[Row]) -> str:
-    """What only developers need: the peers' costs, and which targets were met."""
+def peers_in_detail(rows: list[Row]) -> str:
     peers = ([row.key, one.name, *costs(row, one)] for row in rows for one in row.contenders if not one.is_ours)
-    parts = [
-        "### Peers in detail",
-        markdown(["row", "peer", "result", "CPU per task", "peak memory"], peers),
-        "### Targets",
-        markdown(
-            ["row", "command", "target", "measured", "met"], (target(row, goal) for row in rows for goal in row.goals)
-        ),
-    ]
-    return "\n\n".join(parts)
-
-
-def target(row: Row, goal: Goal) -> list[str]:
-    wanted = f"{goal.metric} {goal.sense} {goal.bound:g}" + (f" × {goal.peer}" if goal.peer else "")
-    verdict = {True: "yes", False: "**no**", None: "not measured"}[row.verdict(goal)]
-    return [row.key, goal.ours or row.contenders[0].name, wanted, median(row.ratios(goal)), verdict]
+    return "### Peers in detail\n\n" + markdown(["row", "peer", "result", "CPU per task", "peak memory"], peers)
 
 
 def result(row: Row, contender: Contender) -> str:
