@@ -1,4 +1,4 @@
-//! Data that the releases from 38230b5 to 81646b30 stored in queues and files must stay readable.
+//! Data that the releases from 38230b5 to 9fa47e46 stored in queues and files must stay readable.
 //!
 //! The fixtures were read from those releases' queues; only the delays are shorter.
 
@@ -16,6 +16,9 @@ mod release_2f9f61dc;
 
 /// A run's ledger, shell line and lists, as 81646b30 (0.5.0) stored them.
 mod release_81646b30;
+
+/// A named run's digests, second list, failed input and held output, as 9fa47e46 (0.6.0) stored them.
+mod release_9fa47e46;
 
 use crate::env::{self, Admin, Ended, Scratch, send_and_wait, sh, spawn, words, worker_with};
 use amiquip::{AmqpProperties, AmqpValue, FieldTable};
