@@ -7,6 +7,8 @@ use std::fmt;
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub struct Totals {
     pub done: u64,
+    /// The tasks that `--output` has skipped. They are not among the `done` tasks.
+    pub up_to_date: u64,
     pub failed: u64,
     pub dead_lettered: u64,
     pub dropped: u64,
@@ -21,6 +23,7 @@ impl Totals {
     pub fn add(&mut self, other: Self) {
         for (sum, count) in [
             (&mut self.done, other.done),
+            (&mut self.up_to_date, other.up_to_date),
             (&mut self.failed, other.failed),
             (&mut self.dead_lettered, other.dead_lettered),
             (&mut self.dropped, other.dropped),
@@ -38,6 +41,9 @@ impl Totals {
 impl fmt::Display for Totals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "stopped: {} done", self.done)?;
+        if self.up_to_date > 0 {
+            write!(f, ", {} up to date", self.up_to_date)?;
+        }
         if self.failed > 0 {
             write!(f, ", {}", counted(self.failed, "failed attempt"))?;
         }

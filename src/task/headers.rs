@@ -35,6 +35,8 @@ pub const LOG: &str = "task-log";
 pub const KEY: &str = "task-key";
 /// Marks the body as terminated lines or NUL-terminated records. The value is the N of `new_task -n`.
 pub const GROUP: &str = "task-group";
+/// The position of another input of the same run, which has the same file under `--output`.
+pub const SAME_OUTPUT_AS: &str = "task-same-output-as";
 /// The work queue of a dead letter.
 pub const QUEUE: &str = "task-queue";
 

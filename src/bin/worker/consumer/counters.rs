@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 pub struct Counters {
     pub received: u64,
     pub done: u64,
+    /// The done tasks that have not run, because of `--output`.
+    pub up_to_date: u64,
     pub failed: u64,
     pub retried: u64,
     pub dead_lettered: u64,
@@ -26,7 +28,10 @@ impl Counters {
     pub fn record(&mut self, event: &TaskEvent) {
         let counter = match event {
             TaskEvent::Received => &mut self.received,
-            TaskEvent::Done { .. } => &mut self.done,
+            TaskEvent::Done { is_up_to_date, .. } => {
+                self.up_to_date += u64::from(*is_up_to_date);
+                &mut self.done
+            }
             TaskEvent::Failed { .. } => &mut self.failed,
             TaskEvent::Retried { .. } => &mut self.retried,
             TaskEvent::DeadLettered { .. } => &mut self.dead_lettered,

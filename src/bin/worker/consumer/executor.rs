@@ -27,6 +27,12 @@ impl Executor {
         }
     }
 
+    pub fn check_output(&self, slot: usize, task: Arc<Task>) {
+        if let Self::Commands(slots) = self {
+            slots.check_output(slot, task);
+        }
+    }
+
     pub fn start(&mut self, slot: usize, job: Job) {
         match self {
             Self::Commands(slots) => slots.start(slot, job),

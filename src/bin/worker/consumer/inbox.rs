@@ -9,6 +9,7 @@ use work_queue::base::Fault;
 /// A message to the event loop.
 pub enum Incoming {
     Input(Input),
+    Note(String),
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),

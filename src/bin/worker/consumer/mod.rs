@@ -121,11 +121,12 @@ fn run_with(
 
 /// Prints the command for a task with this body and position 1, quoted for a shell.
 fn dry_run(command: &TaskCommand, body: &[u8], report: &Report) -> anyhow::Result<ExitCode> {
-    let words = command.words(Input {
+    let input = Input {
         body,
         number: Some(1),
         slot: 0,
-    });
+    };
+    let words = command.words(input, None);
     let words = words.map_err(|why| Fault::new(Kind::Other, why))?;
     let words: Vec<String> = words.iter().map(|word| quoted(word.to_bytes())).collect();
     if command.reads_body() {

@@ -134,7 +134,7 @@ impl Recorder {
         }
         match event {
             TaskEvent::Received => self.begin(job),
-            TaskEvent::Done { elapsed } => {
+            TaskEvent::Done { elapsed, .. } => {
                 if let Some(run) = self.take_judged(job, *elapsed, &ExitStatus::Exit(0)) {
                     self.record_if_ended(run, Outcome::Done);
                 }

@@ -45,12 +45,13 @@ impl Arguments {
 
     /// Whether any argument contains the body or a part of it.
     pub fn contain_body(&self) -> bool {
-        self.has_segment(Segment::is_input)
+        self.has_segment(Segment::is_body)
     }
 
-    /// The arguments for a task, or the reason why a placeholder cannot be filled.
-    pub fn expand(&self, input: Input<'_>) -> Result<Vec<CString>, String> {
-        let values = Values::new(input, &self.syntax)?;
+    /// The arguments for a task, or the reason why a placeholder cannot be filled. `{out}` is `staged`, or
+    /// else the output's final name.
+    pub fn expand(&self, input: Input<'_>, staged: Option<&[u8]>) -> Result<Vec<CString>, String> {
+        let values = Values::new(input, &self.syntax)?.with_staged(staged);
         let arguments = match &self.form {
             Form::Words(words) => fill(words, &values, |_, value| value)?,
             Form::Line(line) => line.arguments(&values)?,
@@ -102,7 +103,7 @@ impl Arguments {
             Form::Line(line) => line.possible_options().collect(),
         };
         Values::new(input, &self.syntax).is_ok_and(|values| {
-            let placeholders = leading.into_iter().filter(|segment| segment.is_input());
+            let placeholders = leading.into_iter().filter(|segment| segment.is_body());
             let mut all = placeholders.flat_map(|it| values.of(it).unwrap_or_default());
             all.any(|value| matches!(value[..], [b'-', _, ..]))
         })

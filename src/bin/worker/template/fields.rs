@@ -12,6 +12,9 @@ use work_queue::base::escape;
 /// How many field names an error lists, and how many characters of each.
 const MAX_LISTED: usize = 40;
 
+/// The deepest level of nesting that [`Fields::any_text`] visits. Each level scans its text again.
+const MAX_DEPTH: usize = 8;
+
 /// A valid JSON object or array. Values stay unparsed, so numbers keep their spelling. Each lookup
 /// scans the text, because an index of many small members would be many times its size.
 pub struct Fields<'a>(&'a [u8]);
@@ -49,6 +52,31 @@ impl<'a> Fields<'a> {
     pub fn contains(&self, placeholder: &str) -> bool {
         let names = [placeholder, split_modifier(placeholder).0];
         names.iter().any(|name| self.find("", name).is_ok())
+    }
+
+    /// Whether a member has exactly this name.
+    pub fn has_key(&self, name: &str) -> bool {
+        let mut is_found = false;
+        self.for_each(|key, _| is_found |= key == name);
+        is_found
+    }
+
+    /// Whether `test` holds for any string among the values, nested values included.
+    pub fn any_text(&self, test: &dyn Fn(&[u8]) -> bool) -> bool {
+        self.any_text_within(MAX_DEPTH, test)
+    }
+
+    fn any_text_within(&self, depth: usize, test: &dyn Fn(&[u8]) -> bool) -> bool {
+        let mut is_found = false;
+        self.for_each(|_, value| {
+            is_found = is_found
+                || match Self::nested(value) {
+                    Some(nested) => depth > 0 && nested.any_text_within(depth - 1, test),
+                    None => serde_json::from_str(value.get())
+                        .is_ok_and(|text: String| test(text.as_bytes())),
+                };
+        });
+        is_found
     }
 
     /// The text that replaces `{placeholder}`.

@@ -2,14 +2,15 @@
 //!
 //! `parse` finds them once, and `expand` fills them for each task with its `values`, which `fields` and
 //! `path` help to select. `line` compiles a line for the shell, and `display` shows the result to users.
-//! `tag` fills the tag of an output. `shell`, `hints` and `unfilled` catch command lines that would not do what the user means,
-//! and `surprises` such inputs.
+//! `tag` fills the tag of printed output, and `output` the file name of `--output`. `shell`, `hints` and `unfilled`
+//! catch command lines that would not do what the user means, and `surprises` such inputs.
 
 mod display;
 mod expand;
 mod fields;
 mod hints;
 mod line;
+mod output;
 mod parse;
 mod path;
 mod shell;
@@ -23,6 +24,7 @@ pub use expand::Arguments;
 pub use hints::literal_placeholder_hints;
 pub use hints::log_dir_hint;
 pub use line::{Evaluation, Line};
+pub use output::{OUT_COLUMN, OutputTemplate};
 pub use parse::Syntax;
 pub use shell::{ScriptMistake, is_shell, script_mistake};
 pub use surprises::Surprises;

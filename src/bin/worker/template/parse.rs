@@ -1,5 +1,6 @@
 //! Splits an argument into literal text and placeholders.
 
+use super::output::{OUT, OutputTemplate};
 use super::path::{Modifier, WHOLE, split_modifier};
 
 /// The placeholders that are recognised.
@@ -24,6 +25,8 @@ pub enum Syntax {
         /// `-I`, which is then the only placeholder.
         custom: Option<String>,
     },
+    /// `--output`: the placeholders of the template's syntax, and `{out}`.
+    WithOutput(Box<OutputTemplate>),
 }
 
 /// A part of an argument.
@@ -38,16 +41,36 @@ pub(super) enum Segment {
     Number,
     /// The number of the slot, from 1.
     Slot,
+    /// The file that the command writes under `--output`.
+    Out(Modifier),
 }
 
 impl Segment {
     /// Whether the sender of the task chooses the text.
     pub fn is_input(&self) -> bool {
+        self.is_body() || matches!(self, Self::Out(_))
+    }
+
+    /// Whether the segment gives the command its body or a part of the body.
+    pub fn is_body(&self) -> bool {
         matches!(self, Self::Body(_) | Self::Column(..) | Self::Field(_))
     }
 }
 
 impl Syntax {
+    /// The syntax as it would be without `--output`.
+    pub fn without_output(&self) -> &Self {
+        self.output().map_or(self, OutputTemplate::syntax)
+    }
+
+    /// The template of `--output`.
+    pub fn output(&self) -> Option<&OutputTemplate> {
+        match self {
+            Self::WithOutput(template) => Some(template),
+            _ => None,
+        }
+    }
+
     /// The placeholder for the whole body.
     pub fn whole_body(&self) -> &str {
         self.custom().unwrap_or("{}")
@@ -55,7 +78,7 @@ impl Syntax {
 
     /// The value of `-I`.
     pub(super) fn custom(&self) -> Option<&str> {
-        match self {
+        match self.without_output() {
             Self::Custom(text) => Some(text),
             Self::Lists { custom, .. } => custom.as_deref(),
             _ => None,
@@ -63,7 +86,7 @@ impl Syntax {
     }
 
     pub(super) fn column_separator(&self) -> Option<&str> {
-        match self {
+        match self.without_output() {
             Self::Columns { separator } => Some(separator),
             Self::Lists { separator, .. } => separator.as_deref(),
             _ => None,
@@ -84,8 +107,8 @@ impl Syntax {
                 Some(Segment::Text(text)) => text.push(rest[0]),
                 _ => segments.push(Segment::Text(vec![rest[0]])),
             }
-            let is_escape =
-                *self == Self::Fields && (rest.starts_with(b"{{") || rest.starts_with(b"}}"));
+            let is_escape = *self.without_output() == Self::Fields
+                && (rest.starts_with(b"{{") || rest.starts_with(b"}}"));
             at += if is_escape { 2 } else { 1 };
         }
         segments
@@ -97,10 +120,28 @@ impl Syntax {
             .any(|segment| !matches!(segment, Segment::Text(_)))
     }
 
+    /// Whether `argument` has a placeholder other than `{out}`, which does not stand for the task.
+    pub fn has_task_placeholder(&self, argument: &[u8]) -> bool {
+        self.parse(argument)
+            .iter()
+            .any(|segment| !matches!(segment, Segment::Text(_) | Segment::Out(_)))
+    }
+
+    /// Whether `argument` has the `{out}` of `--output`.
+    pub fn has_out(&self, argument: &[u8]) -> bool {
+        self.parse(argument)
+            .iter()
+            .any(|segment| matches!(segment, Segment::Out(_)))
+    }
+
     /// The placeholder at the start of `rest`, and its length.
     fn placeholder(&self, before: &[u8], rest: &[u8]) -> Option<(Segment, usize)> {
         if *self == Self::Literal {
             return None;
+        }
+        if let Some(template) = self.output() {
+            let out = out_placeholder(rest).filter(|_| !before.ends_with(b"$"));
+            return out.or_else(|| template.syntax().placeholder(before, rest));
         }
         if let Some(text) = self.custom() {
             let is_here = rest.starts_with(text.as_bytes());
@@ -131,6 +172,13 @@ impl Syntax {
             _ => None,
         }
     }
+}
+
+/// The `{out}` at the start of `text`, with any path modifier, and its length.
+fn out_placeholder(text: &[u8]) -> Option<(Segment, usize)> {
+    let content = braced(text)?;
+    let (name, modifier) = split_modifier(content);
+    (name == OUT).then_some((Segment::Out(modifier), content.len() + 2))
 }
 
 /// The content of the pair of braces at the start of `text`, unless it contains another brace.

@@ -63,7 +63,7 @@ impl Surprises {
         if is_pattern && memchr::memmem::find(input.body, separator.as_bytes()).is_none() {
             return Some(NO_PATTERN);
         }
-        let used = self.line.segments().iter().filter(|it| it.is_input());
+        let used = self.line.segments().iter().filter(|it| it.is_body());
         let is_padded = |value: Vec<u8>| value.trim_ascii().len() < value.len();
         used.flat_map(|it: &Segment| of(it))
             .any(is_padded)

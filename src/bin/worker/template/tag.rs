@@ -9,7 +9,7 @@ pub struct TagTemplate(Option<Arguments>);
 impl TagTemplate {
     /// `syntax` is that of the command. A persistent command has none, but its tag may have `{}`.
     pub fn new(tag: &Tag, syntax: &Syntax) -> Self {
-        let syntax = match syntax {
+        let syntax = match syntax.without_output() {
             Syntax::Literal => &Syntax::Standard,
             Syntax::Standard => &Syntax::Lists {
                 count: 1,

@@ -1,6 +1,7 @@
 //! The values that a task gives to placeholders.
 
 use super::fields::Fields;
+use super::output::OutputTemplate;
 use super::parse::{Segment, Syntax};
 use memchr::memmem;
 use std::borrow::Cow;
@@ -25,6 +26,9 @@ pub struct Input<'a> {
 pub(super) struct Values<'a> {
     input: Input<'a>,
     syntax: &'a Syntax,
+    output: Option<&'a OutputTemplate>,
+    /// What replaces `{out}` in a command that runs. Users are shown the output's final name.
+    staged: Option<&'a [u8]>,
     /// A value from each list, or else the body.
     items: Vec<Cow<'a, [u8]>>,
     fields: OnceCell<Result<Fields<'a>, String>>,
@@ -32,6 +36,7 @@ pub(super) struct Values<'a> {
 
 impl<'a> Values<'a> {
     pub fn new(input: Input<'a>, syntax: &'a Syntax) -> Result<Self, String> {
+        let (output, syntax) = (syntax.output(), syntax.without_output());
         let items = match *syntax {
             Syntax::Lists { count, .. } if count > 1 => {
                 let values = split_values(input.body, count);
@@ -44,9 +49,15 @@ impl<'a> Values<'a> {
         Ok(Self {
             input,
             syntax,
+            output,
+            staged: None,
             items,
             fields: OnceCell::new(),
         })
+    }
+
+    pub fn with_staged(self, staged: Option<&'a [u8]>) -> Self {
+        Self { staged, ..self }
     }
 
     /// What replaces `segment`. Only `{}` of [`Syntax::Lists`] has several values, which are separate words.
@@ -70,11 +81,21 @@ impl<'a> Values<'a> {
             }
             Segment::Number => self.input.number.ok_or(NO_NUMBER)?.to_string().into_bytes(),
             Segment::Slot => (self.input.slot + 1).to_string().into_bytes(),
+            Segment::Out(modifier) => match (self.staged, self.output) {
+                (None, Some(template)) => modifier(&template.name(self)?).to_vec(),
+                (staged, _) => modifier(staged.unwrap_or_default()).to_vec(),
+            },
         };
         Ok(vec![value])
     }
 
-    fn columns(&self) -> impl Iterator<Item = &[u8]> {
+    /// The body's fields, if the syntax has fields and the body is valid.
+    pub fn fields(&self) -> Option<&Fields<'a>> {
+        let parse = || self.fields.get_or_init(|| Fields::parse(self.input.body));
+        (*self.syntax == Syntax::Fields).then(parse)?.as_ref().ok()
+    }
+
+    pub fn columns(&self) -> impl Iterator<Item = &[u8]> {
         let separator = self.syntax.column_separator();
         let items = self.items.iter();
         items.flat_map(move |item| columns(item, separator))

@@ -32,6 +32,9 @@ impl WorkerActor {
             Action::CheckPeers | Action::RequestPermit | Action::Prepare(_) => {
                 self.requests.push(action);
             }
+            Action::CheckOutput(..) => {
+                ledger.violation(format!("{:?} checks an output without --output", self.port));
+            }
             Action::Watch(occupation) => self.watching = Some(occupation),
             Action::StopWatching => self.watching = None,
             Action::Signal(signal) => {

@@ -43,6 +43,7 @@ pub fn settings(
         loss_detection_time: Duration::from_secs(40),
         is_simulated: false,
         is_persistent: plan.fleet.load_time.is_some(),
+        has_outputs: false,
         breaker: plan.fleet.breaker,
         start_interval: plan.fleet.start_interval,
     }

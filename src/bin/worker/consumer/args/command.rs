@@ -6,8 +6,8 @@ use crate::consumer::slots::{
     is_task_variable,
 };
 use crate::template::{
-    Arguments, CommandDisplay, Evaluation, Line, ScriptMistake, Syntax, literal_placeholder_hints,
-    script_mistake,
+    Arguments, CommandDisplay, Evaluation, Line, OutputTemplate, ScriptMistake, Syntax,
+    literal_placeholder_hints, script_mistake,
 };
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
@@ -70,6 +70,13 @@ pub struct CommandArgs {
     /// Replace STR in the arguments with the body; `{}` and all other placeholders stay literal
     #[arg(short = 'I', long, value_name = "STR", value_parser = NonEmptyStringValueParser::new(), group = "task_format")]
     replace: Option<String>,
+
+    /// Each task makes the file TEMPLATE, as in `{.}.mp4`; COMMAND writes to `{out}`
+    ///
+    /// `{out}` becomes that file only after a success, so the file is complete or absent. A task is done without
+    /// running if its file exists, and is not older than a file that the body or one of its columns names.
+    #[arg(long, value_name = "TEMPLATE", requires = "command")]
+    output: Option<OsString>,
 
     /// Join the words of COMMAND, and run them in a shell
     #[arg(long = "internal-shell", hide = true, requires = "command")]
@@ -137,15 +144,22 @@ impl CommandArgs {
 
     /// The placeholder for the whole body, unless the command line says how the command gets its task.
     pub fn missing_placeholder(&self) -> Option<&str> {
+        let (syntax, mut words) = (self.syntax(), self.command.iter());
         let is_given = self.stdin
             || self.protocol().is_some()
-            || self.command.iter().any(|word| self.has_placeholder(word));
+            || words.any(|word| syntax.has_task_placeholder(word.as_encoded_bytes()));
         (!is_given).then(|| self.replace.as_deref().unwrap_or("{}"))
     }
 
     /// Whether `{}` is all columns of `--colsep` as one word.
     pub fn has_whole_row(&self) -> bool {
-        matches!(self.syntax(), Syntax::Columns { .. })
+        matches!(self.input_syntax(), Syntax::Columns { .. })
+    }
+
+    /// The template of `--output`.
+    pub fn output(&self) -> Option<OutputTemplate> {
+        let text = self.output.as_ref()?.as_encoded_bytes();
+        Some(OutputTemplate::new(text, self.input_syntax()))
     }
 
     /// How long a persistent command may take to exit after its last task.
@@ -227,11 +241,35 @@ impl CommandArgs {
 
     /// Warnings about arguments that look like placeholders but are passed literally.
     pub fn hints(&self) -> Vec<String> {
-        literal_placeholder_hints(&self.command, &self.syntax())
+        let words = [&self.command, self.output.as_slice()].concat();
+        literal_placeholder_hints(&words, &self.input_syntax())
     }
 
     /// A usage error that clap cannot detect.
     pub fn mistake(&self) -> Option<String> {
+        self.output_mistake().or_else(|| self.command_mistake())
+    }
+
+    fn output_mistake(&self) -> Option<String> {
+        let template = self.output()?;
+        if self.protocol().is_some() {
+            let text = "--output needs a command per task, so it cannot be used with --lines or --json-lines";
+            return Some(text.to_owned());
+        }
+        // Without a shell, the program's name has no placeholders.
+        let (syntax, mut words) = (
+            self.syntax(),
+            self.command.iter().skip((!self.shell).into()),
+        );
+        let has_out = words.any(|word| syntax.has_out(word.as_encoded_bytes()));
+        let text =
+            "with --output, COMMAND must write to `{out}`, as in: --output {}.bak cp {} {out}";
+        template
+            .mistake()
+            .or_else(|| (!has_out).then(|| text.to_owned()))
+    }
+
+    fn command_mistake(&self) -> Option<String> {
         if self.shell && self.protocol().is_none() {
             return self.line().err();
         }
@@ -247,7 +285,10 @@ impl CommandArgs {
             return self.command.iter().any(|word| word == "{}").then_some(text);
         }
         let default = if self.fields { "{name}" } else { "{}" };
-        let placeholder = self.replace.as_deref().unwrap_or(default);
+        let placeholder = match script_mistake(&self.command, &self.input_syntax()) {
+            Some(_) => self.replace.as_deref().unwrap_or(default),
+            None => "{out}",
+        };
         let example = format!("sh -c 'convert \"$1\"' sh {placeholder}");
         match script_mistake(&self.command, &self.syntax())? {
             ScriptMistake::RunsTask if self.body_as_code => None,
@@ -271,6 +312,14 @@ impl CommandArgs {
     }
 
     fn syntax(&self) -> Syntax {
+        match self.output().filter(|_| self.protocol().is_none()) {
+            Some(template) => Syntax::WithOutput(template.into()),
+            None => self.input_syntax(),
+        }
+    }
+
+    /// The placeholders other than `{out}`.
+    fn input_syntax(&self) -> Syntax {
         if self.protocol().is_some() {
             Syntax::Literal
         } else if self.fields {

@@ -176,6 +176,7 @@ impl WorkArgs {
             slots: slots.get().into(),
             is_simulated: command.is_none(),
             is_persistent: command.is_some_and(TaskCommand::is_persistent),
+            has_outputs: command.is_some_and(|it| it.output().is_some()),
             prefetch: self.initial_prefetch(slots),
             prefetch_mode: match self.prefetch {
                 Some(PrefetchOption::Auto) => PrefetchMode::Auto,

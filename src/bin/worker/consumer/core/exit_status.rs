@@ -21,7 +21,7 @@ pub enum ExitStatus {
     NotStarted(String),
     /// The command can never run this task, for example because a placeholder has no value.
     Impossible(String),
-    /// A persistent command replied with an error, or gave no valid reply.
+    /// A persistent command replied with an error or gave no valid reply, or a command left no file for `--output`.
     Refused(String),
 }
 
@@ -81,6 +81,8 @@ pub struct Outcome {
     pub unread_for: Duration,
     /// The file under `--log-dir`.
     pub log: Option<String>,
+    /// No command has run, because the file of `--output` is up to date.
+    pub is_up_to_date: bool,
 }
 
 impl Outcome {
@@ -119,6 +121,7 @@ impl From<ExitStatus> for Outcome {
             is_unread: false,
             unread_for: Duration::ZERO,
             log: None,
+            is_up_to_date: false,
         }
     }
 }

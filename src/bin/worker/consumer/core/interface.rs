@@ -98,6 +98,11 @@ pub enum Input {
     Halt(Halt),
     /// The reply to [`Action::Prepare`] for this slot.
     Prepared(usize),
+    /// The reply to [`Action::CheckOutput`].
+    OutputChecked {
+        task: Arc<Task>,
+        needs_process: bool,
+    },
     /// Ctrl+C, SIGTERM or SIGHUP.
     Signal,
     /// `worker stop`: acts as the first signal, however often it is repeated.
@@ -163,6 +168,8 @@ pub enum Action {
     CancelConsumer,
     /// Start this free slot's persistent command if necessary, and wait until it can take a task.
     Prepare(usize),
+    /// Have this free slot find out whether the task needs a process, despite `--output`.
+    CheckOutput(usize, Arc<Task>),
     /// Run the task in this slot.
     Start(usize, Job),
     /// Signal all running commands.
@@ -251,6 +258,8 @@ pub enum TaskEvent {
     Received,
     Done {
         elapsed: Duration,
+        /// No command has run, because of `--output`.
+        is_up_to_date: bool,
     },
     Failed {
         elapsed: Duration,

@@ -32,7 +32,7 @@
 //! | `budget` | How many more tasks may start? |
 //! | `prefetch`, `long_tasks` | How many tasks should wait in this worker? |
 //! | `readiness` | When is a worker without a consumer reported as ready? |
-//! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`? |
+//! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`, and does the task need a turn? |
 //! | `cancellations` | Is this task cancelled? |
 //! | `finished_inputs` | Has `worker run` finished this input before? |
 
@@ -101,6 +101,7 @@ pub struct Worker {
     long_tasks: long_tasks::LongTasks,
     admission: admission::Admission,
     prepared: turns::PreparedSlots,
+    output_check: turns::OutputCheck,
     health: health::HostHealth,
     budget: budget::TaskBudget,
     cancelled: cancellations::CancelledTasks,
@@ -125,6 +126,7 @@ impl Worker {
             long_tasks: long_tasks::LongTasks::default(),
             admission: admission::Admission::default(),
             prepared: turns::PreparedSlots::default(),
+            output_check: turns::OutputCheck::default(),
             health: health::HostHealth::new(&settings),
             budget: budget::TaskBudget::new(settings.exit.max_tasks),
             cancelled: cancellations::CancelledTasks::default(),
@@ -225,6 +227,10 @@ impl Worker {
             Input::Complete => self.exit.on_complete(),
             Input::Halt(halt) => self.on_halt(halt),
             Input::Prepared(slot) => self.prepared.on_prepared(slot),
+            Input::OutputChecked {
+                task,
+                needs_process,
+            } => self.output_check.on_reply(&task, needs_process),
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),
             Input::Concurrency(slots) => self.on_concurrency(slots),

@@ -67,7 +67,10 @@ impl Worker {
         };
         let disposition = self.health.on_attempt(&attempt, self.now);
         let event = match disposition {
-            Disposition::Done => TaskEvent::Done { elapsed },
+            Disposition::Done => TaskEvent::Done {
+                elapsed,
+                is_up_to_date: outcome.is_up_to_date,
+            },
             _ => TaskEvent::Failed {
                 elapsed,
                 status: outcome.status.clone(),
@@ -79,7 +82,7 @@ impl Worker {
             self.warn_about(&held, OUTPUT_CUT);
         }
         self.apply_health_decisions();
-        if disposition.ends_attempt() {
+        if disposition.ends_attempt() && !outcome.is_up_to_date {
             self.budget.on_finish();
         } else {
             self.budget.refund();

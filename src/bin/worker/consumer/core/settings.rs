@@ -23,6 +23,8 @@ pub struct Settings {
     pub is_simulated: bool,
     /// One process per slot handles many tasks.
     pub is_persistent: bool,
+    /// A task whose file under `--output` is up to date starts no process.
+    pub has_outputs: bool,
     /// The initial prefetch count.
     pub prefetch: Prefetch,
     pub prefetch_mode: PrefetchMode,

@@ -6,6 +6,7 @@ use super::health::{IMMEDIATE_DEFERRALS, Placement};
 use super::settlement::{AttemptReport, Settlement};
 use super::snapshot::body_preview;
 use super::tasks::{COPYING, Held, IN_SLOT, STARTABLE, Stage};
+use super::turns::Need;
 use super::{Ack, Action, CannotRun, Disposition, Event, Job, TaskEvent, Worker};
 use crate::requests::TerminatedTask;
 use crate::terms::WORKER;
@@ -39,6 +40,7 @@ impl Worker {
                 continue;
             }
             let is_cancelled = self.cancelled.has(&next.job.task);
+            let need = self.output_check.need(&next.job.task);
             match self.may_start() {
                 // Deferring a task needs no permit.
                 Ok(_) | Err(Blocker::RateLimit) if !is_cancelled && self.needs_placement(next) => {
@@ -52,6 +54,12 @@ impl Worker {
                 Ok(_) | Err(Blocker::RateLimit) if is_cancelled => {}
                 Ok(_) | Err(Blocker::RateLimit) if !self.prepare_slots() => return,
                 Ok(_) => {}
+                Err(Blocker::RateLimit) if self.settings.has_outputs => match need {
+                    None => return self.check_output(stages),
+                    Some(Need::Unknown) => return,
+                    Some(Need::Turn) => return self.request_permit(),
+                    Some(Need::Nothing) => {}
+                },
                 Err(Blocker::RateLimit) => return self.request_permit(),
                 Err(_) => return,
             }
@@ -65,6 +73,14 @@ impl Worker {
                 }
                 None => return,
             }
+        }
+    }
+
+    /// Asks a free slot whether the first task in `stages` needs a turn under `--rate`.
+    fn check_output(&mut self, stages: &'static [Stage]) {
+        if let Some(task) = self.tasks.first(stages).map(|held| held.job.task.clone()) {
+            self.output_check.on_request(task.clone());
+            self.act(Action::CheckOutput(self.tasks.free_slot(), task));
         }
     }
 

@@ -46,6 +46,7 @@ pub(super) fn settings() -> Settings {
         loss_detection_time: Duration::from_secs(60),
         is_simulated: false,
         is_persistent: false,
+        has_outputs: false,
         breaker: BreakerMode::Off,
         start_interval: None,
     }

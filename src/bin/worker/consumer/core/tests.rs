@@ -208,6 +208,7 @@ fn describe_action(action: &Action) -> Option<String> {
         Action::Count(queues) => format!("count {}", queues.join(" ")),
         Action::CheckPeers => "check peers".to_owned(),
         Action::Prepare(slot) => format!("prepare {slot}"),
+        Action::CheckOutput(slot, task) => format!("check {} in {slot}", body(task)),
         Action::RequestPermit => "request permit".to_owned(),
         Action::Watch(Occupation::Idle) => "watch".to_owned(),
         Action::Watch(Occupation::Busy) => "watch while busy".to_owned(),

@@ -3,8 +3,11 @@
 //! A task that gets its permit and then waits, for a persistent command to load or for a command
 //! that cannot be started, would begin together with others that have waited. So a permit is only
 //! requested once a slot is ready, and another try to start a command needs a new permit.
+//! A task that starts no process, because of `--output`, needs no turn.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use work_queue::task::Task;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -49,5 +52,40 @@ impl PreparedSlots {
     /// Forgets slot `first` and all later ones, whose commands may be closed.
     pub fn forget_from(&mut self, first: usize) {
         self.0.retain(|slot, _| *slot < first);
+    }
+}
+
+/// What is known about whether the next task needs a turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// [`super::Action::CheckOutput`] has no reply yet.
+    Unknown,
+    Turn,
+    Nothing,
+}
+
+/// The latest task that a slot was asked to check, and the reply.
+#[derive(Debug, Default)]
+pub(super) struct OutputCheck(Option<(Arc<Task>, Need)>);
+
+impl OutputCheck {
+    /// Returns `None` if no slot was asked about `task`.
+    pub fn need(&self, task: &Arc<Task>) -> Option<Need> {
+        let (checked, need) = self.0.as_ref()?;
+        Arc::ptr_eq(checked, task).then_some(*need)
+    }
+
+    pub fn on_request(&mut self, task: Arc<Task>) {
+        self.0 = Some((task, Need::Unknown));
+    }
+
+    pub fn on_reply(&mut self, task: &Arc<Task>, needs_process: bool) {
+        if let Some((_, need)) = self.0.as_mut().filter(|it| Arc::ptr_eq(&it.0, task)) {
+            *need = if needs_process {
+                Need::Turn
+            } else {
+                Need::Nothing
+            };
+        }
     }
 }

@@ -74,6 +74,7 @@ impl EventLoop<'_> {
             }
             (Action::Report(event), _) => self.report(event),
             (Action::Prepare(slot), _) => self.executor.prepare(slot),
+            (Action::CheckOutput(slot, task), _) => self.executor.check_output(slot, task),
             (Action::Start(slot, job), _) => self.start(slot, job),
             (Action::TerminateTask(slot, task), _) => self.executor.terminate_task(slot, task),
             (Action::Signal(signal), _) => self.executor.signal(signal),

@@ -188,6 +188,7 @@ impl<'a> EventLoop<'a> {
                 self.input(Input::Peers(survey));
             }
             Incoming::Input(input) => self.input(input),
+            Incoming::Note(text) => self.reporter.note(&text),
             Incoming::Warning(text) => self.reporter.warn(&text),
             Incoming::UrgentWarning(text) => self.reporter.warn_always(&text),
             Incoming::SilentConsumer(text) => self.warn_of_silent_consumer(&text),

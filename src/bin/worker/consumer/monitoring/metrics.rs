@@ -76,7 +76,7 @@ impl Metrics {
                     self.wait.observe(wait.as_secs_f64());
                 }
             }
-            TaskEvent::Done { elapsed } => self.record_attempt(&ExitStatus::Exit(0), *elapsed),
+            TaskEvent::Done { elapsed, .. } => self.record_attempt(&ExitStatus::Exit(0), *elapsed),
             TaskEvent::Failed {
                 elapsed, status, ..
             } => {

@@ -27,7 +27,7 @@ pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
 pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
     let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let (elapsed, (exit_code, signal)) = match event {
-        TaskEvent::Done { elapsed } => (*elapsed, (0, 0)),
+        TaskEvent::Done { elapsed, .. } => (*elapsed, (0, 0)),
         TaskEvent::Failed {
             elapsed, status, ..
         } => match status {

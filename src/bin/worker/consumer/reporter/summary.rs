@@ -40,7 +40,8 @@ pub fn status_line(progress: &Progress) -> String {
 
 pub fn totals(counters: &Counters, settings: &Settings) -> Totals {
     Totals {
-        done: counters.done,
+        done: counters.done - counters.up_to_date,
+        up_to_date: counters.up_to_date,
         failed: counters.failed,
         dead_lettered: counters.dead_lettered,
         dropped: counters.dropped,
@@ -55,7 +56,7 @@ pub fn totals(counters: &Counters, settings: &Settings) -> Totals {
 
 /// The fields of the JSON event `stopped`.
 pub fn fields(reason: StopReason, counters: &Counters) -> Fields {
-    json!({
+    let mut fields = json!({
         "reason": <&str>::from(reason),
         "received": counters.received,
         "done": counters.done,
@@ -66,5 +67,9 @@ pub fn fields(reason: StopReason, counters: &Counters) -> Fields {
         "cancelled": counters.cancelled,
         "returned": counters.returned,
         "skipped": counters.skipped,
-    })
+    });
+    if counters.up_to_date > 0 {
+        fields["up_to_date"] = json!(counters.up_to_date);
+    }
+    fields
 }

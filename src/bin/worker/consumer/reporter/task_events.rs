@@ -101,7 +101,15 @@ pub fn fields(job: &Job, event: &TaskEvent) -> Fields {
     fields["redelivered"] = json!(job.redelivered);
     insert_body(&mut fields, &job.task.body);
     match event {
-        TaskEvent::Done { elapsed } => fields["duration_ms"] = json!(milliseconds(*elapsed)),
+        TaskEvent::Done {
+            elapsed,
+            is_up_to_date,
+        } => {
+            fields["duration_ms"] = json!(milliseconds(*elapsed));
+            if *is_up_to_date {
+                fields["up_to_date"] = json!(true);
+            }
+        }
         TaskEvent::Failed {
             elapsed, status, ..
         } => {

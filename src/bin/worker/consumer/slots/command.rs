@@ -8,7 +8,8 @@ use super::shell::Shell;
 use crate::consumer::core::{CannotRun, ExitStatus, Job};
 use crate::sink::Tag;
 use crate::template::{
-    Arguments, Input, Invocation, Surprises, Suspects, TagTemplate, Unfilled, log_dir_hint,
+    Arguments, Input, Invocation, OutputTemplate, Surprises, Suspects, TagTemplate, Unfilled,
+    log_dir_hint,
 };
 use rustix::io::Errno;
 use rustix::process::Pid;
@@ -91,6 +92,11 @@ impl TaskCommand {
         self.protocol().is_some()
     }
 
+    /// The template of `--output`.
+    pub fn output(&self) -> Option<&OutputTemplate> {
+        self.mode.syntax().output()
+    }
+
     /// The time between TERM and KILL.
     pub fn kill_after(&self) -> Duration {
         self.limits.kill_after
@@ -108,9 +114,11 @@ impl TaskCommand {
     }
 
     /// The program's name and arguments for a task, or the reason why a placeholder cannot be filled.
-    pub fn words(&self, input: Input<'_>) -> Result<Vec<CString>, String> {
+    /// `{out}` is `staged`, or else the output's final name.
+    pub fn words(&self, input: Input<'_>, staged: Option<&Path>) -> Result<Vec<CString>, String> {
+        let staged = staged.map(|path| path.as_os_str().as_bytes());
         let mut words = self.prefix.clone();
-        words.extend(self.arguments.expand(input)?);
+        words.extend(self.arguments.expand(input, staged)?);
         Ok(words)
     }
 
@@ -178,9 +186,11 @@ impl TaskCommand {
         &self,
         slot: usize,
         job: Option<&Job>,
+        staged: Option<&Path>,
         stdio: Stdio<'_>,
     ) -> io::Result<Pid> {
-        let words = self.words(input(slot, job)).map_err(io::Error::other)?;
+        let words = self.words(input(slot, job), staged);
+        let words = words.map_err(io::Error::other)?;
         let words: Vec<&CStr> = words.iter().map(AsRef::as_ref).collect();
         let specific = self.environment.specific(slot, job);
         let variables = self.environment.common().iter().chain(&specific);

@@ -2,6 +2,7 @@
 //!
 //! - `config`, `command`, `lookup`, `shell` and `environment` determine what is started;
 //! - `one_shot` starts a process per task, and `persistent` keeps one for many tasks;
+//! - `output_file` skips or commits the file of `--output`;
 //! - `slot` is the state that both use, and `ready` the queue from which they take their next task;
 //! - `process` spawns, signals and reaps processes, and `output` forwards what they write.
 
@@ -12,6 +13,7 @@ mod lookup;
 mod one_shot;
 mod open_files;
 mod output;
+mod output_file;
 mod persistent;
 mod process;
 mod ready;
@@ -107,7 +109,9 @@ impl Slots {
 
     /// Adds slots until there are at least `count`. Fails if the system allows too few files or threads.
     fn grow(&mut self, count: usize) -> Result<(), Fault> {
-        open_files::raise_limit(count, self.other_files)?;
+        // Under `--output`, each slot keeps a directory open.
+        let directories = self.shared.command.output().map_or(0, |_| count as u64);
+        open_files::raise_limit(count, self.other_files + directories)?;
         if count > 1 {
             self.shared.output.set_concurrent();
         }
@@ -151,6 +155,11 @@ impl Slots {
         // A signal for the slot's last task must not reach a new process.
         self.controls[slot].unassign();
         self.send(slot, Request::Prepare);
+    }
+
+    /// Has an idle slot find out whether `task` needs a process. The slot reports the result.
+    pub fn check_output(&self, slot: usize, task: Arc<Task>) {
+        self.send(slot, Request::CheckOutput(task));
     }
 
     /// Starts a task in an idle slot. The line that announces the task must have been printed.

@@ -1,6 +1,7 @@
 //! Runs one process per task.
 
 use super::output::Capture;
+use super::output_file;
 use super::process::child::{Child, PIPE_CAPACITY, SPAWN_TIME, Stdin};
 use super::process::deadline::Deadline;
 use super::process::session;
@@ -11,6 +12,7 @@ use crate::template::Unfilled;
 use crossbeam_channel::Receiver;
 use memchr::memmem;
 use rustix::event::PollFlags;
+use std::path::Path;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
@@ -51,8 +53,14 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
     let mut buffer = vec![0; PIPE_CAPACITY];
     let mut read_delay = READ_DELAY;
     for request in requests {
-        let Request::Run(job) = request else { continue };
-        let mut next = Some(job);
+        let mut next = match request {
+            Request::Run(job) => Some(job),
+            Request::CheckOutput(task) => {
+                output_file::report_check(slot, task);
+                None
+            }
+            Request::Prepare | Request::Retire => None,
+        };
         while let Some(job) = next {
             if slot.command().splits_quoted_csv(job.task.item()) {
                 slot.warn_once(QUOTED_CSV);
@@ -66,7 +74,14 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
             if slot.command().takes_input_as_option(&job) {
                 slot.warn_once(INPUT_AS_OPTION);
             }
-            let run = run(slot, &job, &mut buffer, read_delay);
+            let mut start =
+                |staged: Option<&Path>| run(slot, &job, staged, &mut buffer, read_delay);
+            let run = match slot.command().output() {
+                Some(template) => {
+                    output_file::make(slot, template, &job.task, |it| start(Some(it)))
+                }
+                None => start(None),
+            };
             let is_large = run
                 .as_ref()
                 .is_ok_and(|run| run.output.size() >= LARGE_OUTPUT);
@@ -84,6 +99,7 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
 fn run(
     slot: &Slot,
     job: &Job,
+    staged: Option<&Path>,
     buffer: &mut [u8],
     read_delay: Duration,
 ) -> Result<RunOutput, CannotRun> {
@@ -95,7 +111,7 @@ fn run(
     } else {
         Stdin::File(command.dev_null())
     };
-    let mut child = match slot.spawn(job, stdin, capture.inherited_stdout()) {
+    let mut child = match slot.spawn(job, staged, stdin, capture.inherited_stdout()) {
         Ok(child) => child,
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };

@@ -7,10 +7,11 @@ use super::process::control::Control;
 use super::process::witness::{STOP_SIGNAL_LAG, Witness};
 use super::ready::ReadyQueue;
 use crate::consumer::core::{CannotRun, ExitStatus, Input, Job};
-use crate::consumer::inbox::Outbox;
+use crate::consumer::inbox::{Incoming, Outbox};
 use crate::consumer::run_output::{OutputStream, RunOutput};
 use rustix::process::Signal;
 use std::collections::HashSet;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::{io, thread};
@@ -21,6 +22,8 @@ pub(super) enum Request {
     Run(Job),
     /// Start the persistent command if necessary, and report when it waits for a task.
     Prepare,
+    /// Report whether this task needs a process, despite `--output`.
+    CheckOutput(Arc<Task>),
     /// Close the persistent command, if there is one.
     Retire,
 }
@@ -94,6 +97,13 @@ impl Slot {
         }
     }
 
+    /// Like [`Self::warn_once`], for a note.
+    pub fn note_once(&self, text: &'static str) {
+        if self.is_new_warning(text) {
+            self.outbox().send(Incoming::Note(text.to_owned()));
+        }
+    }
+
     pub fn has_warned(&self, text: &'static str) -> bool {
         super::lock(&self.shared.printed_warnings).contains(text)
     }
@@ -149,18 +159,19 @@ impl Slot {
     pub fn spawn(
         &self,
         job: &Job,
+        staged: Option<&Path>,
         stdin: Stdin<'_>,
         inherited: Option<OutputStream>,
     ) -> io::Result<Child> {
         Child::start(&self.control, stdin, inherited, |stdio| {
-            self.command().spawn(self.index, Some(job), stdio)
+            self.command().spawn(self.index, Some(job), staged, stdio)
         })
     }
 
     /// Starts the persistent command, whose arguments and environment name no task.
     pub fn spawn_persistent(&self) -> io::Result<Child> {
         Child::start(&self.control, Stdin::Pipe, None, |stdio| {
-            self.command().spawn(self.index, None, stdio)
+            self.command().spawn(self.index, None, None, stdio)
         })
     }
 

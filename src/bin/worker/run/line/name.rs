@@ -30,6 +30,7 @@ pub enum Name {
     LogFormat,
     Null,
     OnFailure,
+    Output,
     ProcessSlotVar,
     Queue,
     QueueType,

@@ -2,7 +2,7 @@
 
 use super::args::RunArgs;
 use super::form::Form;
-use super::name::Name;
+use super::name::{Name, is_one_of};
 use super::request::Request;
 use super::scope::{Scope, within};
 use super::work::Work;
@@ -61,7 +61,11 @@ impl Plan {
             options: within(&request.given, &Scope::RECORDED),
         };
         let format = within(&request.given, &[Scope::Format]);
-        if has(Name::Csv) && format.iter().all(|option| Name::Stdin.matches(option)) {
+        if has(Name::Csv)
+            && format
+                .iter()
+                .all(|it| is_one_of(it, &[Name::Stdin, Name::Output]))
+        {
             work.options.push(Name::Fields.flag());
         }
         if has(Name::Null) && has(Name::Lines) {
@@ -129,6 +133,11 @@ fn check_options(request: &Request, command: &[OsString], lists: usize) -> Resul
         ));
     }
     match given(Name::Group) {
+        Some(_) if given(Name::Output).is_some() => {
+            return Err(
+                "--output names a file for each input, so it cannot be used with -n".to_owned(),
+            );
+        }
         Some(size) if size == "0" => {
             return Err(format!("-n must be at least 1; {}", tip("-N0")));
         }

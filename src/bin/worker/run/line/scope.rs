@@ -14,7 +14,7 @@ const SCOPES: [(Scope, &str); 9] = [
     ),
     (
         Scope::Format,
-        "stdin colsep fields replace lines json-lines internal-shell internal-lists",
+        "stdin colsep fields replace lines json-lines output internal-shell internal-lists",
     ),
     (Scope::Hosts, "sshlogin sshloginfile"),
     (

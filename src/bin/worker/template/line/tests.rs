@@ -69,7 +69,7 @@ fn stdout<'a>(shell: &str, arguments: impl IntoIterator<Item = &'a [u8]>) -> Vec
 }
 
 fn run(shell: &str, line: &str, body: &[u8]) -> Result<Vec<u8>, String> {
-    let arguments = compile(line, Evaluation::Refused)?.expand(input(body))?;
+    let arguments = compile(line, Evaluation::Refused)?.expand(input(body), None)?;
     Ok(stdout(shell, arguments.iter().map(CString::as_bytes)))
 }
 
@@ -108,7 +108,7 @@ fn fuzz_no_line_causes_a_panic() {
     fuzz::check(&vec(vec(pieces, 0..12), 20), |lines| {
         for line in lines {
             if let Ok(arguments) = compile(&line.concat(), Evaluation::Refused) {
-                prop_assert!(arguments.expand(input(b"1")).is_ok());
+                prop_assert!(arguments.expand(input(b"1"), None).is_ok());
             }
         }
         Ok(())
@@ -195,7 +195,10 @@ fn no_input_runs_a_command_through_arithmetic_by_a_detour() {
             assert!(error.contains("could run a command"), "{line}: {error}");
         }
         let allowed = compile(line, Evaluation::Allowed).unwrap();
-        assert!(allowed.expand(input(b"a[$(echo 1)]")).is_ok(), "{line}");
+        assert!(
+            allowed.expand(input(b"a[$(echo 1)]"), None).is_ok(),
+            "{line}"
+        );
     }
     for (line, body) in [
         ("i=$((i + 1)); printf %s {}", "[2010] Ke$ha (Don`t stop)"),

@@ -195,6 +195,9 @@ impl HostHealth {
         outcome: &Outcome,
         has_failed_earlier: bool,
     ) -> bool {
+        if outcome.is_up_to_date {
+            return false;
+        }
         let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
         // Another worker keeps trying, since a service that the program needs may still be starting.
         let may_give_up =
@@ -215,8 +218,11 @@ impl HostHealth {
         let status = &attempt.outcome.status;
         if *status == ExitStatus::Exit(0) {
             self.done += 1;
-            let event = self.breaker.on_success();
-            self.report(event);
+            // A task that has not run says nothing about this host, but a probe needs a verdict.
+            if !attempt.outcome.is_up_to_date || attempt.is_probe {
+                let event = self.breaker.on_success();
+                self.report(event);
+            }
             return Disposition::Done;
         }
         self.failed += 1;

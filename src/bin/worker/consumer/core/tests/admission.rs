@@ -53,6 +53,29 @@ fn a_persistent_command_gets_a_turn_only_when_it_is_ready() {
 }
 
 #[test]
+fn a_task_whose_output_is_up_to_date_needs_no_turn() {
+    let mut script = Script::new(Settings {
+        start_interval: Some(Duration::from_secs(1)),
+        has_outputs: true,
+        ..slots(2)
+    });
+    let mut checked = |name: &str, needs_process| {
+        let delivery = script.delivery(&task(name), false);
+        let Input::Delivery(job, _) = &delivery else {
+            unreachable!()
+        };
+        let reply = Input::OutputChecked {
+            task: job.task.clone(),
+            needs_process,
+        };
+        [script.on(delivery), script.on(reply)].concat()
+    };
+    assert_eq!(checked("a", false), ["check a in 0", "start a in 0"]);
+    assert_eq!(checked("b", true), ["check b in 1", "request permit"]);
+    assert_eq!(script.on(permit(&script)), ["start b in 1"]);
+}
+
+#[test]
 fn an_unused_permit_is_not_saved() {
     let mut script = rate_limited();
     let cancelled = task("a");

@@ -70,6 +70,7 @@ pub(in crate::consumer::slots) fn serve(
                 runner.register(Entry::Idle);
                 slot.report_prepared();
             }
+            Request::CheckOutput(_) => {}
             Request::Retire => runner.retire(runner.idle_output()),
         }
     }

@@ -1,0 +1,121 @@
+//! `--output`: the file of a task is complete, or it is not there.
+//!
+//! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a
+//! `staging` directory, and a rename commits the result. `tree` syncs and removes what a command has written.
+//! No state is kept, so a second delivery of a task is harmless.
+
+mod staging;
+mod target;
+mod tree;
+
+use target::Target;
+
+use super::slot::Slot;
+use crate::consumer::core::{CannotRun, ExitStatus, Input};
+use crate::consumer::run_output::RunOutput;
+use crate::template::OutputTemplate;
+use rustix::io::Errno;
+use staging::{Commit, Staging};
+use std::path::Path;
+use std::sync::Arc;
+use work_queue::base::escape;
+use work_queue::task::{Task, headers};
+
+const IN_PLACE: &str = "an input is skipped because it is its own output, which exists; --output \
+    cannot edit a file in place, so give the result another name or directory";
+
+/// Makes the output of `task` unless it is up to date. `run` runs the command with the value of `{out}`.
+pub(super) fn make(
+    slot: &Slot,
+    template: &OutputTemplate,
+    task: &Task,
+    run: impl FnOnce(&Path) -> Result<RunOutput, CannotRun>,
+) -> Result<RunOutput, CannotRun> {
+    let target = match target_of(template, task) {
+        Ok(target) => target,
+        Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
+    };
+    if target.is_up_to_date() {
+        if target.is_whole_input() {
+            slot.note_once(IN_PLACE);
+        }
+        staging::remove_all_attempts(target.path());
+        let mut skipped = RunOutput::from(ExitStatus::Exit(0));
+        skipped.outcome.is_up_to_date = true;
+        return Ok(skipped);
+    }
+    let staging = match Staging::create(target.path()) {
+        Ok(staging) => staging,
+        Err(error) if is_shortage(&error) => return Err(CannotRun::ForNow(error.to_string())),
+        Err(error) => {
+            let reason = format!("cannot write beside its output `{target}`: {error}");
+            return Ok(ExitStatus::NotStarted(reason).into());
+        }
+    };
+    let mut run = run(staging.path())?;
+    let status = &mut run.outcome.status;
+    if slot.control().is_interrupted() {
+        // A command that traps TERM may exit with 0 and leave half a file.
+        if *status == ExitStatus::Exit(0) {
+            *status = ExitStatus::Refused("the command was interrupted".to_owned());
+        }
+        return Ok(run);
+    }
+    if *status == ExitStatus::Exit(0) {
+        if let Some(reason) = commit(&staging, &target) {
+            *status = ExitStatus::Refused(reason);
+        }
+    }
+    // An attempt that has finished first removes the directories of the others, which then fail in any way.
+    if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
+        *status = ExitStatus::Exit(0);
+    }
+    Ok(run)
+}
+
+/// Tells the core whether `task` would start a process, and so needs a turn under `--rate`.
+pub(super) fn report_check(slot: &Slot, task: Arc<Task>) {
+    let needs_process = slot.command().output().is_none_or(|template| {
+        target_of(template, &task).is_ok_and(|target| !target.is_up_to_date())
+    });
+    slot.outbox().input(Input::OutputChecked {
+        task,
+        needs_process,
+    });
+}
+
+/// Fails if no attempt could make the output of `task`.
+fn target_of<'a>(template: &'a OutputTemplate, task: &'a Task) -> Result<Target<'a>, String> {
+    let target = Target::new(template, task.item())?;
+    match headers::count(task, headers::SAME_OUTPUT_AS) {
+        0 => Ok(target),
+        position => Err(format!(
+            "its output `{target}` belongs to input {position}; each input needs its own name in --output"
+        )),
+    }
+}
+
+/// Returns the reason if the result has not become the output.
+fn commit(staging: &Staging, target: &Target<'_>) -> Option<String> {
+    match staging.commit() {
+        Ok(Commit::Done) => None,
+        Ok(Commit::Missing { instead: None }) => {
+            Some("the command succeeded, but did not create {out}".to_owned())
+        }
+        Ok(Commit::Missing {
+            instead: Some(name),
+        }) => Some(format!(
+            "the command succeeded, but created `{}` instead of {{out}}",
+            escape(name.as_encoded_bytes())
+        )),
+        Err(error) => Some(format!("cannot store its output `{target}`: {error}")),
+    }
+}
+
+/// A shortage of descriptors or memory is temporary, and not the task's fault.
+fn is_shortage(error: &std::io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)
+    )
+}

@@ -1,0 +1,266 @@
+//! The hidden directory in which an attempt writes its output.
+//!
+//! An attempt to make `DIR/NAME` writes `DIR/.wq-DIGEST/ID/NAME`. The digest is that of `NAME`, so a later attempt
+//! finds what a killed attempt has left without listing `DIR`. The ID is a UUID v7, which no other attempt has.
+//!
+//! An attempt that has committed its result *evicts* all others. An attempt that has failed evicts the earlier
+//! ones whose lock is free. A lock may not reach other hosts, so an evicted attempt may still be running. Its
+//! directory is therefore renamed before it is emptied, and the attempt commits nothing from then on.
+
+use super::tree;
+use ring::digest::{SHA256, digest};
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{self, Path, PathBuf};
+use uuid::Uuid;
+
+/// The extension of an attempt's directory while another attempt empties it.
+const EVICTED: &str = "evicted";
+
+/// How often the directory of the attempts is made, while other attempts that end keep removing it.
+const MAX_TRIES: usize = 10;
+
+pub(super) enum Commit {
+    Done,
+    /// The command has not created `{out}`, but perhaps another file beside it.
+    Missing {
+        instead: Option<OsString>,
+    },
+}
+
+/// The directory of one attempt, which is removed on drop.
+pub(super) struct Staging {
+    output: PathBuf,
+    directory: PathBuf,
+    /// Holds the lock, and keeps the directory's inode number from being used again.
+    handle: File,
+    path: PathBuf,
+}
+
+impl Staging {
+    /// Also creates the missing parents of `output`.
+    pub fn create(output: &Path) -> io::Result<Self> {
+        check_replaceable(output)?;
+        // The command may change its directory.
+        let output = path::absolute(output)?;
+        let directory = attempts_of(&output).join(Uuid::now_v7().simple().to_string());
+        create_attempt(&directory)?;
+        let handle = File::open(&directory).inspect_err(|_| remove_own(&directory))?;
+        let _ = flock(&handle, FlockOperation::NonBlockingLockExclusive);
+        Ok(Self {
+            path: directory.join(output.file_name().unwrap_or_default()),
+            output,
+            directory,
+            handle,
+        })
+    }
+
+    /// The value of `{out}`.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether the directory is gone. The command may have made it again, without its earlier content.
+    pub fn is_evicted(&self) -> bool {
+        let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|it| it.ino());
+        let current = inode(self.directory.symlink_metadata());
+        current.is_none() || current != inode(self.handle.metadata())
+    }
+
+    /// Makes the result the output. The disk has the content before the name, and the name before this returns.
+    pub fn commit(&self) -> io::Result<Commit> {
+        if self.is_evicted() {
+            let text = "{out} was removed with its directory, perhaps by another attempt";
+            return Err(io::Error::other(text));
+        }
+        if self.path.symlink_metadata().is_err() {
+            let other = fs::read_dir(&self.directory)?.flatten().next();
+            let instead = other.map(|entry| entry.file_name());
+            return Ok(Commit::Missing { instead });
+        }
+        tree::sync_all(&self.path)?;
+        match tree::replace(&self.path, &self.output) {
+            // Another attempt has been faster, and a directory is always up to date.
+            Err(_) if self.output.is_dir() => {}
+            replaced => replaced?,
+        }
+        // The sync then covers the removal too.
+        tree::remove(&self.directory);
+        remove_all_attempts(&self.output);
+        tree::sync(parent(&self.output))?;
+        Ok(Commit::Done)
+    }
+}
+
+impl Drop for Staging {
+    fn drop(&mut self) {
+        // After a commit, nothing is left.
+        if parent(&self.directory).exists() {
+            remove_own(&self.directory);
+        }
+    }
+}
+
+/// Removes what any attempt has left of an `output` that is up to date.
+pub(super) fn remove_all_attempts(output: &Path) {
+    evict(&attempts_of(output), |_| true);
+}
+
+/// Removes an attempt's `directory`, and the directories of earlier attempts that were killed.
+fn remove_own(directory: &Path) {
+    tree::remove(directory);
+    evict(parent(directory), |other| {
+        other < directory && !is_locked(other)
+    });
+}
+
+/// Removes the selected directories in `attempts`, and `attempts` itself if it is empty then.
+fn evict(attempts: &Path, is_selected: impl Fn(&Path) -> bool) {
+    let has_entries = |error: io::Error| error.kind() != ErrorKind::NotFound;
+    if !fs::remove_dir(attempts).is_err_and(has_entries) || !is_real_directory(attempts) {
+        return;
+    }
+    let entries = fs::read_dir(attempts).into_iter().flatten().flatten();
+    let paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    for path in paths.iter().filter(|it| is_attempt(it) && is_selected(it)) {
+        let evicted = attempts.join(format!("{}.{EVICTED}", Uuid::now_v7().simple()));
+        if fs::rename(path, &evicted).is_ok() {
+            tree::remove(&evicted);
+        }
+    }
+    let _ = fs::remove_dir(attempts);
+}
+
+fn create_attempt(directory: &Path) -> io::Result<()> {
+    let attempts = parent(directory);
+    let mut result = Ok(());
+    for _ in 0..MAX_TRIES {
+        match fs::create_dir(attempts) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                tree::create_directories(parent(attempts))?;
+            }
+            Err(error) if error.kind() != ErrorKind::AlreadyExists || attempts.is_symlink() => {
+                return Err(error);
+            }
+            _ => {}
+        }
+        result = fs::create_dir(directory);
+        if !matches!(&result, Err(error) if error.kind() == ErrorKind::NotFound) {
+            break;
+        }
+    }
+    result.inspect_err(|_| drop(fs::remove_dir(attempts)))
+}
+
+/// Fails before the work if the rename would fail, or would replace a device or a pipe.
+fn check_replaceable(output: &Path) -> io::Result<()> {
+    match output.metadata() {
+        Ok(old) if !old.is_file() && !old.is_dir() => {
+            Err(io::Error::other("the output is no regular file"))
+        }
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// The directory with the attempts to make `output`. Its name is short, whatever the length of the output's.
+fn attempts_of(output: &Path) -> PathBuf {
+    let name = output.file_name().unwrap_or_default();
+    let hash = digest(&SHA256, name.as_encoded_bytes());
+    let number = u64::from_be_bytes(hash.as_ref().first_chunk().copied().unwrap_or_default());
+    output.with_file_name(format!(".wq-{number:016x}"))
+}
+
+fn is_attempt(path: &Path) -> bool {
+    let id = path.file_stem().unwrap_or_default().as_encoded_bytes();
+    Uuid::try_parse_ascii(id).is_ok() && is_real_directory(path)
+}
+
+fn is_real_directory(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|it| it.is_dir())
+}
+
+fn is_locked(directory: &Path) -> bool {
+    let lock = |handle| flock(handle, FlockOperation::NonBlockingLockShared);
+    File::open(directory).is_ok_and(|handle| lock(handle) == Err(Errno::WOULDBLOCK))
+}
+
+fn parent(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tempfile::TempDir;
+
+    fn writing(output: &Path, content: &str) -> Staging {
+        let staging = Staging::create(output).unwrap();
+        fs::write(staging.path(), content).unwrap();
+        staging
+    }
+
+    /// Leaves what an attempt leaves when its worker is killed.
+    fn kill(staging: Staging) -> PathBuf {
+        flock(&staging.handle, FlockOperation::Unlock).unwrap();
+        let path = staging.path().to_owned();
+        std::mem::forget(staging);
+        path
+    }
+
+    fn entries(directory: &TempDir) -> usize {
+        fs::read_dir(directory).unwrap().count()
+    }
+
+    #[test]
+    fn a_failed_attempt_removes_a_killed_attempt_and_spares_a_running_attempt() {
+        let directory = TempDir::new().unwrap();
+        let output = directory.path().join("a");
+        let killed = kill(writing(&output, "half"));
+        let running = writing(&output, "whole");
+        drop(writing(&output, "bad"));
+        assert!(!killed.exists() && !output.exists());
+        assert!(matches!(running.commit(), Ok(Commit::Done)));
+        assert_eq!(fs::read_to_string(&output).unwrap(), "whole");
+        assert_eq!(entries(&directory), 1);
+    }
+
+    #[test]
+    fn an_evicted_attempt_commits_nothing_even_if_its_command_makes_the_directory_again() {
+        let directory = TempDir::new().unwrap();
+        let output = directory.path().join("a");
+        let slow = writing(&output, "first half");
+        assert!(matches!(
+            writing(&output, "whole").commit(),
+            Ok(Commit::Done)
+        ));
+        fs::create_dir_all(parent(slow.path())).unwrap();
+        fs::write(slow.path(), "second half").unwrap();
+        assert!(slow.commit().is_err());
+        drop(slow);
+        assert_eq!(fs::read_to_string(&output).unwrap(), "whole");
+        assert_eq!(entries(&directory), 1);
+    }
+
+    #[test]
+    fn nothing_but_the_directories_of_attempts_is_removed() {
+        let (directory, other) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let output = directory.path().join("a");
+        let foreign = other.path().join(Uuid::now_v7().to_string());
+        fs::create_dir(&foreign).unwrap();
+        std::os::unix::fs::symlink(other.path(), attempts_of(&output)).unwrap();
+        assert!(Staging::create(&output).is_err());
+        remove_all_attempts(&output);
+        assert!(foreign.exists());
+
+        let output = directory.path().join("b");
+        let notes = attempts_of(&output).join("notes");
+        fs::create_dir_all(&notes).unwrap();
+        assert!(matches!(writing(&output, "").commit(), Ok(Commit::Done)));
+        assert!(notes.exists());
+    }
+}

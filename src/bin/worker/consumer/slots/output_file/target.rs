@@ -1,0 +1,93 @@
+//! The file that an input makes, and whether that file is up to date.
+
+use crate::template::{OUT_COLUMN, OutputTemplate};
+use std::ffi::OsStr;
+use std::fmt;
+use std::fs::{self, Metadata};
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{self, Path, PathBuf};
+use work_queue::base::escape;
+
+/// The seconds and nanoseconds of a file's last change.
+type Time = (i64, i64);
+
+pub struct Target<'a> {
+    template: &'a OutputTemplate,
+    body: &'a [u8],
+    path: PathBuf,
+}
+
+impl<'a> Target<'a> {
+    /// Fails if the input with this `body` can have no output.
+    pub fn new(template: &'a OutputTemplate, body: &'a [u8]) -> Result<Self, String> {
+        if template.hides_field(body) {
+            return Err(OUT_COLUMN.to_owned());
+        }
+        let path = template.path(body)?;
+        Ok(Self {
+            template,
+            body,
+            path,
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether the output is a directory, or a file that is not older than any file that the input names.
+    ///
+    /// A directory that the input names does not count, because writing the output into it changes its time.
+    pub fn is_up_to_date(&self) -> bool {
+        let Ok(output) = fs::metadata(&self.path) else {
+            return false;
+        };
+        let is_newer_file = |name: &[u8]| {
+            let source = fs::metadata(OsStr::from_bytes(name));
+            source.is_ok_and(|it| it.is_file() && is_older(modified(&output), modified(&it)))
+        };
+        output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
+    }
+
+    /// Whether the whole input is the name of its own output.
+    pub(super) fn is_whole_input(&self) -> bool {
+        let input = Path::new(OsStr::from_bytes(self.body));
+        input.file_name() == self.path.file_name()
+            && path::absolute(input).ok() == path::absolute(&self.path).ok()
+    }
+}
+
+impl fmt::Display for Target<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&escape(self.path.as_os_str().as_bytes()))
+    }
+}
+
+fn modified(file: &Metadata) -> Time {
+    (file.mtime(), file.mtime_nsec())
+}
+
+/// Compares at the precision of `output`. A tool that keeps its input's time may drop the nanoseconds, or the
+/// whole fraction, and so may a file system.
+fn is_older(output: Time, source: Time) -> bool {
+    let mut units = [1_000_000_000, 1000].into_iter();
+    let unit = units.find(|unit| output.1 % unit == 0).unwrap_or(1);
+    output < (source.0, source.1 - source.1 % unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_that_a_tool_has_kept_is_not_older() {
+        let source = (7, 123_456_789);
+        for kept in [source, (7, 123_456_000), (7, 0), (8, 0)] {
+            assert!(!is_older(kept, source), "{kept:?}");
+        }
+        for older in [(7, 123_456_788), (7, 123_455_000), (6, 0)] {
+            assert!(is_older(older, source), "{older:?}");
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! The template of `--output`, which names the file that each input makes.
+
+use super::parse::{Segment, Syntax};
+use super::path::file_name;
+use super::values::{Input, Values};
+use memchr::memmem;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::path::PathBuf;
+use work_queue::base::escape;
+
+/// The name of the placeholder for the file that the command writes.
+pub(super) const OUT: &str = "out";
+
+pub const OUT_COLUMN: &str = "with --output, `{out}` is the file that the command writes, so no \
+    column or field may be named `out`; rename it";
+
+/// No system takes a longer path, in bytes.
+const MAX_PATH: usize = 4096;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutputTemplate {
+    text: Vec<u8>,
+    syntax: Syntax,
+}
+
+impl OutputTemplate {
+    /// `syntax` is that of the command, without `{out}`.
+    pub fn new(text: &[u8], syntax: Syntax) -> Self {
+        let text = text.to_vec();
+        Self { text, syntax }
+    }
+
+    pub(super) fn syntax(&self) -> &Syntax {
+        &self.syntax
+    }
+
+    /// Why the template does not give each input a name that is the same in every call.
+    pub fn mistake(&self) -> Option<String> {
+        let has = |text: &&str| memmem::find(&self.text, text.as_bytes()).is_some();
+        if let Some(placeholder) = ["{#}", "{%}"].into_iter().find(has) {
+            return Some(format!(
+                "--output cannot have `{placeholder}`, which may stand for another input in the next call"
+            ));
+        }
+        if Syntax::WithOutput(self.clone().into()).has_out(&self.text) {
+            let text = "--output cannot have `{out}`, which belongs in COMMAND";
+            return Some(match self.syntax {
+                Syntax::Fields => format!("{text}; a column named `out` needs another name"),
+                _ => text.to_owned(),
+            });
+        }
+        let has_body = self.syntax.parse(&self.text).iter().any(Segment::is_body);
+        (!has_body).then(|| {
+            format!(
+                "--output `{}` is the same file for all inputs; it needs a placeholder, as in {}.out",
+                escape(&self.text),
+                self.syntax.whole_body()
+            )
+        })
+    }
+
+    /// The output of the input with this `body`, or the reason why the input has none.
+    pub fn path(&self, body: &[u8]) -> Result<PathBuf, String> {
+        let name = self.name(&self.values(body)?)?;
+        Ok(OsString::from_vec(name).into())
+    }
+
+    /// Whether `body` has a field that `{out}` would mean without `--output`.
+    pub fn hides_field(&self, body: &[u8]) -> bool {
+        self.values(body)
+            .is_ok_and(|values| values.fields().is_some_and(|fields| fields.has_key(OUT)))
+    }
+
+    /// Whether `test` holds for `body`, or for any of its columns or fields, where that could be a path.
+    pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
+        let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
+        let Ok(values) = self.values(body) else {
+            return false;
+        };
+        match values.fields() {
+            Some(fields) => fields.any_text(&test),
+            None => test(body) || values.columns().any(|it| it != body && test(it)),
+        }
+    }
+
+    /// The values of a `{}` that stands for several columns are joined by spaces.
+    pub(super) fn name(&self, values: &Values<'_>) -> Result<Vec<u8>, String> {
+        let mut name = Vec::new();
+        for segment in self.syntax.parse(&self.text) {
+            name.extend(values.of(&segment)?.join(&b' '));
+        }
+        if name.len() >= MAX_PATH {
+            return Err(format!("the name of its output has {} bytes", name.len()));
+        }
+        // A slash in the template may mark a directory. An empty value must not name the directory before it.
+        if self.text.ends_with(b"/") {
+            name.pop();
+        }
+        if name.contains(&0) || matches!(file_name(&name), b"" | b"." | b"..") {
+            return Err(format!("its output `{}` is no file name", escape(&name)));
+        }
+        Ok(name)
+    }
+
+    fn values<'a>(&'a self, body: &'a [u8]) -> Result<Values<'a>, String> {
+        let input = Input {
+            body,
+            number: None,
+            slot: 0,
+        };
+        Values::new(input, &self.syntax)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::template::Arguments;
+    use std::cell::RefCell;
+
+    fn template(text: &str, syntax: Syntax) -> OutputTemplate {
+        OutputTemplate::new(text.as_bytes(), syntax)
+    }
+
+    fn filled(word: &str, syntax: Syntax, staged: Option<&str>) -> String {
+        let text = format!("new/{}.gz", syntax.whole_body());
+        let syntax = Syntax::WithOutput(template(&text, syntax).into());
+        let input = Input {
+            body: b"a",
+            number: None,
+            slot: 0,
+        };
+        let arguments = Arguments::parse(&[word.into()], &syntax);
+        let words = arguments.expand(input, staged.map(str::as_bytes)).unwrap();
+        words[0].to_str().unwrap().to_owned()
+    }
+
+    #[test]
+    fn out_is_the_staged_file_and_is_shown_as_the_final_one() {
+        let word = "{} {out} {out.} {out//} ${out} {output}";
+        assert_eq!(
+            filled(word, Syntax::Standard, Some("/x/a.gz")),
+            "a /x/a.gz /x/a /x ${out} {output}"
+        );
+        let custom = Syntax::Custom("@".to_owned());
+        assert_eq!(filled("@ {} {out}", custom, None), "a {} new/a.gz");
+        assert_eq!(filled("{{out}}", Syntax::Fields, None), "{out}");
+    }
+
+    #[test]
+    fn a_name_must_end_in_a_file_name() {
+        let path = |text, body: &str| template(text, Syntax::Standard).path(body.as_bytes());
+        assert_eq!(path("{.}/", "a.zip").unwrap().as_os_str(), "a");
+        for (text, body) in [
+            ("new/{}", ""),
+            ("new/{/}", "a/"),
+            ("new/{}/", ""),
+            ("{}", "a/.."),
+            ("{//}", "a"),
+            ("{}", "a\0"),
+            ("{}", &"a".repeat(MAX_PATH)),
+        ] {
+            assert!(path(text, body).is_err(), "{text} {body}");
+        }
+    }
+
+    #[test]
+    fn the_body_and_all_its_columns_or_fields_may_name_files() {
+        let seen = |syntax, body: &str| {
+            let seen = RefCell::new(Vec::new());
+            template("{}", syntax).any_value(body.as_bytes(), |value| {
+                seen.borrow_mut().push(escape(value));
+                false
+            });
+            seen.into_inner().join("|")
+        };
+        let separator = ",".to_owned();
+        assert_eq!(seen(Syntax::Standard, "a,b"), "a,b");
+        assert_eq!(seen(Syntax::Columns { separator }, "a,,b"), "a,,b|a|b");
+        let json = r#"{"a": "x", "b": 1, "c": {"d": ["y", null]}}"#;
+        assert_eq!(seen(Syntax::Fields, json), "x|y");
+    }
+}
