@@ -87,6 +87,33 @@ fn an_idle_persistent_command_gives_back_the_memory_that_the_worker_waits_for() 
 }
 
 #[test]
+fn a_memory_limit_above_the_total_gets_a_warning_even_when_quiet() {
+    let admin = Admin::new(env::shared(), "total");
+    let options = [&ALWAYS_BUSY[..], &["--quiet"]].concat();
+    let mut busy = worker(env::shared(), &admin.queue, &options);
+    busy.message("--min-memory 921600G is more than all");
+    busy.stopped().expect(0);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn slots_come_into_use_only_while_their_memory_is_available() {
+    let admin = Admin::new(env::shared(), "ramp");
+    let memory = env::Scratch::file("meminfo", "MemTotal: 9000 kB\nMemAvailable: 2500 kB\n");
+    let script = r#"printf 'MemTotal: 9000 kB\nMemAvailable: 0001 kB\n' 1<>"$0"; sleep 600"#;
+    let options = ["--min-memory", "1M", "-j", "6", "--grace", "0s", "--"];
+    let options = [&options[..], &["sh", "-c", script, memory.as_str()]].concat();
+    admin.declare();
+    admin.publish(&["a", "b", "c", "d", "e", "f"]);
+    let Some(mut worker) = worker_seeing(&memory, "/proc/meminfo", &admin, &options) else {
+        return;
+    };
+    worker.event("paused");
+    let ended = worker.stopped().says("further slots into use in steps");
+    assert_eq!(ended.bodies("received"), ["a", "b"]);
+}
+
+#[test]
 #[cfg(target_os = "linux")]
 fn the_worker_resumes_when_the_load_drops() {
     let broker = env::shared();

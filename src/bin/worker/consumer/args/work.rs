@@ -105,7 +105,7 @@ pub struct WorkArgs {
     /// Start no task while less than SIZE of memory is available, such as `500M`, `2G` or `10%`
     ///
     /// The memory limit of a container or systemd unit counts too. Prefetched tasks go to other
-    /// workers.
+    /// workers. Each second, as many further slots come into use as the available memory holds SIZE.
     #[arg(long, value_name = "SIZE", value_parser = min_memory, help_heading = "Host")]
     min_memory: Option<MinMemory>,
 }

@@ -23,6 +23,8 @@ pub(super) enum Blocker {
     CircuitBreaker,
     /// A task runs alone, or waits until it can.
     LoneTask,
+    /// The next check of `--min-memory` must allow a further slot.
+    Memory,
     RateLimit,
 }
 
@@ -74,6 +76,9 @@ impl Worker {
         }
         if self.has_lone_task() && !self.is_vacated() {
             return Err(Blocker::LoneTask);
+        }
+        if !self.is_full() && !self.ramp.allows_more_than(self.running()) {
+            return Err(Blocker::Memory);
         }
         if self.lacks_permit() {
             return Err(Blocker::RateLimit);

@@ -109,6 +109,8 @@ pub enum Input {
     Drain,
     /// The number of slots changed. New slots exist already.
     Concurrency(NonZeroU16),
+    /// The available memory holds the limit of `--min-memory` so many times.
+    MemoryRoom(usize),
     /// No task may start until the cause is released. The text explains it to the user.
     Hold(HoldCause, String),
     EndHold(HoldCause),

@@ -31,6 +31,7 @@
 //! | `health` | May a task start on this host, and does its failure count? |
 //! | `budget` | How many more tasks may start? |
 //! | `prefetch`, `long_tasks` | How many tasks should wait in this worker? |
+//! | `ramp` | How many slots may be in use under `--min-memory`? |
 //! | `readiness` | When is a worker without a consumer reported as ready? |
 //! | `turns` | Which slot can begin a task at the moment of its turn under `--rate`, and does the task need a turn? |
 //! | `cancellations` | Is this task cancelled? |
@@ -57,6 +58,7 @@ mod outcome;
 mod parts;
 mod policy;
 mod prefetch;
+mod ramp;
 mod readiness;
 mod recently_finished;
 mod settings;
@@ -100,6 +102,7 @@ pub struct Worker {
     estimator: prefetch::Estimator,
     long_tasks: long_tasks::LongTasks,
     admission: admission::Admission,
+    ramp: ramp::Ramp,
     prepared: turns::PreparedSlots,
     output_check: turns::OutputCheck,
     health: health::HostHealth,
@@ -125,6 +128,7 @@ impl Worker {
             estimator: prefetch::Estimator::new(settings.prefetch_mode),
             long_tasks: long_tasks::LongTasks::default(),
             admission: admission::Admission::default(),
+            ramp: ramp::Ramp::default(),
             prepared: turns::PreparedSlots::default(),
             output_check: turns::OutputCheck::default(),
             health: health::HostHealth::new(&settings),
@@ -234,6 +238,7 @@ impl Worker {
             Input::Signal => self.on_signal(),
             Input::Drain => self.on_drain(),
             Input::Concurrency(slots) => self.on_concurrency(slots),
+            Input::MemoryRoom(room) => self.ramp.on_check(room, self.running(), self.now),
             Input::Hold(cause, reason) => self.on_hold(cause, reason),
             Input::EndHold(cause) => self.on_end_hold(cause),
             Input::Stalled => self.exit.reset_idle_timer(self.now),

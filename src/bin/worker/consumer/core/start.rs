@@ -61,6 +61,7 @@ impl Worker {
                     Some(Need::Nothing) => {}
                 },
                 Err(Blocker::RateLimit) => return self.request_permit(),
+                Err(Blocker::Memory) => return self.explain_ramp(),
                 Err(_) => return,
             }
             match self.tasks.take_first(stages) {
@@ -73,6 +74,14 @@ impl Worker {
                 }
                 None => return,
             }
+        }
+    }
+
+    fn explain_ramp(&mut self) {
+        const RAMP: &str =
+            "taking further slots into use in steps, as the memory allows (--min-memory)";
+        if self.tally.warned.insert(RAMP) {
+            self.report(Event::Note(RAMP.to_owned()));
         }
     }
 
@@ -191,6 +200,7 @@ impl Worker {
         self.budget.on_start();
         self.spend_permit();
         self.stop.on_task_start(self.now);
+        self.ramp.on_start(self.running() + 1, self.now);
         held.job.slot = Some(slot);
         held.unstarted_since = None;
         held.is_probe = self.health.on_start(slot);

@@ -21,7 +21,7 @@ mod shutdown;
 mod steering;
 
 use super::config::Config;
-use super::core::{Ack, HoldCause, Input, Moment, Worker};
+use super::core::{Ack, Input, Moment, Worker};
 use super::executor::Executor;
 use super::fleet::core::{Fleet, Notice};
 use super::fleet::{self, Threads};
@@ -92,8 +92,8 @@ impl<'a> EventLoop<'a> {
             report,
         )?;
         let mut core = Worker::new(config.core.clone(), Moment::now());
-        if let Some(reason) = host::watch(config.host.clone(), outbox.clone())? {
-            core.handle(Moment::now(), Input::Hold(HoldCause::HostBusy, reason));
+        for input in host::watch(config.host.clone(), outbox.clone())? {
+            core.handle(Moment::now(), input);
         }
         let is_live = executor.slots().is_some_and(Slots::has_live_output);
         if sink.is_some() {

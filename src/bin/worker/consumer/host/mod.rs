@@ -16,9 +16,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// the load average every five seconds.
 const CALM_POLLS: u32 = 5;
 
-/// Starts a thread that holds and releases the worker. Returns the limit that is exceeded now.
-pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Option<String>, Fault> {
-    let first = limits.exceeded(Path::new("/"))?;
+/// Starts a thread that holds and releases the worker. Returns what the core must know before its first task.
+pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
+    let root = Path::new("/");
+    let memory = limits.read_memory(root)?;
+    if let Some(text) = memory.and_then(MemoryReading::impossibility) {
+        outbox.warn_always(text);
+    }
+    let hold = limits.exceeded(root)?;
+    let hold = hold.map(|reason| Input::Hold(HoldCause::HostBusy, reason));
+    let first = memory.map(MemoryReading::room).into_iter().chain(hold);
     if limits.max_load.is_some() || limits.min_memory.is_some() {
         let mut calm_polls = 0;
         let mut lacked_memory = false;
@@ -26,10 +33,20 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Option<String>, Fault
             loop {
                 std::thread::sleep(POLL_INTERVAL);
                 // The first reading succeeded, so an error is temporary.
-                let load = limits.excess_load(Path::new("/")).unwrap_or_default();
-                let memory = limits.missing_memory(Path::new("/")).unwrap_or_default();
-                let lacks_memory = memory.is_some();
-                outbox.input(debounce(&mut calm_polls, load.or(memory)));
+                let load = limits.excess_load(root).unwrap_or_default();
+                let memory = limits.read_memory(root).unwrap_or_default();
+                let shortage = memory.and_then(MemoryReading::shortage);
+                let lacks_memory = shortage.is_some();
+                // A hold must begin before the room counts, and end after the room is known.
+                let verdict = debounce(&mut calm_polls, load.or(shortage));
+                let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
+                match verdict {
+                    Input::Hold(..) => inputs.insert(0, verdict),
+                    _ => inputs.push(verdict),
+                }
+                for input in inputs {
+                    outbox.input(input);
+                }
                 if lacks_memory && !lacked_memory {
                     outbox.send(Incoming::MemoryLow);
                 }
@@ -37,7 +54,7 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Option<String>, Fault
             }
         })?;
     }
-    Ok(first)
+    Ok(first.collect())
 }
 
 /// Turns a reading into an input. `calm_polls` counts consecutive readings within the limits.
@@ -72,7 +89,8 @@ pub enum MinMemory {
 impl HostLimits {
     /// Describes an exceeded limit, if any. Fails if `root` lacks the system's statistics.
     fn exceeded(&self, root: &Path) -> Result<Option<String>, Fault> {
-        Ok(self.excess_load(root)?.or(self.missing_memory(root)?))
+        let shortage = self.read_memory(root)?.and_then(MemoryReading::shortage);
+        Ok(self.excess_load(root)?.or(shortage))
     }
 
     fn excess_load(&self, root: &Path) -> Result<Option<String>, Fault> {
@@ -83,7 +101,7 @@ impl HostLimits {
         Ok((load > most).then(|| format!("the load is {load:.2} (--max-load {most})")))
     }
 
-    fn missing_memory(&self, root: &Path) -> Result<Option<String>, Fault> {
+    fn read_memory(&self, root: &Path) -> Result<Option<MemoryReading>, Fault> {
         let Some(least) = self.min_memory else {
             return Ok(None);
         };
@@ -92,13 +110,51 @@ impl HostLimits {
             MinMemory::Bytes(bytes) => bytes as f64,
             MinMemory::Percent(percent) => total as f64 * percent / 100.0,
         };
+        Ok(Some(MemoryReading {
+            total: total as f64,
+            available: available as f64,
+            least,
+        }))
+    }
+}
 
-        let text = format!(
-            "{} of memory is available (--min-memory {})",
-            format_size(available as f64),
-            format_size(least)
-        );
-        Ok(((available as f64) < least).then_some(text))
+/// The host's memory and the limit of `--min-memory`, in bytes.
+#[derive(Clone, Copy)]
+struct MemoryReading {
+    total: f64,
+    available: f64,
+    least: f64,
+}
+
+impl MemoryReading {
+    fn shortage(self) -> Option<String> {
+        (self.available < self.least).then(|| {
+            format!(
+                "{} of memory is available (--min-memory {})",
+                format_size(self.available),
+                format_size(self.least)
+            )
+        })
+    }
+
+    /// The warning for a limit that this host can never meet.
+    fn impossibility(self) -> Option<String> {
+        (self.total < self.least).then(|| {
+            format!(
+                "--min-memory {} is more than all {} of memory, so nothing will start here",
+                format_size(self.least),
+                format_size(self.total)
+            )
+        })
+    }
+
+    #[allow(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the cast rounds down and saturates"
+    )]
+    fn room(self) -> Input {
+        Input::MemoryRoom((self.available / self.least) as usize)
     }
 }
 

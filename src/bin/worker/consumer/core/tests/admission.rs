@@ -158,3 +158,28 @@ fn a_series_of_cancelled_tasks_raises_the_prefetch() {
     assert_eq!(script.on(Input::ConsumerStopped), ["consume"]);
     assert_eq!(script.worker.prefetch(), prefetch(301));
 }
+
+#[test]
+fn slots_are_taken_into_use_as_the_memory_allows() {
+    let mut script = Script::new(slots(5));
+    script.on(Input::MemoryRoom(2));
+    let started = ["a", "b", "c", "d", "e"].map(|name| script.deliver(&task(name)));
+    assert_eq!(started.concat(), ["start a in 0", "start b in 1"]);
+    // This check has not seen the two commands.
+    assert_eq!(script.on(Input::MemoryRoom(2)), [""; 0]);
+    assert_eq!(script.finish(0, 0), ["done a", "start c in 0"]);
+    script.wait(1.0);
+    assert_eq!(script.on(Input::MemoryRoom(1)), ["start d in 2"]);
+}
+
+#[test]
+fn a_limit_far_below_the_available_memory_delays_no_start() {
+    let mut script = Script::new(Settings {
+        prefetch: prefetch(3),
+        ..slots(2)
+    });
+    script.on(Input::MemoryRoom(2));
+    let started = ["a", "b", "c"].map(|name| script.deliver(&task(name)));
+    assert_eq!(started.concat(), ["start a in 0", "start b in 1"]);
+    assert_eq!(script.worker.next_tasks().count(), 1);
+}
