@@ -47,6 +47,9 @@ pub struct Header {
     /// The writer is a worker of `worker run`, whose ledger has the outcomes that count.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run: bool,
+    /// The writer's command gets its tasks on stdin only because it has no placeholder.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub stdin: bool,
     /// What a sender has sent so far.
     #[serde(default, skip_serializing_if = "is_default")]
     pub batch: Option<Batch>,

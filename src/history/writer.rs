@@ -36,6 +36,8 @@ pub struct Origin {
     pub host: String,
     /// See [`Header::run`].
     pub is_run: bool,
+    /// See [`Header::stdin`].
+    pub defaults_to_stdin: bool,
 }
 
 struct Shared {
@@ -68,6 +70,7 @@ impl Writer {
                 writer: origin.id,
                 host: origin.host,
                 run: origin.is_run,
+                stdin: origin.defaults_to_stdin,
                 pid: std::process::id(),
                 ..Header::default()
             }),

@@ -11,6 +11,7 @@ use crate::amqp::connector::Connector;
 use crate::base::{Fault, Kind, concurrently, counted};
 use crate::output::Report;
 use crate::queues::WorkQueue;
+use crate::task::headers;
 use std::collections::VecDeque;
 use std::mem;
 use std::num::NonZeroU32;
@@ -34,6 +35,7 @@ impl List {
         let mut config = args.config();
         config.reporter.suggests_cancelling = false;
         config.send.notes_leftovers = false;
+        config.task.run = Some(headers::ON_STDIN);
         if matches!(config.reporter.positions, Positions::Unused) {
             config.reporter.positions = Positions::Announced;
         }
@@ -80,6 +82,11 @@ impl List {
     /// Warns about skipped empty lines, because the outputs are to line up with the list.
     pub fn keep_order(&mut self) {
         self.config.reporter.positions = Positions::Used;
+    }
+
+    /// Tells further workers that the command gets each input in its arguments.
+    pub fn pass_as_arguments(&mut self) {
+        self.config.task.run = Some(headers::AS_ARGUMENT);
     }
 
     /// Whether the list comes from a pipe or a terminal, and so may never end.

@@ -41,6 +41,7 @@ impl BatchHistory {
             id: uuid::Uuid::now_v7().to_string(),
             host: host.to_owned(),
             is_run: false,
+            defaults_to_stdin: false,
         };
         // `close` reports a refusal that lasts.
         let writer = Writer::start(origin, queue, connector, |_| {})?;

@@ -35,6 +35,10 @@ pub const LOG: &str = "task-log";
 pub const KEY: &str = "task-key";
 /// Marks the body as terminated lines or NUL-terminated records. The value is the N of `new_task -n`.
 pub const GROUP: &str = "task-group";
+/// Marks an input of `worker run`. The value says how the run passes it: [`AS_ARGUMENT`] or [`ON_STDIN`].
+pub const RUN: &str = "task-run";
+pub const AS_ARGUMENT: &str = "argument";
+pub const ON_STDIN: &str = "stdin";
 /// The position of another input of the same run, which has the same file under `--output`.
 pub const SAME_OUTPUT_AS: &str = "task-same-output-as";
 /// The work queue of a dead letter.

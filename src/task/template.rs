@@ -32,6 +32,8 @@ pub struct TaskOptions {
     pub content_type: Option<ShortString>,
     /// The batch ID; `None` generates one.
     pub batch: Option<u64>,
+    /// The value of [`headers::RUN`], for the inputs of `worker run`.
+    pub run: Option<&'static str>,
 }
 
 /// A random batch ID.
@@ -68,6 +70,9 @@ impl Template {
         }
         if let Some(size) = options.group {
             properties = properties.with_header(headers::GROUP, size.to_string());
+        }
+        if let Some(passing) = options.run {
+            properties = properties.with_header(headers::RUN, passing.to_owned());
         }
         for header in &options.headers {
             properties = properties.with_header(&header.name, header.value.clone());

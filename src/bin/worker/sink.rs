@@ -63,6 +63,8 @@ pub struct JobSettings {
     pub halts_on_failure: bool,
     /// Each outcome must have its [`Attempt`].
     pub wants_attempts: bool,
+    /// The sink is that of `worker --job`, so the job's ledger learns the outcomes from the history.
+    pub is_joined: bool,
 }
 
 impl JobSettings {

@@ -167,6 +167,7 @@ impl NewTaskArgs {
         headers.extend(trace_headers(&headers, |name| std::env::var(name).ok()));
         TaskOptions {
             batch: None,
+            run: None,
             priority: self.priority,
             // Tasks in a delay queue carry their own expiration.
             ttl: self.ttl.or(send.destination.expiration(send.queue.declare)),

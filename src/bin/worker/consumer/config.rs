@@ -16,10 +16,14 @@ pub struct Config {
     pub dot: Duration,
     /// Neither a command nor `--dot` was given, so the user may have forgotten the command.
     pub may_lack_command: bool,
+    /// The command has no placeholder, and no option asks for the task on stdin.
+    pub defaults_to_stdin: bool,
     /// `--fail`: exit with 1 if a task was given up.
     pub fail: bool,
     /// The worker belongs to a `worker run`, which prints the output of tasks and judges the job.
     pub is_embedded: bool,
+    /// The run's ledger gets this worker's outcomes. It lacks those of a worker that has joined the job.
+    pub has_ledger: bool,
     /// `worker -S` has started this worker.
     pub hosted: Option<Hosted>,
     pub metrics: Option<ListenAddress>,

@@ -67,7 +67,8 @@ impl Recorder {
         let origin = Origin {
             id: config.core.worker_id.clone(),
             host: config.core.host.clone(),
-            is_run: config.is_embedded,
+            is_run: config.has_ledger,
+            defaults_to_stdin: config.defaults_to_stdin,
         };
         let warn = move |fault: &Fault| {
             outbox.warn(format!(

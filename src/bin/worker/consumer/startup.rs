@@ -45,6 +45,7 @@ pub fn run(
         hosted,
     )?;
     config.is_embedded = sink.is_some();
+    config.has_ledger = sink.is_some_and(|sink| !sink.settings().is_joined);
     warn_about_ack_mode(config.core.ack, report);
     args.common.check_history_variable(report);
 

@@ -22,6 +22,8 @@ pub struct WorkerStatus {
     pub stream_error: String,
     /// The worker has no command and only simulates work.
     pub simulated: bool,
+    /// No `worker run` has started the worker. Earlier releases do not say so.
+    pub is_independent: bool,
     pub slots: u64,
     /// The time between two starts under `--rate`.
     pub start_interval: Option<Duration>,

@@ -7,6 +7,7 @@ use super::tasks::{Held, IN_SLOT, Stage};
 use super::{Ack, Disposition, Event, Job, TaskEvent, Worker};
 use std::time::Duration;
 use work_queue::amqp::AckToken;
+use work_queue::base::{Fault, Kind};
 use work_queue::task::headers;
 
 /// A task with this delivery count on a quorum queue is dead-lettered before the queue discards it
@@ -29,13 +30,28 @@ impl Worker {
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
         let needs_check = redeliveries(&job) > 0 || (may_be_repeat && job.task.has_generated_id());
         let held = Held::new(job, token, self.now);
-        if self.finished_inputs.has(&held.job.task) {
+        if self.settings.is_simulated && held.job.task.properties.header(headers::RUN).is_some() {
+            self.leave_input_of_run(held);
+        } else if self.finished_inputs.has(&held.job.task) {
             self.skip_finished(held);
         } else if self.settings.ack != Ack::After || !needs_check {
             self.put(Stage::Ready, held);
         } else if !self.merge_duplicate(&held) {
             self.classify_redelivery(held);
         }
+    }
+
+    /// Stops a worker without a command, whose simulated work would count as a success of the job.
+    fn leave_input_of_run(&mut self, held: Held) {
+        self.put(Stage::Ready, held);
+        let queue = &self.settings.queue;
+        let text = format!(
+            "queue `{queue}` has the inputs of a `worker run`, and this worker has no COMMAND; to \
+             join the job, here or with -S HOSTS, run this where the job was started:"
+        );
+        let join = format!("worker {}", queue.as_option("--job"));
+        self.fail(Fault::new(Kind::Config, text).with_commands(vec![join]));
+        self.stop.forbid_starts();
     }
 
     /// Merges a delivery with the same task in progress, and returns whether there was one. The

@@ -115,6 +115,7 @@ impl<'a> EventLoop<'a> {
             ack: config.core.ack,
             dot: config.core.is_simulated.then_some(config.dot),
             is_embedded: config.is_embedded,
+            defaults_to_stdin: config.defaults_to_stdin,
             host: config
                 .hosted
                 .as_ref()

@@ -19,6 +19,7 @@ use work_queue::output::marked::Tag;
 use work_queue::output::progress::TaskBars;
 use work_queue::output::{Fields, Report, SpillBuffer};
 use work_queue::queues::QueueName;
+use work_queue::task::headers;
 
 /// The settings that affect the output.
 pub struct Settings {
@@ -31,6 +32,8 @@ pub struct Settings {
     pub dot: Option<Duration>,
     /// See [`super::config::Config::is_embedded`].
     pub is_embedded: bool,
+    /// See [`super::config::Config::defaults_to_stdin`].
+    pub defaults_to_stdin: bool,
     /// Under `-S`, the name of the host, for the lines about failures.
     pub host: Option<String>,
 }
@@ -60,6 +63,7 @@ pub struct Reporter<'a> {
     /// The last warning while disconnected. Each new connection may fail in the same way.
     last_outage_warning: Option<String>,
     has_noted_ignored_task: bool,
+    has_warned_about_stdin: bool,
 }
 
 impl<'a> Reporter<'a> {
@@ -73,6 +77,7 @@ impl<'a> Reporter<'a> {
             report,
             last_outage_warning: None,
             has_noted_ignored_task: false,
+            has_warned_about_stdin: false,
         }
     }
 
@@ -147,6 +152,7 @@ impl<'a> Reporter<'a> {
         }
         match (event, job.slot) {
             (TaskEvent::Received, Some(slot)) => {
+                self.check_passing(job);
                 let body = &job.task.body;
                 let expected = self.settings.dot.map(|dot| simulated_duration(dot, body));
                 self.bars.started(slot, body, expected);
@@ -156,6 +162,22 @@ impl<'a> Reporter<'a> {
                 self.report.tell_launcher(Tag::Failed, "");
             }
             _ => {}
+        }
+    }
+
+    /// Warns once if the command gets an input on stdin that its `worker run` passes as an argument.
+    fn check_passing(&mut self, job: &Job) {
+        let passing = || job.task.properties.header(headers::RUN);
+        if self.settings.defaults_to_stdin
+            && !self.settings.is_embedded
+            && passing().as_deref() == Some(headers::AS_ARGUMENT)
+            && !std::mem::replace(&mut self.has_warned_about_stdin, true)
+        {
+            self.warn_always(&format!(
+                "the job passes each input as an argument, but this worker passes it on stdin; \
+                 add {{}} to COMMAND, or join the job with: worker {}",
+                self.settings.queue.as_option("--job")
+            ));
         }
     }
 

@@ -113,6 +113,18 @@ impl TaskCommand {
         ) || !self.has_body_in_arguments()
     }
 
+    /// Whether the command receives the body on stdin only because it has no placeholder.
+    pub fn defaults_to_stdin(&self) -> bool {
+        let is_unasked = matches!(
+            self.mode,
+            Mode::OneShot {
+                force_stdin: false,
+                ..
+            }
+        );
+        is_unasked && !self.has_body_in_arguments()
+    }
+
     /// The program's name and arguments for a task, or the reason why a placeholder cannot be filled.
     /// `{out}` is `staged`, or else the output's final name.
     pub fn words(&self, input: Input<'_>, staged: Option<&Path>) -> Result<Vec<CString>, String> {
