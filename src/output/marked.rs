@@ -31,6 +31,8 @@ pub enum Tag {
     Failed,
     /// A warning about a consumer that does not reply, which may be a silent host's.
     SilentConsumer,
+    /// The worker's number of slots has changed to that in the text.
+    Slots,
     /// The worker stops. The text is the `reason` of the JSON event `stopped`.
     Stopped,
     /// The stream's output from here to [`Self::End`] belongs together.

@@ -3,6 +3,10 @@
 //! Such a worker prints no output itself. It hands each final outcome to an [`OutcomeSink`], and acknowledges
 //! the task once the sink has recorded it.
 
+mod hosts;
+
+pub use hosts::{HostFate, HostFates};
+
 use crossbeam_channel::Receiver;
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -63,6 +67,8 @@ pub struct JobSettings {
     pub halts_on_failure: bool,
     /// Each outcome must have its [`Attempt`].
     pub wants_attempts: bool,
+    /// Each start must be reported as [`Progress::Started`].
+    pub wants_starts: bool,
     /// The sink is that of `worker --job`, so the job's ledger learns the outcomes from the history.
     pub is_joined: bool,
 }
@@ -135,6 +141,10 @@ pub enum Live {
 pub enum Progress {
     /// The worker has started its first task that is not from the job's list.
     Added,
+    /// The command of this input starts. The text is the input as a line.
+    Started(u64, String),
+    /// The workers of `-S` have exited.
+    Hosts(HostFates),
     /// An attempt has printed whole lines.
     Lines(Option<u64>),
     /// An attempt has ended, and another one follows. Without a failure it was interrupted.
@@ -159,6 +169,9 @@ pub struct TaskOutcome {
     /// The position in the job's list, from 1, unless somebody has added the task.
     pub position: Option<u64>,
     pub ending: Ending,
+    /// No command has run, because of `--output`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_up_to_date: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<Box<Failure>>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -134,6 +134,10 @@ impl<'a> Outcomes<'a> {
             if position.is_none() && !std::mem::replace(&mut self.has_seen_added_task, true) {
                 self.sink.report(&Progress::Added, &Output::default());
             }
+            if let Some(position) = position.filter(|_| self.sink.settings().wants_starts) {
+                let started = Progress::Started(position, job.task.line());
+                self.sink.report(&started, &Output::default());
+            }
             return;
         }
         let exited = job.slot.and_then(|slot| self.exited.remove(&slot));
@@ -154,6 +158,13 @@ impl<'a> Outcomes<'a> {
                 &TaskOutcome {
                     position,
                     ending,
+                    is_up_to_date: matches!(
+                        event,
+                        TaskEvent::Done {
+                            is_up_to_date: true,
+                            ..
+                        }
+                    ),
                     failure,
                     attempt,
                 },

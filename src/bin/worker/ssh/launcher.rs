@@ -13,9 +13,9 @@ use super::output::{Output, Transcript};
 use super::protocol::{Predecessor, Request};
 use super::renewal::revoke_on_suspend;
 use super::session::Session;
-use super::supervisor::{Action, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
+use super::supervisor::{Action, Change, Event, Exit, Failure, Link, Settings, Supervisor, TICK};
 use super::tunnel::Tunnel;
-use crate::sink::{self, OutcomeSink};
+use crate::sink::{self, HostFate, HostFates, OutcomeSink};
 use anyhow::{Context as _, Result};
 use crossbeam_channel::{Sender, bounded};
 use signal_hook::consts::{SIGUSR1, SIGUSR2};
@@ -56,6 +56,9 @@ struct Launcher<'a> {
     connections: Vec<Option<Connection>>,
     /// Each host's latest worker.
     workers: Vec<Option<Predecessor>>,
+    /// The slots that `worker concurrency` or a signal has given each host. Its next worker starts with them.
+    changed_slots: Vec<Option<u16>>,
+    fates: Vec<HostFate>,
     last_serial: u64,
     abandoned: Abandoned,
     keeper: Option<Arc<Keeper>>,
@@ -115,6 +118,8 @@ pub fn run(
         hosts: &hosts,
         connections: hosts.iter().map(|_| None).collect(),
         workers: vec![None; hosts.len()],
+        changed_slots: vec![None; hosts.len()],
+        fates: vec![HostFate::LeftOut; hosts.len()],
         last_serial: 0,
         abandoned: Abandoned::default(),
         machines: HashMap::new(),
@@ -282,7 +287,15 @@ impl Launcher<'_> {
                     self.fleet
                         .count_free(move |count| drop(outbox.send(Input::FreeWorkers(count))));
                 }
-                Action::Announce(change, text) => self.output.announce(host, change, &text),
+                Action::Announce(change, text) => {
+                    self.fates[index] = match (change, self.fates[index]) {
+                        (Change::Lost, _) | (Change::Refused, HostFate::Returned) => HostFate::Lost,
+                        // A worker that lacks the program has started, but has not worked.
+                        (Change::Refused, HostFate::Worked) => HostFate::LeftOut,
+                        (_, fate) => fate,
+                    };
+                    self.output.announce(host, change, &text);
+                }
                 Action::Warn(text) => self.output.report().warn_always(&format!("{host}: {text}")),
                 Action::Relay(text) => self.output.report().warn(&format!("{host}: {text}")),
                 Action::Note(text) => self.output.report().note(&format!("{host}: {text}")),
@@ -315,12 +328,11 @@ impl Launcher<'_> {
         let (serial, outbox) = (self.last_serial, self.outbox.clone());
         let listener =
             Box::new(move |notice| drop(outbox.send(Input::Session(index, serial, notice))));
-        match Session::start(
-            &self.job,
-            &self.hosts[index],
-            self.workers[index].clone(),
-            listener,
-        ) {
+        let mut host = self.hosts[index].clone();
+        if let Some(slots) = self.changed_slots[index] {
+            (host.slots, host.shares) = (slots, 0);
+        }
+        match Session::start(&self.job, &host, self.workers[index].clone(), listener) {
             Ok(session) => {
                 for request in self.outcomes.iter().flat_map(Outcomes::greeting) {
                     session.send(request);
@@ -344,6 +356,12 @@ impl Launcher<'_> {
     fn finish(mut self, exit: Exit) -> Result<ExitCode, Fault> {
         self.perform_actions();
         self.output.print_totals();
+        let names = self.hosts.iter().map(|host| host.label().to_owned());
+        let fates = HostFates(names.zip(self.fates.iter().copied()).collect());
+        match &self.outcomes {
+            Some(outcomes) => outcomes.report_hosts(fates),
+            None => self.output.print_fates(&fates),
+        }
         let Some(error) = exit.error else {
             return Ok(exit.code);
         };

@@ -2,7 +2,7 @@
 
 use super::protocol::Request;
 use super::uplink::Message;
-use crate::sink::{MAX_RANGES, Notice, OutcomeSink, Output, Receipt, Waker};
+use crate::sink::{HostFates, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt, Waker};
 use crossbeam_channel::Receiver;
 use rangemap::RangeSet;
 use std::ops::Range;
@@ -57,6 +57,11 @@ impl<'a> Outcomes<'a> {
                 .insert(position..position.saturating_add(1));
         }
         is_recorded
+    }
+
+    pub fn report_hosts(&self, fates: HostFates) {
+        self.sink
+            .report(&Progress::Hosts(fates), &Output::default());
     }
 
     /// When [`Self::take_notices`] has finished inputs to announce.

@@ -90,6 +90,8 @@ pub(super) struct Transcript {
     pub reason: Option<Reason>,
     pub error: Option<String>,
     pub lacks_program: bool,
+    /// The worker's latest number of slots, if that has changed.
+    pub slots: Option<u16>,
 }
 
 impl Transcript {
@@ -106,6 +108,7 @@ impl Transcript {
             reason: None,
             error: None,
             lacks_program: false,
+            slots: None,
         }
     }
 }
@@ -256,6 +259,7 @@ impl<'a> Output<'a> {
             Tag::GaveUp => from.has_given_up = true,
             Tag::Failed => from.failures += 1,
             Tag::SilentConsumer => from.silent_consumers.push(text),
+            Tag::Slots => from.slots = text.parse().ok(),
             Tag::Stopped => from.reason = text.parse().ok(),
             Tag::Begin => from.pending[stream as usize].is_held = true,
             Tag::Task => {
@@ -307,6 +311,15 @@ impl<'a> Output<'a> {
                 .then_some("; lost workers are not counted");
             let line = format!("{totals}{}", caveat.unwrap_or_default());
             self.report().line_on_stderr(&line);
+        }
+    }
+
+    /// Names the hosts that were lost or left out, whose warnings may be far up in a long log.
+    pub fn print_fates(&mut self, fates: &sink::HostFates) {
+        if !self.report.is_json() {
+            for line in fates.remarks() {
+                self.report().note(&line);
+            }
         }
     }
 

@@ -113,6 +113,7 @@ impl<'a> Reporter<'a> {
             }
             Event::Concurrency { slots } => {
                 self.settings.slots = self.settings.slots.max(slots);
+                self.report.tell_launcher(Tag::Slots, &slots.to_string());
                 self.json("concurrency", json!({ "slots": slots }));
                 self.note(&format!(
                     "running up to {} at once",

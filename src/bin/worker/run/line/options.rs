@@ -66,6 +66,7 @@ impl RunOptions {
             halts_on_success: self.halt().counts_successes(),
             halts_on_failure: self.halt().counts_failures(),
             wants_attempts: false,
+            wants_starts: false,
             is_joined: false,
         }
     }

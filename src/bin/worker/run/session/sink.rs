@@ -284,6 +284,7 @@ impl OutcomeSink for LedgerSink {
         let state = &mut *self.state();
         match progress {
             Progress::Added => state.ledger.on_added_task(),
+            Progress::Started(..) | Progress::Hosts(_) => {}
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
             Progress::Retry(input, failure) => {

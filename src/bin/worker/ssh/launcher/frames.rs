@@ -1,6 +1,7 @@
 //! Turns the frames of a host's agent into output and into events for the supervisor.
 
 use super::Launcher;
+use crate::sink::HostFate;
 use crate::ssh::output::{Stream, Transcript};
 use crate::ssh::protocol::{Frame, Packet, Predecessor};
 use crate::ssh::supervisor::{Event, Exit, Failure, Reason};
@@ -39,6 +40,10 @@ impl Launcher<'_> {
                 self.output
                     .detail(host, &format!("its worker runs as process {pid}"));
                 self.check_machine(index, machine.clone());
+                self.fates[index] = match self.fates[index] {
+                    HostFate::LeftOut | HostFate::Worked => HostFate::Worked,
+                    HostFate::Lost | HostFate::Returned => HostFate::Returned,
+                };
                 self.workers[index] = Some(Predecessor { pid, machine });
                 return Some(Event::Started);
             }
@@ -74,6 +79,12 @@ impl Launcher<'_> {
             }
             Frame::Refused(reason) => Event::Failed(Failure::permanent(reason)),
         };
+        if let Some(slots) = transcript.slots.take() {
+            self.changed_slots[index] = Some(slots);
+        }
+        if matches!(&event, Event::Exited(exit, reason) if !exit.is_normal(*reason)) {
+            self.fates[index] = HostFate::Lost;
+        }
         if transcript.has_given_up {
             self.supervisor.on_given_up();
         }
