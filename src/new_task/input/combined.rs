@@ -106,7 +106,7 @@ fn chunks(combinations: Combinations) -> impl Iterator<Item = Chunk> {
             size += body.len();
             chunk.bytes += 1;
             let end = b"\0";
-            chunk.records.push_back(Record { number, body, end });
+            chunk.records.push_back(Record::new(number, body, end));
         }
         (chunk.bytes > 0).then_some(chunk)
     })

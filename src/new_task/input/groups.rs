@@ -95,11 +95,11 @@ impl Groups {
             return None;
         }
         self.number += 1;
-        Some(Record {
-            number: self.number,
-            body: std::mem::take(&mut self.body),
-            end: b"",
-        })
+        Some(Record::new(
+            self.number,
+            std::mem::take(&mut self.body),
+            b"",
+        ))
     }
 }
 

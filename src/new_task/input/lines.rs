@@ -155,7 +155,7 @@ impl<R: Read> LineReader<R> {
         } else {
             self.count += 1;
             let number = self.count;
-            chunk.records.push_back(Record { number, body, end });
+            chunk.records.push_back(Record::new(number, body, end));
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use super::list::{Chunks, ListSource};
 use super::record::{Chunk, Record};
 use crate::base::Fault;
 use crate::publisher::Content;
-use crate::task::{Task, TaskOptions, Template};
+use crate::task::{Task, TaskOptions, Template, headers};
 use crossbeam_channel::{Receiver, TryRecvError};
 
 /// A task on its way to the broker.
@@ -44,11 +44,10 @@ pub struct Pending {
 impl Pending {
     pub fn single(body: Vec<u8>, options: &TaskOptions) -> Self {
         let mut pending = Self::empty(options);
-        pending.received.records.push_back(Record {
-            number: 1,
-            body,
-            end: b"\n",
-        });
+        pending
+            .received
+            .records
+            .push_back(Record::new(1, body, b"\n"));
         pending
     }
 
@@ -120,12 +119,22 @@ impl Pending {
     }
 
     pub fn next_task(&mut self) -> Option<PendingTask> {
-        let Record { number, body, end } = self.next_record()?;
+        let Record {
+            number,
+            body,
+            end,
+            same_output_as,
+        } = self.next_record()?;
         if self.keeps_numbers {
             self.template.skip_to(number);
         }
         let mut task = self.template.task(body);
         task.properties = task.properties.with_correlation_id(number.to_string());
+        if let Some(owner) = same_output_as {
+            task.properties = task
+                .properties
+                .with_header(headers::SAME_OUTPUT_AS, owner.to_string());
+        }
         Some(PendingTask { number, task, end })
     }
 

@@ -3,6 +3,7 @@
 use crate::base::{Fault, Kind};
 use std::collections::VecDeque;
 use std::io;
+use std::num::NonZeroU64;
 
 /// Bytes per read: enough for few system calls, while the records read ahead stay within a megabyte.
 pub const READ_SIZE: usize = 32 * 1024;
@@ -17,6 +18,19 @@ pub struct Record {
     pub body: Vec<u8>,
     /// The terminator to write to the `--unsent` file. An unterminated last record gets one too.
     pub end: &'static [u8],
+    /// In a run with `--output`, the position of another input that has the same file.
+    pub same_output_as: Option<NonZeroU64>,
+}
+
+impl Record {
+    pub fn new(number: u64, body: Vec<u8>, end: &'static [u8]) -> Self {
+        Self {
+            number,
+            body,
+            end,
+            same_output_as: None,
+        }
+    }
 }
 
 /// What happens to the empty lines, records or rows of a list.

@@ -30,7 +30,7 @@ fn fits(logged: &LoggedTasks, number: u64, body: &[u8]) -> bool {
     let body = body.to_vec();
     let end = b"\n";
     let mut chunk = Chunk {
-        records: [Record { number, body, end }].into(),
+        records: [Record::new(number, body, end)].into(),
         ..Chunk::default()
     };
     logged.skip_logged(&mut chunk).is_ok()

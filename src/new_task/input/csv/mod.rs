@@ -114,11 +114,9 @@ impl CsvReader {
                 }
                 let body = self.header.encode(&self.row)?;
                 size += body.len();
-                chunk.records.push_back(Record {
-                    number: self.count,
-                    body,
-                    end: b"\n",
-                });
+                chunk
+                    .records
+                    .push_back(Record::new(self.count, body, b"\n"));
             }
             if size >= READ_SIZE || !self.rows.has_buffered_line() {
                 return Ok(());

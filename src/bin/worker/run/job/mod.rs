@@ -7,6 +7,7 @@
 //! - A `lock` with its `heartbeat` keeps two calls from running one job, and a `line_lock` from starting it.
 //! - `counts` follow from the ledger, to which `other_workers` adds the outcomes in the history.
 //!   `line_jobs` combines the ledgers of the jobs that have one line.
+//! - `outputs` gives each file of `--output` one input, and `restarts` finds the inputs that were started again.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
 //!   `relocation` follows a moved directory.
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
@@ -28,10 +29,12 @@ pub(super) mod lookup;
 pub(super) mod needs;
 pub(super) mod next_step;
 pub(super) mod other_workers;
+pub(super) mod outputs;
 pub(super) mod place;
 pub(super) mod prune;
 pub(super) mod record;
 pub(super) mod relocation;
+pub(super) mod restarts;
 pub(super) mod source;
 pub(super) mod stale;
 pub(super) mod store;

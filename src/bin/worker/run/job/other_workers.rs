@@ -5,7 +5,7 @@ use super::record::Record;
 use crate::admin;
 use crate::sink::Ending;
 use crate::table::Table;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use work_queue::base::{Fault, Kind, counted};
 use work_queue::history::{Attempt, Outcome};
 use work_queue::output::{Report, Verbosity};
@@ -16,6 +16,8 @@ use work_queue::task::{MAX_POSITION_OF_ID, position_of_id};
 pub struct Others {
     inputs: Table<Option<Ending>>,
     added: HashMap<u128, Ending>,
+    /// The hosts whose workers have passed an input on stdin, although the run passes it as an argument.
+    stdin_hosts: BTreeSet<String>,
 }
 
 impl Others {
@@ -28,6 +30,8 @@ impl Others {
         }
         let mut silent = report.for_thread(Verbosity::Quiet);
         let batches = record.batches();
+        let command = record.work().command_args();
+        let has_arguments = command.is_ok_and(|it| it.display().is_ok_and(|it| it.contains_body()));
         let read = admin::attempts(config, &mut silent, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
@@ -40,6 +44,9 @@ impl Others {
                 // If the ledger lacks an outcome of its own workers, it lacks the output too.
                 if header.run {
                     return;
+                }
+                if header.stdin && has_arguments && ending == Ending::Done {
+                    others.stdin_hosts.insert(header.host.clone());
                 }
                 let old = others.inputs.get(position);
                 others.inputs.set(position, Some(better(old)));
@@ -55,8 +62,15 @@ impl Others {
         }
     }
 
-    /// Says that so many successes were entered without their output.
-    pub fn warn_about_output(count: u64, report: &Report) {
+    /// Says that so many successes were entered without their output, and whether to doubt them.
+    pub fn warn_about_output(&self, count: u64, report: &Report) {
+        if count > 0 && !self.stdin_hosts.is_empty() {
+            let hosts = Vec::from_iter(self.stdin_hosts.iter().cloned()).join(", ");
+            report.warn_always(&format!(
+                "this job passes each input as an argument, but a worker on {hosts} has passed inputs on \
+                 stdin; they count as done, so check their results"
+            ));
+        }
         if count > 0 {
             report.warn_always(&format!(
                 "the output of {} is missing; another worker has printed it",

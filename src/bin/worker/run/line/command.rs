@@ -140,7 +140,7 @@ impl Work {
         command.hints().into_iter().find(|_| is_doubtful)
     }
 
-    fn command_args(&self) -> Result<CommandArgs, String> {
+    pub fn command_args(&self) -> Result<CommandArgs, String> {
         let mut options = within(&self.options, &[Scope::Format]);
         options.extend(self.has(Name::BodyAsCode).then(|| Name::BodyAsCode.flag()));
         // Without a command, the line is empty until it gets its placeholder.

@@ -1,29 +1,41 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
-use crate::consumer::CommandArgs;
+use crate::consumer::{CommandArgs, Target};
+use crate::run::job::outputs::Owners;
 use crate::template::Input;
 use std::io::{self, IsTerminal as _, Write as _};
 use work_queue::base::{ExitCode, Fault, Kind, escape};
 use work_queue::new_task::Record;
 use work_queue::output::stdout_fault;
 
-/// Prints the commands of the `records`.
+/// Prints the commands of the `records`, except those whose output is up to date.
 pub fn print_commands(
     command: &CommandArgs,
     records: impl Iterator<Item = Result<Record, Fault>>,
 ) -> anyhow::Result<ExitCode> {
     let display = command.display()?;
     let is_terminal = io::stdout().is_terminal();
+    let mut outputs = command.output().map(|it| (Owners::new(it.clone()), it));
     for record in records {
-        let Record { number, body, .. } = record?;
+        let mut record = record?;
+        let number = record.number;
+        let unfit = |why| Fault::new(Kind::Other, format!("input {number}: {why}"));
+        if let Some((owners, template)) = &mut outputs {
+            owners.claim(&mut record);
+            let target = Target::new(template, &record.body).map_err(unfit)?;
+            if let Some(owner) = record.same_output_as {
+                return Err(unfit(target.conflict_with(owner.get())).into());
+            }
+            if target.is_up_to_date() {
+                continue;
+            }
+        }
         let input = Input {
-            body: &body,
+            body: &record.body,
             number: Some(number),
             slot: 0,
         };
-        let text = display
-            .line(input)
-            .map_err(|why| Fault::new(Kind::Other, format!("input {number}: {why}")))?;
+        let text = display.line(input).map_err(unfit)?;
         for line in text.split(|byte| *byte == b'\n') {
             // A list of commands may hold control characters, which only a shell may get as they are.
             let written = if is_terminal {

@@ -6,10 +6,13 @@ use crate::run::job::broker::Broker;
 use crate::run::job::counts::{DOUBTFUL, Figures, INCOMPLETE, State};
 use crate::run::job::ledger::{Counts, Totals};
 use crate::run::job::record::End;
+use crate::run::job::restarts::Restarted;
 use crate::run::job::store::Job;
 use crate::run::job::whole_line::redirection;
+use crate::run::line::name::Name;
+use crate::sink::HostFates;
 use std::time::Duration;
-use work_queue::base::{ExitCode, Fault, Kind, counted};
+use work_queue::base::{ExitCode, Fault, Kind, counted, quoted};
 use work_queue::output::{Report, Verbosity};
 
 /// Nobody asks where the time of a shorter job has gone.
@@ -24,6 +27,21 @@ pub struct Earlier {
     pub before: Counts,
 }
 
+/// What a session has seen, and the ledger does not keep.
+#[derive(Clone, Default)]
+pub struct Observed {
+    /// The inputs that had succeeded before the session.
+    pub done_before: u64,
+    /// The successes that have not run, because of `--output`.
+    pub up_to_date: u64,
+    pub restarted: Option<Restarted>,
+    pub hosts: HostFates,
+}
+
+/// The note of a call in which `--resume` has skipped inputs without looking at their files.
+pub const DELETED_OUTPUTS: &str = "--resume skips what has succeeded, even if its output is gone; \
+    to make deleted outputs again, run the line without --resume";
+
 pub struct Summary<'a> {
     pub job: &'a Job,
     pub broker: &'a Broker,
@@ -31,6 +49,9 @@ pub struct Summary<'a> {
     pub totals: Totals,
     pub earlier: Option<Earlier>,
     pub failures: Failures,
+    pub observed: Observed,
+    /// The successes of workers that the run has not started.
+    pub by_others: u64,
     pub halt_reason: Option<String>,
     pub elapsed: Duration,
 }
@@ -47,12 +68,27 @@ impl Summary<'_> {
             };
             report.warn_always(&format!("job {name}: {INCOMPLETE}{remedy}"));
         }
+        let skipped = self
+            .earlier
+            .map_or(self.observed.done_before, |it| it.listed);
+        if skipped > 0 && self.job.record.work().has(Name::Output) {
+            report.note(DELETED_OUTPUTS);
+        }
         if let Ok(figures) = &self.figures {
             report.json_event("job", || {
                 let mut fields = figures.fields(&self.job.record);
                 if let Some(earlier) = self.earlier {
                     fields["done_now"] = self.done_now(figures).into();
                     fields["done_earlier"] = earlier.listed.into();
+                }
+                let restarted = self.observed.restarted.as_ref().map_or(0, |it| it.count);
+                let further = [
+                    ("up_to_date", self.observed.up_to_date),
+                    ("done_by_others", self.by_others),
+                    ("restarted", restarted),
+                ];
+                for (name, count) in further.into_iter().filter(|(_, count)| *count > 0) {
+                    fields[name] = count.into();
                 }
                 fields
             });
@@ -73,6 +109,7 @@ impl Summary<'_> {
             let mut parts = vec![self.totals()];
             parts.extend(self.remarks());
             let mut lines = vec![parts.join("; ")];
+            lines.extend(self.incidents());
             let is_long = config.is_some() && self.elapsed >= LONG_JOB;
             lines.extend(is_long.then(|| self.details("history")));
             lines
@@ -103,6 +140,7 @@ impl Summary<'_> {
     ) -> Vec<String> {
         let mut lines = vec![self.totals()];
         lines.extend(self.remarks());
+        lines.extend(self.incidents());
         let figures = self.figures.as_ref().ok();
         let has_dead = figures.is_some_and(|it| it.dead > 0);
         let causes = config.filter(|_| has_dead).and_then(|config| {
@@ -189,10 +227,29 @@ impl Summary<'_> {
                 counted(count, "input")
             ));
         }
+        if let count @ 1.. = self.by_others {
+            lines.push(format!("other workers did {}", counted(count, "input")));
+        }
         if let count @ 1.. = self.totals.held {
             let inputs = counted(count, "input");
             lines.push(format!(
                 "the output of {inputs} is kept until the job is resumed"
+            ));
+        }
+        lines
+    }
+
+    /// The lines about hosts and interruptions, whose warnings may be far up in a long log.
+    fn incidents(&self) -> Vec<String> {
+        let mut lines = self.observed.hosts.remarks();
+        if let Some(Restarted { count, list }) = &self.observed.restarted {
+            lines.push(format!(
+                "{} started again after an interruption; for the list:",
+                counted(*count, "input")
+            ));
+            lines.push(format!(
+                "  cat {}",
+                quoted(list.as_os_str().as_encoded_bytes())
             ));
         }
         lines
@@ -212,7 +269,10 @@ impl Summary<'_> {
             Ok(figures) => figures,
             Err(fault) => return format!("job {name} cannot be counted: {fault}"),
         };
-        let mut parts = vec![format!("{} done", self.done_now(figures))];
+        let up_to_date = self.observed.up_to_date;
+        let done = self.done_now(figures).saturating_sub(up_to_date);
+        let mut parts = vec![format!("{done} done")];
+        parts.extend((up_to_date > 0).then(|| format!("{up_to_date} up to date")));
         parts.extend(self.earlier.map(|it| format!("{} done earlier", it.listed)));
         // The broker has no task for a suspect reply, so the figures count its input as gone, or else as left.
         let suspects = self.failures.suspects();

@@ -87,7 +87,10 @@ impl<'a> Conclusion<'a> {
         if config.is_some_and(|config| self.delete_if_empty(config, report)) {
             return self.discard(report);
         }
+        let own = self.sink.totals();
         let mut figures = self.figures(config, report);
+        let by_others = |it: &Figures| it.done.saturating_sub(own.inputs.done + own.added.done);
+        let by_others = figures.as_ref().map_or(0, by_others);
         let is_untouched = |it: &Figures| it.done + it.dead + it.discarded == 0;
         let is_useless = self.is_mistyped
             && figures.as_ref().is_ok_and(is_untouched)
@@ -139,6 +142,8 @@ impl<'a> Conclusion<'a> {
             totals: self.sink.totals(),
             earlier: self.sink.earlier(),
             failures: self.sink.failures(),
+            observed: self.sink.observed(),
+            by_others,
             halt_reason: halted.map(|it| it.reason),
             elapsed: self.started.elapsed(),
         };
@@ -251,7 +256,7 @@ impl<'a> Conclusion<'a> {
         let others = Others::read(&self.job.record, config, report)?;
         let before = self.sink.totals().inputs.done;
         self.sink.enter(&others);
-        Others::warn_about_output(self.sink.totals().inputs.done - before, report);
+        others.warn_about_output(self.sink.totals().inputs.done - before, report);
         Ok(())
     }
 

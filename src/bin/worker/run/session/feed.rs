@@ -4,6 +4,7 @@ use super::review::Review;
 use super::sink::LedgerSink;
 use crate::run::job::ledger::matching::{Matcher, Mismatch};
 use crate::run::job::ledger::{DigestFile, Ledger, MAX_DIGESTS};
+use crate::run::job::outputs::Outputs;
 use crate::run::job::store::Job;
 use crate::run::line::advice::WORDS_TIP;
 use std::collections::VecDeque;
@@ -190,8 +191,15 @@ impl Feed {
         mut digests: DigestFile,
         sink: Option<LedgerSink>,
         report: &Report,
-    ) -> (List, Filter, Arc<AtomicU64>) {
-        let (mut matcher, mut ahead) = (self.matcher, self.ahead);
+    ) -> Result<(List, Filter, Arc<AtomicU64>), Fault> {
+        let (mut list, mut matcher, mut ahead) = (self.list, self.matcher, self.ahead);
+        let command = job.record.work().command_args();
+        let command = command.map_err(|text| Fault::new(Kind::Config, text))?;
+        if command.display()?.contains_body() {
+            list.pass_as_arguments();
+        }
+        let outputs = command.output().map(|it| Outputs::open(job, it));
+        let mut outputs = outputs.transpose()?;
         let inputs = Arc::new(AtomicU64::new(self.inputs_before));
         let (job, count) = (job.clone(), Arc::clone(&inputs));
         let (review, report) = (self.review, report.for_thread(Verbosity::Normal));
@@ -202,6 +210,9 @@ impl Feed {
             if !ahead.is_empty() {
                 ahead.append(records);
                 *records = mem::take(&mut ahead);
+            }
+            if let Some(outputs) = &mut outputs {
+                outputs.claim(records)?;
             }
             let recorded = digests.append(&matcher.take_new());
             recorded.map_err(|error| job.cannot_write(&error))?;
@@ -217,7 +228,7 @@ impl Feed {
             }
             Ok(())
         };
-        (self.list, Box::new(filter), inputs)
+        Ok((list, Box::new(filter), inputs))
     }
 }
 

@@ -213,7 +213,7 @@ fn begin_list(job: &Job, inputs: u64, others: &Others, report: &Report) -> Resul
     ledger.set_length(inputs);
     let before = ledger.totals().inputs.done;
     others.enter(&mut ledger, &mut |_| {});
-    Others::warn_about_output(ledger.totals().inputs.done - before, report);
+    others.warn_about_output(ledger.totals().inputs.done - before, report);
     ledger.apply(&Entry::NewList(inputs));
     journal
         .rewrite(&ledger)

@@ -135,7 +135,7 @@ impl<'a> Session<'a> {
         let sending = feed.zip(digests).map(|(feed, digests)| {
             let review = feed.review();
             let parts =
-                feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report);
+                feed.into_parts(&self.job, digests, (!is_new).then(|| sink.clone()), report)?;
             Sending::start(parts, review, &self.job, sink.clone(), self.broker, report)
         });
         let sending = sending.transpose()?;

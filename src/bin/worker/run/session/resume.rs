@@ -20,6 +20,7 @@ use crate::run::line::name::{Name, is_one_of};
 use crate::run::line::request::Request;
 use crate::run::line::scope::Scope;
 use crate::run::output::joblog;
+use crate::run::output::summary::DELETED_OUTPUTS;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -168,6 +169,9 @@ fn report_done(job: &Job, leftovers: Leftovers, broker: &Broker, report: &Report
         "job {name} is done: {}",
         display(&job.record.command)
     ));
+    if job.record.work().has(Name::Output) {
+        report.note(DELETED_OUTPUTS);
+    }
     let added = leftovers.tasks + leftovers.dead;
     if added > 0 && !job.record.queues.has_stale_tasks {
         report.warn_always(&format!(

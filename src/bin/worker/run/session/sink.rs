@@ -8,12 +8,14 @@ use super::halting::{Halted, Halting};
 use crate::run::job::ledger::matching::Removed;
 use crate::run::job::ledger::{Entry, Journal, Ledger, Totals};
 use crate::run::job::other_workers::Others;
+use crate::run::job::restarts::Restarts;
 use crate::run::job::store::Job;
+use crate::run::line::name::Name;
 use crate::run::line::options::RunOptions;
 use crate::run::output::failures::Failures;
 use crate::run::output::joblog::JobLog;
 use crate::run::output::stdout;
-use crate::run::output::summary::Earlier;
+use crate::run::output::summary::{Earlier, Observed};
 use crate::sink::{
     Ending, Halt, JobSettings, MAX_RANGES, Notice, OutcomeSink, Output, Progress, Receipt,
     TaskOutcome, Waker,
@@ -43,6 +45,9 @@ struct State {
     /// The inputs that have failed in this session, and whose stderr is held.
     held_errors: BTreeSet<u64>,
     failures: Failures,
+    observed: Observed,
+    /// Absent where no command can find half a file.
+    restarts: Option<Restarts>,
     halting: Halting,
     /// What the session has had of a list that is not the job's first.
     later: Option<Later>,
@@ -81,8 +86,18 @@ impl LedgerSink {
         report: &Report,
     ) -> Result<Self, Fault> {
         let (ledger, journal) = job.open_ledger()?;
+        let work = job.record.work();
+        let is_exempt = [Name::Output, Name::Lines, Name::JsonLines].map(|it| work.has(it));
+        let restarts = (!is_exempt.contains(&true))
+            .then(|| Restarts::open(job))
+            .flatten();
+        let observed = Observed {
+            done_before: ledger.totals().inputs.done,
+            ..Observed::default()
+        };
         let settings = JobSettings {
             wants_attempts: joblog.is_some(),
+            wants_starts: restarts.is_some(),
             ..options.settings(
                 job.record.batches(),
                 report.is_terminal() && !report.is_json(),
@@ -96,6 +111,8 @@ impl LedgerSink {
             unprinted: HashMap::new(),
             held_errors: BTreeSet::new(),
             failures: Failures::default(),
+            observed,
+            restarts,
             halting: Halting::new(options.halt()),
             report: report.for_thread(Verbosity::Verbose),
             signal: signal.clone(),
@@ -213,6 +230,15 @@ impl LedgerSink {
         self.state().failures.clone()
     }
 
+    /// What the summary says beyond the ledger's totals. Call this once.
+    pub fn observed(&self) -> Observed {
+        let state = self.state();
+        Observed {
+            restarted: state.restarts.as_ref().and_then(Restarts::take),
+            ..state.observed.clone()
+        }
+    }
+
     pub fn totals(&self) -> Totals {
         self.state().ledger.totals()
     }
@@ -284,7 +310,12 @@ impl OutcomeSink for LedgerSink {
         let state = &mut *self.state();
         match progress {
             Progress::Added => state.ledger.on_added_task(),
-            Progress::Started(..) | Progress::Hosts(_) => {}
+            Progress::Started(position, input) => {
+                if let Some(restarts) = &mut state.restarts {
+                    restarts.on_start(*position, input);
+                }
+            }
+            Progress::Hosts(fates) => state.observed.hosts.extend(fates),
             Progress::Lines(input) => state.on_lines(*input, output),
             Progress::Suspect(positions) => state.update(|state| state.revoke(positions)),
             Progress::Retry(input, failure) => {
@@ -301,6 +332,7 @@ impl OutcomeSink for LedgerSink {
                 }
                 if let Some((position, failure)) = input.zip(failure.as_ref()) {
                     state.failures.on_retry(position, failure);
+                    state.on_verdict(position);
                 }
             }
         }

@@ -8,7 +8,7 @@ mod staging;
 mod target;
 mod tree;
 
-use target::Target;
+pub use target::Target;
 
 use super::slot::Slot;
 use crate::consumer::core::{CannotRun, ExitStatus, Input};
@@ -89,9 +89,7 @@ fn target_of<'a>(template: &'a OutputTemplate, task: &'a Task) -> Result<Target<
     let target = Target::new(template, task.item())?;
     match headers::count(task, headers::SAME_OUTPUT_AS) {
         0 => Ok(target),
-        position => Err(format!(
-            "its output `{target}` belongs to input {position}; each input needs its own name in --output"
-        )),
+        position => Err(target.conflict_with(position)),
     }
 }
 

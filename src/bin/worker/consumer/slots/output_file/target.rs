@@ -50,6 +50,13 @@ impl<'a> Target<'a> {
         output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
     }
 
+    /// The error of an input whose output is that of the input at `position`.
+    pub fn conflict_with(&self, position: u64) -> String {
+        format!(
+            "its output `{self}` belongs to input {position}; --output must give each input its own"
+        )
+    }
+
     /// Whether the whole input is the name of its own output.
     pub(super) fn is_whole_input(&self) -> bool {
         let input = Path::new(OsStr::from_bytes(self.body));

@@ -297,11 +297,7 @@ impl Groups {
             self.hash.update(line);
             self.lines += 1;
             if truncated(self.hash.clone().finish()) == digest {
-                found.push(Record {
-                    number: position.into(),
-                    body: mem::take(&mut self.body),
-                    end: b"",
-                });
+                found.push(Record::new(position.into(), mem::take(&mut self.body), b""));
                 (self.hash, self.lines) = (Context::new(&SHA256), 0);
                 self.expected.pop_front();
             } else if self.lines >= self.size {

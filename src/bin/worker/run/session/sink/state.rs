@@ -40,14 +40,17 @@ impl State {
         let output = joined.as_ref().unwrap_or(output);
         let step = self.ledger.step(position);
         if step == Step::Discard {
+            self.on_verdict(position);
             return Ok(());
         }
+        self.observed.up_to_date += u64::from(outcome.is_up_to_date);
         let entry = match step {
             Step::Print if self.print(output) => Entry::settled(position, outcome.ending),
             _ => Entry::Held(position, Some(outcome.ending)),
         };
         self.log(position, outcome, output);
         self.journal.append(&entry, output)?;
+        self.on_verdict(position);
         // An error must not wait for a next session, which may never come. That one prints it again.
         if !self.ledger.has_stdout() {
             stdout::print_stderr(&self.report, &output.stderr);
@@ -89,6 +92,12 @@ impl State {
             }
         }
         self.print_due()
+    }
+
+    pub(super) fn on_verdict(&mut self, position: u64) {
+        if let Some(restarts) = &mut self.restarts {
+            restarts.on_verdict(position);
+        }
     }
 
     /// Prints the lines of a running task if its output is due, and otherwise keeps them.

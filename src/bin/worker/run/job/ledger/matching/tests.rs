@@ -33,11 +33,7 @@ struct Job {
 }
 
 fn records(bodies: &[&str]) -> VecDeque<Record> {
-    let record = |body: &&str| Record {
-        number: 0,
-        body: body.as_bytes().to_vec(),
-        end: b"",
-    };
+    let record = |body: &&str| Record::new(0, body.as_bytes().to_vec(), b"");
     bodies.iter().map(record).collect()
 }
 

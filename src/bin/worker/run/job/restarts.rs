@@ -1,0 +1,96 @@
+//! Finds the inputs that were started again after an interruption. Their commands may have found half a file.
+//!
+//! The broker cannot tell: it flags tasks that only waited in a worker, and a later list has new tasks. So a file
+//! in the job's directory has the positions of the running inputs. This serves only the summary, so errors are ignored.
+
+use super::store::Job;
+use std::collections::{HashMap, HashSet};
+use std::fs::{self, File, OpenOptions};
+use std::io::Write as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::path::PathBuf;
+
+/// The size of a position in the table, in bytes. A free cell has the position 0.
+const CELL: usize = size_of::<u64>();
+
+/// The inputs that a summary has counted.
+#[derive(Clone)]
+pub struct Restarted {
+    pub count: u64,
+    /// The file with a line for each input.
+    pub list: PathBuf,
+}
+
+pub struct Restarts {
+    table: File,
+    /// The offset in the table of each input that has started, and whose attempt has no verdict.
+    running: HashMap<u64, u64>,
+    free: Vec<u64>,
+    /// The inputs that this session has added to the list.
+    listed: HashSet<u64>,
+    /// The list that no summary has counted yet, and its name from then on.
+    uncounted: PathBuf,
+    counted: PathBuf,
+}
+
+impl Restarts {
+    pub fn open(job: &Job) -> Option<Self> {
+        // The batch tells jobs of one name apart.
+        let file = |name| job.file(&format!("{name}-{}", job.record.batch));
+        let mut restarts = Self {
+            table: private().write(true).open(file("running")).ok()?,
+            running: HashMap::new(),
+            free: Vec::new(),
+            listed: HashSet::new(),
+            uncounted: file("restarted"),
+            counted: job.file("restarted"),
+        };
+        let cells = fs::read(file("running")).ok()?;
+        for (offset, cell) in (0..).step_by(CELL).zip(cells.chunks_exact(CELL)) {
+            match u64::from_le_bytes(cell.try_into().ok()?) {
+                0 => restarts.free.push(offset),
+                position => restarts
+                    .free
+                    .extend(restarts.running.insert(position, offset)),
+            }
+        }
+        Some(restarts)
+    }
+
+    /// `input` is the input at `position`, as one escaped line.
+    pub fn on_start(&mut self, position: u64, input: &str) {
+        if !self.running.contains_key(&position) {
+            let end = (self.running.len() * CELL) as u64;
+            let offset = self.free.pop().unwrap_or(end);
+            self.running.insert(position, offset);
+            let _ = self.table.write_all_at(&position.to_le_bytes(), offset);
+        } else if self.listed.insert(position) {
+            let list = private().append(true).open(&self.uncounted);
+            let _ = list.and_then(|mut list| list.write_all(format!("{input}\n").as_bytes()));
+        }
+    }
+
+    /// The attempt of the input at `position` has succeeded or failed by itself.
+    pub fn on_verdict(&mut self, position: u64) {
+        if let Some(offset) = self.running.remove(&position) {
+            self.free.push(offset);
+            let _ = self.table.write_all_at(&[0; CELL], offset);
+        }
+    }
+
+    /// The inputs that were started again since the job's last summary.
+    pub fn take(&self) -> Option<Restarted> {
+        let lines = fs::read(&self.uncounted).ok()?;
+        fs::rename(&self.uncounted, &self.counted).ok()?;
+        Some(Restarted {
+            count: memchr::memchr_iter(b'\n', &lines).count() as u64,
+            list: self.counted.clone(),
+        })
+    }
+}
+
+fn private() -> OpenOptions {
+    let mut options = File::options();
+    options.create(true).mode(0o600);
+    options
+}
