@@ -9,7 +9,7 @@
 //!   `line_jobs` combines the ledgers of the jobs that have one line.
 //! - `outputs` gives each file of `--output` one input, and `restarts` finds the inputs that were started again.
 //! - `choice` finds the job of `--resume`, and `lookup` that of `--job`. A job belongs to a `place`, and
-//!   `relocation` follows a moved directory.
+//!   `relocation` follows a moved directory. `directory` moves a call there.
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
 //!   A job that is done may have `stale` tasks.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
@@ -19,6 +19,7 @@ pub(super) mod choice;
 pub(super) mod counts;
 pub(super) mod delete;
 pub(super) mod destination;
+pub(super) mod directory;
 mod heartbeat;
 pub mod ledger;
 pub(super) mod line_jobs;

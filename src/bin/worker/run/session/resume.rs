@@ -8,6 +8,7 @@ use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::choice::{self, Choice};
 use crate::run::job::destination;
+use crate::run::job::directory::restart_in_directory;
 use crate::run::job::line_jobs;
 use crate::run::job::lookup::select_job;
 use crate::run::job::needs::Needs;
@@ -16,17 +17,12 @@ use crate::run::job::relocation::relocate;
 use crate::run::job::store::Job;
 use crate::run::job::transition::{Correction, Transition};
 use crate::run::job::word::display;
-use crate::run::line::name::{Name, is_one_of};
+use crate::run::line::name::Name;
 use crate::run::line::request::Request;
-use crate::run::line::scope::Scope;
 use crate::run::output::joblog;
 use crate::run::output::summary::DELETED_OUTPUTS;
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt as _;
-use std::process::Command;
-use std::{env, io, path};
 use work_queue::base::{ExitCode, Fault, Kind, counted, interrupt_handle, working_directory};
-use work_queue::cli::{CONCEALED, Common, GivenOption};
+use work_queue::cli::{Common, GivenOption};
 use work_queue::output::{Report, Verbosity};
 
 /// Any command in `request` replaces the job's.
@@ -75,7 +71,8 @@ pub fn resume(request: &Request, common: &Common, report: &mut Report) -> anyhow
     }
     if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
         drop(lock);
-        return Err(restart_in_directory(&job, &given, &request.words, common).into());
+        let call = ["run".into(), Name::Resume.with_value(name.as_str()).word];
+        return Err(restart_in_directory(&job, &call, &given, &request.words, common).into());
     }
     warn_about_changed_link(&job, report);
     line_jobs::warn_if_superseded(&job, report);
@@ -208,49 +205,4 @@ fn directory_is_gone(job: &Job, broker: &Broker) -> Fault {
     );
     let hint = broker.resume_hint(&job.name) + " --workdir DIR";
     Fault::new(Kind::Config, text).with_commands(vec![hint])
-}
-
-/// Executes this command anew in the job's directory, so that commands inherit the right `PWD`. Returns
-/// only on failure.
-fn restart_in_directory(
-    job: &Job,
-    given: &[GivenOption],
-    words: &[OsString],
-    common: &Common,
-) -> Fault {
-    let directory = job.record.list_directory();
-    let mut work = job.record.work();
-    work.override_with(given);
-    let is_local_path = |option: &GivenOption| {
-        // With `--workdir`, the logs are below that directory.
-        (Name::LogDir.matches(option) && !work.has(Name::Workdir))
-            || is_one_of(option, &[Name::Sshloginfile, Name::Joblog])
-            || Scope::Credentials.has(&option.name)
-    };
-    let restart = || -> io::Result<io::Error> {
-        let mut command = Command::new(env::current_exe()?);
-        command.args([
-            "run".into(),
-            Name::Resume.with_value(job.name.as_str()).word,
-        ]);
-        for option in given {
-            if is_local_path(option) {
-                let path = path::absolute(option.value())?;
-                command.arg(GivenOption::with_value(&option.name, path).word);
-            } else if !is_one_of(option, &[Name::Resume, Name::Queue, Name::Url]) {
-                command.arg(&option.word);
-            }
-        }
-        command.arg("--").args(words);
-        command.envs(common.has_url().then(|| ("AMQP_URL", common.url())));
-        command.env_remove(CONCEALED).env("PWD", &directory);
-        Ok(command.current_dir(&directory).exec())
-    };
-    let (Ok(error) | Err(error)) = restart();
-    let text = format!(
-        "cannot run job {} in {}: {error}",
-        job.name,
-        directory.display()
-    );
-    Fault::new(Kind::Config, text)
 }
