@@ -11,6 +11,7 @@ use work_queue::cli::{CommandLine, Common, GivenOption};
 use work_queue::queues::QueueName;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
+       worker --job NAME [OPTIONS]
        worker SUBCOMMAND [OPTIONS]";
 
 /// Run a command for each task in a durable queue
@@ -24,6 +25,7 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 /// dot in the body, and the tasks leave the queue.
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
+#[command(mut_group("what_to_run", |group| group.arg("job")))]
 #[command(
     disable_help_subcommand = true,
     subcommand_help_heading = "Subcommands"
@@ -38,9 +40,11 @@ pub struct EntryArgs {
     #[command(flatten)]
     admin_flags: AdminFlags,
 
-    /// Select a job of `worker run`; `last` is this directory's latest
+    /// Join a running job of `worker run`, or select it for a subcommand; `last` is this directory's latest
     ///
-    /// A subcommand then uses the job's queue and broker. Any broker but the private one needs its URL.
+    /// Without a subcommand, this worker or the hosts of its -S run the job's command, with the job's directory
+    /// and options, until the job is done. A subcommand uses the job's queue and broker. Any broker but the
+    /// private one needs its URL.
     #[arg(long, value_name = "NAME", help_heading = "Queue")]
     pub(super) job: Option<QueueName>,
 
@@ -161,7 +165,9 @@ impl CommandLine for EntryArgs {
     }
 
     fn runs_commands(&self) -> bool {
-        self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
+        let joins =
+            self.job.is_some() && self.subcommand.is_none() && self.admin_action().is_none();
+        joins || self.worker.has_command() || matches!(self.subcommand, Some(WorkerCommand::Run(_)))
     }
 }
 
@@ -174,13 +180,15 @@ impl EntryArgs {
                 "`run` takes --job only with a --resume that has no name; -q NAME names a new job, and -j N sets the slots"
             }
             Some(WorkerCommand::Broker(_)) => "--job cannot be used with `broker`",
-            None if self.admin_action().is_none() => {
-                "--job needs a subcommand, as in: worker status --job last"
-            }
             // A conflict in clap would also refuse `TASK_QUEUE`.
             _ if self.given.iter().any(|option| option.name == "queue") => {
                 "--job cannot be used with --queue, because it selects the job's queue"
             }
+            None if self.admin_action().is_some() => return None,
+            None if self.worker.has_command() => {
+                "--job runs the job's own command, so it takes no COMMAND"
+            }
+            None => return run::join_mistake(&self.given),
             _ => return None,
         };
         Some(text.to_owned())

@@ -47,6 +47,9 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
         }
         Some(WorkerCommand::Broker(args)) => broker::run(args, report),
         _ => {
+            if let Some(name) = &args.job {
+                return run::join(name, &args.given, &args.worker.common, report);
+            }
             let _progress = progress_of_hosts(&args.worker, report);
             consumer::run(&args.worker, report)
         }

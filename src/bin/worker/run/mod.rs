@@ -7,9 +7,11 @@
 //! - [`mod@line`]: what the user typed, and the plan that follows from it.
 //! - [`job`]: what is stored, and how jobs are found, listed and deleted.
 //! - [`session`]: one start or continuation of a job.
+//! - [`mod@join`]: `worker --job`, a further worker for a running job.
 //! - [`output`]: stdout, the job log and the summary.
 
 pub mod job;
+mod join;
 mod line;
 mod output;
 mod session;
@@ -20,6 +22,7 @@ pub use job::list::{list_jobs, note_next_step};
 pub use job::lookup::{has_jobs, is_job, latest_here, select_job};
 pub use job::stale::note_if_done;
 pub use job::store::Job;
+pub use join::{join, join_mistake};
 pub use line::args::{JobsArgs, RunArgs};
 pub use line::form::disambiguate;
 pub use line::help::describe;

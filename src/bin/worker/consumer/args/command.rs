@@ -20,6 +20,8 @@ use work_queue::cli::Common;
 
 #[derive(Args, Debug)]
 #[command(group = ArgGroup::new("task_format").requires("command"))]
+// `--job` joins this group, because it takes the command from the job.
+#[command(group = ArgGroup::new("what_to_run").arg("command").multiple(true))]
 pub struct CommandArgs {
     /// Command to run for each task, with its arguments; exit code 0 means done
     #[arg(last = true, value_name = "COMMAND", value_hint = ValueHint::CommandWithArguments)]
@@ -92,7 +94,7 @@ pub struct CommandArgs {
     lists: Option<NonZeroUsize>,
 
     /// Set the environment variable VAR to the slot number, counted from 0
-    #[arg(long, value_name = "VAR", value_parser = variable_name, requires = "command")]
+    #[arg(long, value_name = "VAR", value_parser = variable_name, requires = "what_to_run")]
     process_slot_var: Option<String>,
 
     /// Give COMMAND the broker's URL in `AMQP_URL`, so it can send tasks
@@ -106,7 +108,7 @@ pub struct CommandArgs {
     ///
     /// The file is ID.ATTEMPT.log, and is written as the output is produced. `worker status`, `history list` and
     /// `dead list` name it. COMMAND's stdout is then a pipe, never the terminal. Nothing removes old files.
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "command")]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, requires = "what_to_run")]
     pub log_dir: Option<PathBuf>,
 
     /// Print the command that a task with this body would run, quoted for a shell, then exit
@@ -114,11 +116,11 @@ pub struct CommandArgs {
     pub dry_run: Option<OsString>,
 
     /// Treat these exit codes like 0, separated by commas, as in `--ok-exit 1` for grep
-    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code, requires = "command", conflicts_with_all = ["lines", "json_lines"], help_heading = "Failures")]
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = exit_code, requires = "what_to_run", conflicts_with_all = ["lines", "json_lines"], help_heading = "Failures")]
     ok_exit: Vec<u8>,
 
     /// After DUR, send TERM to COMMAND and its children; the task fails
-    #[arg(value_parser = duration, long, value_name = "DUR", requires = "command", help_heading = "Failures")]
+    #[arg(value_parser = duration, long, value_name = "DUR", requires = "what_to_run", help_heading = "Failures")]
     timeout: Option<Duration>,
 
     /// Send KILL if COMMAND still runs DUR after TERM, or a persistent one DUR after the end of its input

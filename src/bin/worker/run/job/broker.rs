@@ -30,6 +30,8 @@ pub struct Broker {
     pub options: Vec<GivenOption>,
     /// What a suggested command needs to reach this broker.
     access_options: String,
+    /// The `-S` and `--sshloginfile` of this call.
+    hosts: Vec<GivenOption>,
     common: Common,
     connection_name: String,
     /// `--retry-for`.
@@ -96,6 +98,7 @@ impl Broker {
             watch: None,
             options,
             access_options: access_options(given),
+            hosts: within(given, &[Scope::Hosts]),
             common: parse_options(&shared, &[]).map_err(|text| Fault::new(Kind::Config, text))?,
             connection_name: format!("worker {}", report.worker_id()),
             retry_for: retry_for.and_then(|value| value.to_str()?.parse().ok()),
@@ -164,9 +167,20 @@ impl Broker {
             }
             (None, None) => {}
         }
-        let text = format!("job {name} is running; to watch it:");
-        Fault::new(Kind::NotAccepted, text)
-            .with_commands(vec![self.job_hint("status --watch", name)])
+        let mut commands = vec![self.job_hint("status --watch", name)];
+        let mut purpose = "to watch it";
+        let recorded = job.record.work().options;
+        let is_new = |it: &&GivenOption| recorded.iter().all(|old| old.word != it.word);
+        let hosts: Vec<_> = self.hosts.iter().filter(is_new).map(host_option).collect();
+        if !hosts.is_empty() {
+            purpose = "to watch it, or to add these hosts";
+            commands.push(self.hint(&format!("{} {}", name.as_option("--job"), hosts.join(" "))));
+        }
+        Fault::new(
+            Kind::NotAccepted,
+            format!("job {name} is running; {purpose}:"),
+        )
+        .with_commands(commands)
     }
 
     /// The command that applies `subcommand` to the job `name`.
@@ -251,6 +265,15 @@ fn chooses_private(common: &Common, report: &Report) -> bool {
 
 fn is_private(url: &str, report: &Report) -> bool {
     private::saved_url(report).is_some_and(|own| own == url)
+}
+
+fn host_option(option: &GivenOption) -> String {
+    let name = if Name::Sshlogin.matches(option) {
+        "-S"
+    } else {
+        "--sshloginfile"
+    };
+    format!("{name} {}", quoted(option.value().as_encoded_bytes()))
 }
 
 /// The options with which the user has reached the broker, each after a space.

@@ -65,7 +65,12 @@ impl Others {
     /// Says that so many successes were entered without their output, and whether to doubt them.
     pub fn warn_about_output(&self, count: u64, report: &Report) {
         if count > 0 && !self.stdin_hosts.is_empty() {
-            let hosts = Vec::from_iter(self.stdin_hosts.iter().cloned()).join(", ");
+            let hosts = self
+                .stdin_hosts
+                .iter()
+                .cloned()
+                .collect::<Vec<_>>()
+                .join(", ");
             report.warn_always(&format!(
                 "this job passes each input as an argument, but a worker on {hosts} has passed inputs on \
                  stdin; they count as done, so check their results"

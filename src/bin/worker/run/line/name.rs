@@ -28,6 +28,8 @@ pub enum Name {
     Link,
     LogDir,
     LogFormat,
+    MaxTasks,
+    Metrics,
     Null,
     OnFailure,
     Output,

@@ -8,6 +8,7 @@ use super::sink::LedgerSink;
 use super::{Origin, Session, count_with_workers};
 use crate::admin::{self, Action, CancelSyntax, CancelTarget, Consent, Selection};
 use crate::observe::Leftovers;
+use crate::requests::{self, Client};
 use crate::run::job::broker::{Broker, admin_config, with_connection};
 use crate::run::job::ledger::Entry;
 use crate::run::job::line_lock::LineLock;
@@ -25,6 +26,7 @@ use work_queue::output::{Report, Verbosity};
 
 /// By then, the hosts of a killed `-S` have suspended their commands, and their connections are closed.
 const HOSTS_TIMEOUT: Duration = Duration::from_secs(45);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct LaterList {
@@ -234,9 +236,13 @@ fn stop_earlier_tasks(
         );
         let deadline = Instant::now() + HOSTS_TIMEOUT;
         let interrupt = &config.connector.options.when_interrupted;
+        let mut client = Client::new(
+            config.connector.without_retries(),
+            config.queue.name.clone(),
+        );
         let are_gone = with_connection(&config.connector, report, |connection| {
             while count_with_workers(connection, &config.queue.name)?.0 {
-                if Instant::now() >= deadline {
+                if Instant::now() >= deadline || has_only_independent_workers(&mut client) {
                     return Ok(false);
                 }
                 sleep_until(Instant::now() + POLL_INTERVAL, interrupt)?;
@@ -260,4 +266,13 @@ fn stop_earlier_tasks(
         Ok(_) => {}
     }
     Ok(())
+}
+
+/// Whether every worker replies that no run has started it. Such workers do not end with the earlier run.
+fn has_only_independent_workers(client: &mut Client) -> bool {
+    let survey = client.broadcast(&requests::Request::Status, REPLY_TIMEOUT);
+    survey.is_ok_and(|survey| {
+        let is_complete = survey.unreached() == 0 && !survey.is_uncounted;
+        is_complete && !survey.replies.is_empty() && survey.workers().all(|it| it.is_independent)
+    })
 }

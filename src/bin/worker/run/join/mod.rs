@@ -1,0 +1,126 @@
+//! `worker --job NAME`: works on a running job, beside the workers of its run.
+//!
+//! The record says what to run. The run's ledger learns the outcomes from the history, so the `sink` of this
+//! call only prints.
+
+mod sink;
+
+use super::job::broker::{Broker, admin_config};
+use super::job::directory::restart_in_directory;
+use super::job::lookup::{announce, find_job, no_job, reach_job};
+use super::job::store::Job;
+use super::job::word::display;
+use super::line::name::{Name, is_one_of};
+use super::line::scope::{Scope, within};
+use super::line::work::Work;
+use crate::admin::{self, ProgressDisplay};
+use crate::consumer::{self, JobEnd};
+use crate::terms;
+use sink::PrintingSink;
+use work_queue::base::{
+    ExitCode, Fault, Kind, interrupt_handle, keep_hangup_ignored, working_directory,
+};
+use work_queue::cli::{Common, GivenOption};
+use work_queue::output::Report;
+use work_queue::queues::QueueName;
+
+/// The scopes of the options that a joining worker may choose.
+const FREE: [Scope; 5] = [
+    Scope::Hosts,
+    Scope::Tasks,
+    Scope::Credentials,
+    Scope::Call,
+    Scope::Nothing,
+];
+
+/// The usage error, if one of the `given` options cannot differ among the workers of a job.
+pub fn join_mistake(given: &[GivenOption]) -> Option<String> {
+    let is_free = |option: &&GivenOption| FREE.iter().any(|scope| scope.has(&option.name));
+    let fixed = given.iter().find(|option| !is_free(option))?;
+    Some(format!(
+        "--{} cannot be used with --job, which runs inputs as the job does",
+        fixed.name
+    ))
+}
+
+/// Works on the job `name` until it is done.
+pub fn join(
+    name: &QueueName,
+    given: &[GivenOption],
+    common: &Common,
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    keep_hangup_ignored();
+    terms::use_for_job(report);
+    let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
+    announce(name, &job, report);
+    let (name, common) = (&job.name, &reach_job(&job, reach, common, given, report)?);
+    if job.record.has_succeeded() {
+        report.note(&format!("job {name} is done"));
+        return Ok(ExitCode::DONE);
+    }
+    if !job.is_running() {
+        let broker = Broker::offline(common, given, report)?;
+        let line = broker.next_line(&job, job.record.sent.is_none());
+        let text = format!("job {name} is not running; to resume it:");
+        let fault = Fault::new(Kind::NotAccepted, text);
+        return Err(fault.with_commands(vec![line]).into());
+    }
+    if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
+        let call = [GivenOption::with_value("job", name.as_str()).word];
+        return Err(restart_in_directory(&job, &call, given, &[], common).into());
+    }
+    job.record.needs.check(name)?;
+    work_on(&job, &Broker::open(common, given, report)?, given, report)
+}
+
+fn work_on(
+    job: &Job,
+    broker: &Broker,
+    given: &[GivenOption],
+    report: &mut Report,
+) -> anyhow::Result<ExitCode> {
+    let unusable = |text| Fault::new(Kind::Config, text);
+    let work = own_work(job.record.work(), given);
+    let mut options = broker.options.clone();
+    options.push(Name::Queue.with_value(job.name.as_str()));
+    let worker = work.worker(&options).map_err(unusable)?;
+    worker.check_program()?;
+    let sink = PrintingSink::new(job, &work.run_options().map_err(unusable)?, report)?;
+    report.note(&format!(
+        "joining job {}: {}",
+        job.name,
+        display(&job.record.command)
+    ));
+    report.note("the output of this worker's inputs is printed here, and not by the run");
+    let (_handle, never) = interrupt_handle();
+    let config = admin_config(
+        &broker.connector(admin::RETRY_FOR, &never, None)?,
+        &job.name,
+    )?;
+    let progress = ProgressDisplay::start(config, worker.has_hosts(), report);
+    let end = consumer::run_job(&worker, &sink, report);
+    drop(progress);
+    let has_failures = sink.finish(report)?;
+    Ok(match end? {
+        JobEnd::Finished if !has_failures => ExitCode::DONE,
+        JobEnd::Finished | JobEnd::Doubtful => ExitCode::FAILURE,
+        JobEnd::Stopped => ExitCode::NOT_ACCEPTED,
+    })
+}
+
+/// The job's `work` with the `given` options, and without what suits only the workers of the run.
+fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
+    work.options
+        .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
+    // `-S :` stands for a `--workdir` on this machine.
+    let hosts = within(&work.options, &[Scope::Hosts]);
+    let is_local = hosts.iter().all(|host| host.value() == ":");
+    if !is_local && within(given, &[Scope::Hosts]).is_empty() {
+        work.options.retain(|option| {
+            !Scope::Hosts.has(&option.name) && !is_one_of(option, &[Name::Workdir, Name::Env])
+        });
+    }
+    work.override_with(given);
+    work
+}
