@@ -56,6 +56,7 @@ nav:
       - Running:
           - docs/run.md
           - docs/commands.md
+          - docs/output-files.md
           - docs/persistent-commands.md
           - docs/ssh.md
           - docs/retries.md

@@ -1,7 +1,8 @@
 """Jobs of `worker run`, which are interrupted, killed and resumed beside the other jobs, during the faults.
 
 Rule 8: a run starts no task that was not on its list. Exit code 0 means that every input has succeeded and is in
-the output, with --keep-order in the order of the list. Exit code 1 needs an input that fails.
+the output, with --keep-order in the order of the list. Exit code 1 needs an input that fails. With --output, each final
+name is whole after every call, no whole file is made again, and a finished job leaves nothing else.
 """
 
 import json
@@ -25,6 +26,19 @@ case $1 in
 esac
 echo "$1" >> succeeded
 echo "$1"
+case $1 in *odd) exit 5 ;; esac
+"""
+
+# Writes its file in two halves, and fails or naps between them.
+FILE_SCRIPT = """
+echo "$0 $1" >> started
+echo "begin $1" >> "$2"
+case $1 in
+*bad) [ -e fixed ] || exit 3 ;;
+*flaky) [ "$TASK_ATTEMPT" != 1 ] || exit 4 ;;
+*nap) sleep 0.2 ;;
+esac
+echo "end $1" >> "$2"
 case $1 in *odd) exit 5 ;; esac
 """
 
@@ -74,6 +88,11 @@ class Run:
     def output_options(self):
         return self.random.choice([[], ["--line-buffer"]]) + self.random.choice([[], ["--tag"], ["--tagstring", "{#}"]])
 
+    def command(self):
+        # In the line, `set` gives the script its input, and the job's name replaces `$0`.
+        line = "set -- {1}" + SCRIPT.replace("$0", self.name)
+        return self.random.choice([["sh", "-c", SCRIPT, self.name], [line]])
+
     def first_line(self):
         """The arguments that start the job, and its stdin."""
         options = ["--backoff", "100ms", "--queue-type", self.random.choice(["classic", "quorum"])]
@@ -81,10 +100,7 @@ class Run:
         if self.random.random() < 0.3:
             options += ["--retries", "3", "--halt", self.random.choice(["soon,fail=1", "now,fail=2"])]
         options += ["--ok-exit", "5,6"] * self.has_ok_exit
-        # In the line, `set` gives the script its input, and the job's name replaces `$0`.
-        line = "set -- {1}" + SCRIPT.replace("$0", self.name)
-        command = self.random.choice([["sh", "-c", SCRIPT, self.name], [line]])
-        words = [*options, *command]
+        words = [*options, *self.command()]
         if self.random.random() < 0.5:
             return [*words, ":::", *self.inputs, *self.random.choice([[], [":::", "it's a second list"]])], ""
         return words, "".join(f"{task}\n" for task in self.inputs)
@@ -166,6 +182,36 @@ class Run:
         shutil.rmtree(self.folder)
 
 
+class RunWithFiles(Run):
+    """A job with --output."""
+
+    def command(self):
+        line = "set -- {1} {out}" + FILE_SCRIPT.replace("$0", self.name)
+        command = self.random.choice([["sh", "-c", FILE_SCRIPT, self.name, "{1}", "{out}"], [line]])
+        return ["--output", "files/{1}", *self.random.choice([[], ["--rate", "200/s"]]), *command]
+
+    def files(self):
+        return [task for task in self.inputs if (self.folder / "files" / task).exists()]
+
+    def call(self, words, stdin="", signals=()):
+        whole, starts = {f"{self.name} {task}" for task in self.files()}, len(self.lines("started"))
+        result = super().call(words, stdin, signals)
+        if again := whole & set(self.lines("started")[starts:]):
+            self.wrong(f"these have started although their files were whole: {sorted(again)[:3]}")
+        for task in self.files():
+            if self.lines(f"files/{task}") != [f"begin {task}", f"end {task}"]:
+                self.wrong(f"the file of {task} is not whole")
+        return result
+
+    def check_success(self):
+        found = {path.name for path in (self.folder / "files").iterdir()}
+        if difference := found ^ set(self.inputs):
+            self.wrong(f"exit code 0, but these files are missing or left over: {sorted(difference)[:3]}")
+        self.figures.update(runs_succeeded=1, runs_with_files=1)
+
+
 def run_until_ended(soak, numbers):
     while not soak.ended.is_set():
-        soak.figures.append(Run(soak, next(numbers)).run())
+        number = next(numbers)
+        kind = RunWithFiles if soak.chance(f"files{number}").random() < 0.3 else Run
+        soak.figures.append(kind(soak, number).run())

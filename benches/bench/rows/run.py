@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 import tempfile
@@ -10,7 +11,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..lab import Lab
-from ..measure import Process, Sample
+from ..measure import Failed, Process, Sample
 from ..row import Contender, Goal, Row
 
 SLOTS = 4
@@ -22,6 +23,12 @@ BACKOFF = 7
 # The length of a long list, and with --quick.
 MANY, FEW = 1_000_000, 50_000
 PER_INPUT = "bytes per input"
+
+# The number of small files to copy, and with --quick.
+FILES, FEW_FILES = 2000, 200
+
+# Like the other contenders, make reads the names from stdin.
+MAKEFILE = "all: $(addprefix out/,$(shell cat))\nout/%: in/%\n\tcp $< $@\n"
 
 Workload = tuple[Callable[[Lab], int], str]
 
@@ -122,6 +129,48 @@ def bare_bash(workload: Workload) -> Contender:
     return Contender("xargs with bash", contender, is_bound=True)
 
 
+def copying(name: str, line: Callable[[Lab], str], is_second_call: bool, lacks: str = "") -> Contender:
+    """`line` copies each `in/N` to `out/N`. The files are in the checkout, because /tmp may be in memory."""
+
+    def contender(lab: Lab) -> Sample:
+        count = lab.size(FILES, FEW_FILES)
+        with tempfile.TemporaryDirectory(dir=lab.scratch) as directory:
+            root = Path(directory)
+            for folder in ("in", "out"):
+                (root / folder).mkdir()
+            for number in range(1, count + 1):
+                (root / "in" / str(number)).write_text(f"{number}\n" * 200)
+            (root / "Makefile").write_text(MAKEFILE)
+            place = shlex.quote(directory)
+            script = f"(cd {place} && XDG_STATE_HOME={place}/state {line(lab)})"
+            if is_second_call:
+                job(lab, count, script)
+            os.sync()
+            sample = job(lab, count, script)
+            if len(list((root / "out").iterdir())) != count:
+                raise Failed(f"{name} has not made exactly {count} files")
+            return sample
+
+    return Contender(name, contender, lacks=lacks)
+
+
+def copiers(is_second_call: bool) -> list[Contender]:
+    def worker(lab: Lab) -> str:
+        return f"{shlex.quote(lab.ours('worker'))} run -j {SLOTS} --output out/{{}} cp in/{{}} {{out}}"
+
+    def idiom(lab: Lab) -> str:
+        return f"{shlex.quote(lab.tool('parallel'))} -j {SLOTS} '[ -e out/{{}} ] || cp in/{{}} out/{{}}'"
+
+    def make(lab: Lab) -> str:
+        return f"{shlex.quote(lab.tool('make'))} -rs -j {SLOTS}"
+
+    return [
+        copying("worker run --output", worker, is_second_call),
+        copying("parallel", idiom, is_second_call, lacks="no broker; accepts half a file"),
+        copying("make -j", make, is_second_call, lacks="no broker; accepts half a file after kill -9"),
+    ]
+
+
 def rows(quick: bool) -> list[Row]:
     # `sleep` adds up its arguments, and `0e7` is zero.
     naps: Workload = (lambda lab: lab.size(100, 20), "sleep 0.1 0e{}")
@@ -171,6 +220,21 @@ def rows(quick: bool) -> list[Row]:
             f"a whole job of {20_000 if quick else 200_000:,} inputs for `--lines cat`, {SLOTS} slots",
             "tasks/s",
             [ours(lines, is_cold=False)],
+        ),
+        Row(
+            "run-output",
+            f"copy {FEW_FILES if quick else FILES:,} small files, {SLOTS} slots",
+            "tasks/s",
+            copiers(is_second_call=False),
+            [Goal("tasks/s", ">=", 1.8, peer="parallel")],
+            note="Only ours syncs each file and its directory.",
+        ),
+        Row(
+            "run-output-again",
+            f"find {FEW_FILES if quick else FILES:,} copies up to date, {SLOTS} slots",
+            "tasks/s",
+            copiers(is_second_call=True),
+            [Goal("tasks/s", ">=", 15, peer="parallel")],
         ),
         Row(
             "run-again",

@@ -27,6 +27,9 @@ mod failures;
 /// The fixture: hosts with a real sshd.
 mod hosts;
 
+/// Hosts that join a job, leave it and come back, and the files that they make.
+mod growing;
+
 /// What runs on the hosts, and how its output arrives.
 mod jobs;
 

@@ -97,7 +97,7 @@ fn tasks_copy_their_files_from_and_to_a_store() {
 fn a_failed_task_leaves_no_output_file() {
     for (mut shell, _) in run("Atomic output") {
         assert_eq!(shell.read("names.sorted"), "a\nb\n");
-        assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\nsort-file\n");
+        assert_eq!(shell.run("ls").stdout, "names\nnames.sorted\n");
     }
 }
 

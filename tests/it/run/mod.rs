@@ -54,6 +54,12 @@ mod surprises;
 /// What the end of a run, and the commands after it, tell the user to do.
 mod next_steps;
 
+/// `--output`, whose files are complete or absent.
+mod output_files;
+
+/// Workers that join a running job.
+mod joining;
+
 /// What a job prints, and its exit code.
 mod output;
 

@@ -94,7 +94,8 @@ impl Outputs {
                 }
                 let position = u64::from_le_bytes(position);
                 if position > 0 && ledger.has_succeeded(position) {
-                    owners.owners.insert(output, Owner { input, position });
+                    let owner = Owner { input, position };
+                    owners.owners.entry(output).or_insert(owner);
                 }
             }
             io::Result::Ok(file)

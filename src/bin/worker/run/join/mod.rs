@@ -1,9 +1,12 @@
 //! `worker --job NAME`: works on a running job, beside the workers of its run.
 //!
 //! The record says what to run. The run's ledger learns the outcomes from the history, so the `sink` of this
-//! call only prints.
+//! call only prints. The call can outlive its run, so it keeps a `watch` on the record.
 
 mod sink;
+mod watch;
+
+pub(super) use watch::DEPARTURE_TIME;
 
 use super::job::broker::{Broker, admin_config};
 use super::job::directory::restart_in_directory;
@@ -17,8 +20,10 @@ use crate::admin::{self, ProgressDisplay};
 use crate::consumer::{self, JobEnd};
 use crate::terms;
 use sink::PrintingSink;
+use std::cell::RefCell;
+use watch::Sequel;
 use work_queue::base::{
-    ExitCode, Fault, Kind, interrupt_handle, keep_hangup_ignored, working_directory,
+    ExitCode, Fault, Kind, SignalEscalation, keep_hangup_ignored, on_signal, working_directory,
 };
 use work_queue::cli::{Common, GivenOption};
 use work_queue::output::Report;
@@ -86,22 +91,31 @@ fn work_on(
     options.push(Name::Queue.with_value(job.name.as_str()));
     let worker = work.worker(&options).map_err(unusable)?;
     worker.check_program()?;
-    let sink = PrintingSink::new(job, &work.run_options().map_err(unusable)?, report)?;
+    let run_options = work.run_options().map_err(unusable)?;
     report.note(&format!(
         "joining job {}: {}",
         job.name,
         display(&job.record.command)
     ));
     report.note("the output of this worker's inputs is printed here, and not by the run");
-    let (_handle, never) = interrupt_handle();
-    let config = admin_config(
-        &broker.connector(admin::RETRY_FOR, &never, None)?,
-        &job.name,
-    )?;
+    let interrupt = on_signal(SignalEscalation::BESIDE_WORKER, || {})?;
+    let connector = broker.connector(admin::RETRY_FOR, &interrupt, None)?;
+    let config = admin_config(&connector, &job.name)?;
     let progress = ProgressDisplay::start(config, worker.has_hosts(), report);
-    let end = consumer::run_job(&worker, &sink, report);
+    let (tally, mut job) = (RefCell::default(), job.clone());
+    let end = loop {
+        let sink = PrintingSink::new(&job, &run_options, &tally, report)?;
+        match consumer::run_job(&worker, &sink, report) {
+            Ok(JobEnd::Finished) => drop(sink),
+            end => break end,
+        }
+        match watch::await_run(&job, &interrupt, report) {
+            Sequel::MoreWork(current) => job = *current,
+            Sequel::End(end) => break Ok(end),
+        }
+    };
     drop(progress);
-    let has_failures = sink.finish(report)?;
+    let has_failures = tally.into_inner().finish(&job.name, report)?;
     Ok(match end? {
         JobEnd::Finished if !has_failures => ExitCode::DONE,
         JobEnd::Finished | JobEnd::Doubtful => ExitCode::FAILURE,
@@ -115,7 +129,7 @@ fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
     // `-S :` stands for a `--workdir` on this machine.
     let hosts = within(&work.options, &[Scope::Hosts]);
-    let is_local = hosts.iter().all(|host| host.value() == ":");
+    let is_local = work.has(Name::Workdir) && hosts.iter().all(|host| host.value() == ":");
     if !is_local && within(given, &[Scope::Hosts]).is_empty() {
         work.options.retain(|option| {
             !Scope::Hosts.has(&option.name) && !is_one_of(option, &[Name::Workdir, Name::Env])

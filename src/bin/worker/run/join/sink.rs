@@ -1,35 +1,34 @@
 //! The sink of a worker that has joined a job. It prints each output, and keeps nothing.
 
+use super::watch;
 use crate::run::job::store::Job;
 use crate::run::line::options::RunOptions;
 use crate::run::output::stdout;
 use crate::sink::{
-    Ending, Halt, HostFates, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt,
-    TaskOutcome, Waker,
+    Ending, HostFates, JobSettings, Notice, OutcomeSink, Output, Progress, Receipt, TaskOutcome,
+    Waker,
 };
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use std::cell::RefCell;
 use std::ops::Range;
-use std::thread;
-use std::time::Duration;
-use work_queue::base::{Fault, spawn};
+use work_queue::base::{Fault, InterruptHandle, WhenInterrupted, interrupt_handle};
 use work_queue::output::{Report, Verbosity, stdout_fault};
+use work_queue::queues::QueueName;
 
-/// How often the job's record is read again.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-pub struct PrintingSink {
+pub struct PrintingSink<'a> {
     job: Job,
     settings: JobSettings,
     may_halt: bool,
     finished: Vec<Range<u64>>,
     report: Report,
     notices: (Sender<Notice>, Receiver<Notice>),
-    tally: RefCell<Tally>,
+    /// Ends the watch on drop.
+    lifetime: (InterruptHandle, WhenInterrupted),
+    tally: &'a RefCell<Tally>,
 }
 
 #[derive(Default)]
-struct Tally {
+pub struct Tally {
     done: u64,
     up_to_date: u64,
     failed: u64,
@@ -38,8 +37,30 @@ struct Tally {
     fault: Option<Fault>,
 }
 
-impl PrintingSink {
-    pub fn new(job: &Job, options: &RunOptions, report: &Report) -> Result<Self, Fault> {
+impl Tally {
+    /// Prints the totals, and returns whether an input has failed here. Fails if output is lost.
+    pub fn finish(self, job: &QueueName, report: &Report) -> Result<bool, Fault> {
+        if !report.is_quiet() && !report.is_json() {
+            let mut parts = vec![format!("{} done", self.done)];
+            let others = [(self.up_to_date, "up to date"), (self.failed, "failed")];
+            let others = others.into_iter().filter(|(count, _)| *count > 0);
+            parts.extend(others.map(|(count, label)| format!("{count} {label}")));
+            let totals = format!("this part of job {job}: {}", parts.join(", "));
+            for line in [vec![totals], self.hosts.remarks()].concat() {
+                report.line_on_stderr(&line);
+            }
+        }
+        self.fault.map_or(Ok(self.failed > 0), Err)
+    }
+}
+
+impl<'a> PrintingSink<'a> {
+    pub fn new(
+        job: &Job,
+        options: &RunOptions,
+        tally: &'a RefCell<Tally>,
+        report: &Report,
+    ) -> Result<Self, Fault> {
         let has_terminal = report.is_terminal() && !report.is_json();
         Ok(Self {
             job: job.clone(),
@@ -53,24 +74,9 @@ impl PrintingSink {
             finished: job.read_ledger()?.finished(),
             report: report.for_thread(Verbosity::Verbose),
             notices: unbounded(),
-            tally: RefCell::default(),
+            lifetime: interrupt_handle(),
+            tally,
         })
-    }
-
-    /// Prints the totals, and returns whether an input has failed here. Fails if output is lost.
-    pub fn finish(self, report: &Report) -> Result<bool, Fault> {
-        let tally = self.tally.into_inner();
-        if !report.is_quiet() && !report.is_json() {
-            let mut parts = vec![format!("{} done", tally.done)];
-            let others = [(tally.up_to_date, "up to date"), (tally.failed, "failed")];
-            let others = others.into_iter().filter(|(count, _)| *count > 0);
-            parts.extend(others.map(|(count, label)| format!("{count} {label}")));
-            let totals = format!("this part of job {}: {}", self.job.name, parts.join(", "));
-            for line in [vec![totals], tally.hosts.remarks()].concat() {
-                report.line_on_stderr(&line);
-            }
-        }
-        tally.fault.map_or(Ok(tally.failed > 0), Err)
     }
 
     /// Returns whether the output is written. After an error, the tasks stay for other workers.
@@ -89,7 +95,7 @@ impl PrintingSink {
     }
 }
 
-impl OutcomeSink for PrintingSink {
+impl OutcomeSink for PrintingSink<'_> {
     fn settings(&self) -> &JobSettings {
         &self.settings
     }
@@ -99,20 +105,13 @@ impl OutcomeSink for PrintingSink {
     }
 
     fn subscribe(&self, wake: Waker) -> Receiver<Notice> {
-        let (job, may_halt) = (self.job.clone(), self.may_halt);
         let (sender, notices) = self.notices.clone();
-        let report = self.report.for_thread(Verbosity::Normal);
-        let watching = spawn("record", move || {
-            let (halt, reason) = loop {
-                thread::sleep(POLL_INTERVAL);
-                if let Some(found) = reason_to_leave(&job, may_halt) {
-                    break found;
-                }
-            };
-            report.warn_always(&format!("leaving job {}, because {reason}", job.name));
+        let leave = move |halt| {
             let _ = sender.send(Notice::Halt(halt));
             wake();
-        });
+        };
+        let until = self.lifetime.1.clone();
+        let watching = watch::start(&self.job, self.may_halt, until, &self.report, leave);
         if let Err(fault) = watching {
             self.report.warn_always(&fault.to_string());
         }
@@ -141,15 +140,4 @@ impl OutcomeSink for PrintingSink {
             Progress::Added | Progress::Started(..) => {}
         }
     }
-}
-
-/// Why this worker must not go on with what it has taken from the record of `job`.
-fn reason_to_leave(job: &Job, may_halt: bool) -> Option<(Halt, &'static str)> {
-    let current = job.reload().ok()??;
-    if !current.record.has_line_of(&job.record) {
-        return Some((Halt::Terminate, "it was resumed with another command"));
-    }
-    // Only the run counts the outcomes for `--halt`.
-    let has_stopped = may_halt && current.record.end.is_none() && !current.is_running();
-    has_stopped.then_some((Halt::Drain, "it has --halt, and its run has stopped"))
 }

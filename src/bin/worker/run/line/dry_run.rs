@@ -1,21 +1,27 @@
 //! `--dry-run`: prints the commands of a job, without a broker.
 
-use crate::consumer::{CommandArgs, Target};
+use super::name::Name;
+use super::plan::Plan;
+use crate::consumer::Target;
 use crate::run::job::outputs::Owners;
 use crate::template::Input;
+use std::env;
 use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
 use work_queue::base::{ExitCode, Fault, Kind, escape};
 use work_queue::new_task::Record;
 use work_queue::output::stdout_fault;
 
 /// Prints the commands of the `records`, except those whose output is up to date.
 pub fn print_commands(
-    command: &CommandArgs,
+    plan: &Plan,
     records: impl Iterator<Item = Result<Record, Fault>>,
 ) -> anyhow::Result<ExitCode> {
+    let command = &plan.worker.command;
     let display = command.display()?;
     let is_terminal = io::stdout().is_terminal();
     let mut outputs = command.output().map(|it| (Owners::new(it.clone()), it));
+    let sees_outputs = outputs.is_some() && enter_workdir(plan);
     for record in records {
         let mut record = record?;
         let number = record.number;
@@ -26,7 +32,7 @@ pub fn print_commands(
             if let Some(owner) = record.same_output_as {
                 return Err(unfit(target.conflict_with(owner.get())).into());
             }
-            if target.is_up_to_date() {
+            if sees_outputs && target.is_up_to_date() {
                 continue;
             }
         }
@@ -47,4 +53,14 @@ pub fn print_commands(
         }
     }
     Ok(ExitCode::DONE)
+}
+
+/// Changes to the directory in which the commands would run, and returns whether this machine has that directory.
+fn enter_workdir(plan: &Plan) -> bool {
+    match Name::Workdir.value(&plan.work.options).map(Path::new) {
+        Some(directory) if directory != Path::new(".") => {
+            directory.is_absolute() && env::set_current_dir(directory).is_ok()
+        }
+        _ => true,
+    }
 }

@@ -17,6 +17,7 @@ use crate::run::job::record::Record;
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::transition::Transition;
 use crate::run::job::word::display;
+use crate::run::join::DEPARTURE_TIME;
 use crate::run::line::request::Request;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
@@ -77,12 +78,17 @@ impl LaterList {
         };
         let leftovers = leftovers.unwrap_or_default();
         let is_first_call = !record.keeps_ledger;
+        let outdates_workers = has_workers && !record.has_line_of(&self.line);
 
         // Until the new list is sent, the job must not seem complete.
         let job = &mut self.job;
         amend(job, &self.amendments)?;
         job.advance(Transition::ListReplaced(self.line.into()))?;
         self.line_lock.into_iter().for_each(LineLock::release);
+        if outdates_workers {
+            // The workers of `worker --job` would run the new list with the old command.
+            sleep_until(Instant::now() + DEPARTURE_TIME, &signals.first)?;
+        }
         begin_list(
             job,
             self.feed.inputs_before(),

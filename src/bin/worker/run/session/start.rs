@@ -57,7 +57,7 @@ pub fn start(request: &Request, common: &Common, report: &mut Report) -> anyhow:
     let feed = list.into_feed(Matcher::default(), review);
     if request.is_dry_run {
         let ledger = Ledger::new(Order::AsFinished);
-        return print_commands(&plan.worker.command, feed.into_work(&ledger, report));
+        return print_commands(&plan, feed.into_work(&ledger, report));
     }
     let name = request.name.clone();
     let new = NewJob {

@@ -69,7 +69,7 @@ impl Call<'_> {
             .take_list(&self, report)?
             .into_feed(matcher, review);
         let Some(lock) = lock else {
-            return print_commands(&self.plan.worker.command, feed.into_work(&ledger, report));
+            return print_commands(&self.plan, feed.into_work(&ledger, report));
         };
         let content = feed.read_ahead(&ledger, report)?;
         drop(ledger);

@@ -116,7 +116,7 @@ impl Call<'_> {
         let mut feed = list.into_feed(Matcher::default(), review);
         let ledger = Ledger::new(Order::AsFinished);
         if self.request.is_dry_run {
-            return print_commands(&self.plan.worker.command, feed.into_work(&ledger, report));
+            return print_commands(&self.plan, feed.into_work(&ledger, report));
         }
         if feed.read_ahead(&ledger, report)? == Content::Empty {
             report.note("the list is empty");

@@ -1,0 +1,80 @@
+//! Follows the record of a job that this call has joined, because its run may stop or be resumed meanwhile.
+
+use crate::consumer::JobEnd;
+use crate::run::job::store::Job;
+use crate::sink::Halt;
+use std::time::{Duration, Instant};
+use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
+use work_queue::output::{Report, Verbosity};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long after a change of the job's command a joined worker may still take a task.
+pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
+
+/// A run that lasts so much longer than its tasks is not concluding, and may have sent further tasks.
+const CONCLUSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+const OTHER_COMMAND: &str = "it was resumed with another command";
+
+/// What follows when the queue has no task left.
+pub enum Sequel {
+    MoreWork(Box<Job>),
+    End(JobEnd),
+}
+
+/// Calls `leave` once if this worker must not go on with `job`. The watch lasts `until` that is interrupted.
+pub fn start(
+    job: &Job,
+    may_halt: bool,
+    until: WhenInterrupted,
+    report: &Report,
+    leave: impl FnOnce(Halt) + Send + 'static,
+) -> Result<(), Fault> {
+    let (job, report) = (job.clone(), report.for_thread(Verbosity::Normal));
+    spawn("record", move || {
+        while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
+            let Ok(Some(current)) = job.reload() else {
+                continue;
+            };
+            if !current.record.has_line_of(&job.record) {
+                announce_departure(&job, OTHER_COMMAND, &report);
+                return leave(Halt::Terminate);
+            }
+            // Only the run counts the outcomes for `--halt`.
+            if may_halt && current.record.end.is_none() && !current.is_running() {
+                announce_departure(&job, "it has --halt, and its run has stopped", &report);
+                return leave(Halt::Drain);
+            }
+        }
+    })
+}
+
+/// Waits for the run of a `job` whose queue is empty. A run that resumes the job first cancels the earlier
+/// list, and then sends a new one.
+pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Sequel {
+    let deadline = Instant::now() + CONCLUSION_TIMEOUT;
+    loop {
+        let Ok(Some(current)) = job.reload() else {
+            return Sequel::End(JobEnd::Finished);
+        };
+        if current.record.end.is_some() || !current.is_running() {
+            return Sequel::End(JobEnd::Finished);
+        }
+        if !current.record.has_line_of(&job.record) {
+            announce_departure(job, OTHER_COMMAND, report);
+            return Sequel::End(JobEnd::Stopped);
+        }
+        let has_list = current.record.batches() != job.record.batches();
+        if has_list || Instant::now() >= deadline {
+            return Sequel::MoreWork(current.into());
+        }
+        if sleep_until(Instant::now() + POLL_INTERVAL, interrupt).is_err() {
+            return Sequel::End(JobEnd::Stopped);
+        }
+    }
+}
+
+fn announce_departure(job: &Job, reason: &str, report: &Report) {
+    report.warn_always(&format!("leaving job {}, because {reason}", job.name));
+}

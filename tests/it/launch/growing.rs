@@ -1,0 +1,109 @@
+//! Hosts that join a job, leave it and come back, and the files that they make.
+
+use super::hosts::{Hosts, PLAIN, Setup};
+use crate::env::{self, Running};
+use std::fs;
+use std::process::Command;
+
+/// Writes half of `$2`, says on which host, and writes the rest once there is a file `go`.
+const HALVES: &str = r#"echo first > "$2"; touch "$(hostname)"
+until [ -e go ]; do sleep 0.05; done; echo second >> "$2""#;
+
+/// `worker` with a state directory of its own.
+fn worker(hosts: &Hosts, options: &str) -> Command {
+    let mut command = hosts.command(options);
+    command.env("XDG_STATE_HOME", hosts.path("state"));
+    command
+}
+
+fn start_job(hosts: &Hosts, options: &str) -> Running {
+    let options = format!("run -q {} --output out/{{}} {options}", hosts.queue);
+    let mut command = worker(hosts, &options);
+    command.args(["sh", "-c", HALVES, "sh", "{}", "{out}", ":::"]);
+    command.args(["1", "2", "3", "4"]);
+    env::spawn(command)
+}
+
+fn assert_whole(hosts: &Hosts) {
+    let entries = fs::read_dir(hosts.path("work/out")).unwrap();
+    let contents = entries.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap());
+    assert_eq!(contents.collect::<Vec<_>>(), ["first\nsecond\n"; 4]);
+}
+
+#[test]
+fn a_further_host_joins_and_the_summary_names_those_that_are_missing() {
+    let Some(hosts) = Hosts::new(&["a", "b", "c"]) else {
+        return;
+    };
+    hosts.configure("Host down\nProxyCommand false");
+    let run = start_job(&hosts, "-S a,b,down -j 1 --heartbeat 2s");
+    hosts.wait_for_file("a");
+    hosts.wait_for_file("b");
+    let joined = env::spawn(worker(&hosts, "--job last -S c"));
+    hosts.wait_for_file("c");
+    hosts.refuse_logins("b");
+    hosts.signal("b", "KILL", "worker");
+    hosts.write("work/go", "");
+    joined.ended().expect(0);
+    let ended = run.ended().expect(0);
+    let ended = ended.says("4 done").says("other workers did");
+    ended.says("\nhosts lost: b\nhosts left out: down\n");
+    assert_whole(&hosts);
+}
+
+#[test]
+fn a_host_that_comes_back_keeps_its_slots() {
+    let Some(hosts) = Hosts::new(&["a"]) else {
+        return;
+    };
+    let mut run = start_job(&hosts, "-S a -j 3");
+    hosts.wait_for_file("a");
+    let lowered = env::spawn(worker(&hosts, "concurrency 1 --job last"));
+    lowered.ended().expect(0);
+    run.message("running up to 1 input at once");
+    hosts.signal("a", "KILL", "worker");
+    run.message("working again");
+    let status = env::spawn(worker(&hosts, "status --job last")).ended();
+    assert!(status.stdout.contains("1 worker with 1 slot"), "{status}");
+    hosts.write("work/go", "");
+    run.ended().expect(0).says("\nhosts lost for a while: a\n");
+    assert_whole(&hosts);
+}
+
+#[test]
+fn the_recipe_without_a_shared_disk_runs_on_a_host_that_lacks_the_directory() {
+    env::require_program("rsync");
+    let Some(mut hosts) = Hosts::new(&[]) else {
+        return;
+    };
+    fs::create_dir(hosts.path("work/project")).unwrap();
+    let script = "mount -t tmpfs none work";
+    for name in ["node1", "node2"] {
+        hosts.add(name, Setup { script, ..PLAIN });
+    }
+    let page = include_str!("../../../docs/recipes.md");
+    let blocks = page.split("```sh\n").skip(1).take(2);
+    let blocks: Vec<_> = blocks.map(|it| it.split("```").next().unwrap()).collect();
+    // The store is a directory that the hosts see, in place of a file server.
+    let store = hosts.path("store");
+    let script = format!(
+        "set -e; PATH=$PATH:{}; mkdir {store}; ln -s {store} store; export STORE={store}\n{}\nrm store/out/*\n{}
+         ls store/out; worker jobs --delete-older-than 0s --yes >&2",
+        env::bin_dir().display(),
+        blocks[0],
+        blocks[1].replace("files.example:/srv/store", "$STORE"),
+        store = store.display(),
+    );
+    let settings = worker(&hosts, "");
+    let mut shell = Command::new("bash");
+    shell
+        .args(["-c", &script])
+        .current_dir(hosts.path("work/project"));
+    shell.envs(
+        settings
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?))),
+    );
+    let ended = env::spawn(shell).ended().expect(0);
+    assert_eq!(ended.stdout, "part 1.gz\npart 2.gz\npart 3.gz\npart 4.gz\n");
+}

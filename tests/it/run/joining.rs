@@ -1,0 +1,139 @@
+//! Further workers on a running job: `worker --job`, and plain workers on the job's queue.
+
+use super::{User, outputs};
+use crate::env::{self, Running};
+use std::time::{Duration, Instant};
+
+/// How long `--resume` waits for the hosts of an earlier run.
+const HOSTS_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// Starts a job whose only slot is busy until there is a file `go`, and returns its name.
+fn busy_job(user: &User, options: &str, inputs: &str) -> (Running, String) {
+    let options = format!("-j 1 --prefetch 1 {options}");
+    let running = user.start(&options, &format!("slow {inputs}"));
+    user.wait_until_ran("slow");
+    (running, user.latest_name())
+}
+
+#[test]
+fn a_worker_joins_with_the_command_the_directory_and_the_options_of_the_job() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "--ok-exit 3", "a bad");
+    let mut join = user.command(&format!("--job {name} -j 1 --timeout 1m"));
+    join.current_dir("/");
+    let joined = env::spawn(join);
+    user.wait_until_ran("a bad slow");
+    user.write("go", "");
+    let joined = joined.ended().expect(0).says("is printed here");
+    assert_eq!(joined.says(": 2 done").stdout, outputs("a") + "begin bad\n");
+    let run = run.ended().expect(0).says("3 done");
+    assert_eq!(
+        run.says("other workers did 2 inputs").stdout,
+        outputs("slow")
+    );
+    user.worker("--job last").expect(0).says("is done");
+}
+
+#[test]
+fn joining_refuses_what_would_run_the_inputs_in_another_way() {
+    let user = User::new();
+    user.worker("--job x -- true").expect(2).says("no COMMAND");
+    user.worker("--job x --ack auto").expect(2).says("--ack");
+    user.worker("--job x").expect(73).says("there is no job");
+
+    let mut command = user.command("run -j 1");
+    let line = "echo $PLACE{} >> ran; sleep 600";
+    command.args([line, ":::", "a"]).env("PLACE", "");
+    let mut run = env::spawn(command);
+    user.wait_until_ran("a");
+    let name = user.latest_name();
+    user.worker("--job last").expect(78).says("variable PLACE");
+    user.worker(&format!("run --resume {name} -S node9"))
+        .expect(75)
+        .says(&format!("  worker --job {name} -S node9\n"));
+    run.kill();
+    user.worker("--job last")
+        .expect(75)
+        .says(&format!("  worker run --resume {name}\n"));
+}
+
+#[test]
+fn a_worker_without_a_command_leaves_the_inputs_of_a_run() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "", "a b");
+    for options in ["", "--dot 0s -j 2", "--ack auto"] {
+        user.worker(&format!("-q {name} --history {options}"))
+            .expect(78)
+            .says(&format!("  worker --job {name}\n"));
+    }
+    user.write("go", "");
+    run.ended().expect(0).says("3 done");
+    assert_eq!(user.ran(), "a b slow");
+}
+
+#[test]
+fn the_run_and_a_plain_worker_both_say_that_the_input_went_to_stdin() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "", "a b");
+    let plain = |command| user.worker(&format!("-q {name} --history --max-tasks 1 -- {command}"));
+    assert!(!plain("echo {}").expect(0).stderr.contains("warning"));
+    plain("cat")
+        .expect(0)
+        .says("this worker passes it on stdin");
+    user.write("go", "");
+    run.ended()
+        .expect(0)
+        .says("has passed inputs on stdin")
+        .says("other workers did 2 inputs");
+}
+
+/// A job under `-S` whose run has stopped, while a joined worker runs the input `slow2`.
+fn job_without_run(user: &User) -> (Running, String) {
+    let (run, name) = busy_job(user, "-S : --grace 10ms", "slow2");
+    let joined = env::spawn(user.command(&format!("--job {name} --grace 1m")));
+    user.wait_until_ran("slow slow2");
+    run.stopped().expect(75);
+    (joined, name)
+}
+
+#[test]
+fn a_joined_worker_delays_no_resume_and_works_on_the_new_list() {
+    let user = User::new();
+    let (joined, name) = job_without_run(&user);
+    let options = format!("--resume -q {name} -S : -j 1 --prefetch 1");
+    let started = Instant::now();
+    let resumed = user.start(&options, "slow3 slow4");
+    // The run has one slot, so both inputs start only if the joined worker has stayed.
+    env::wait_for("both inputs", || {
+        user.ran().contains("slow3 slow4").then_some(())
+    });
+    assert!(started.elapsed() < HOSTS_TIMEOUT);
+    user.write("go", "");
+    resumed.ended().expect(0).says("other workers did 1 input");
+    joined.ended().expect(0).says(": 1 done");
+}
+
+#[test]
+fn a_joined_worker_leaves_when_the_job_gets_another_command() {
+    let user = User::new();
+    let (joined, name) = job_without_run(&user);
+    let resumed = user.worker(&format!("run --resume -q {name} -k echo ::: slow slow2"));
+    assert_eq!(resumed.expect(0).stdout.lines().count(), 2);
+    joined
+        .ended()
+        .expect(75)
+        .says("resumed with another command");
+}
+
+#[test]
+fn a_joined_worker_stops_with_a_run_that_may_halt() {
+    let user = User::new();
+    let (run, name) = busy_job(&user, "--halt now,fail=1 --grace 0s", "slow2 slow3");
+    let mut joined = env::spawn(user.command(&format!("--job {name} --grace 1m")));
+    user.wait_until_ran("slow slow2");
+    run.stopped().expect(75);
+    joined.message("its run has stopped");
+    user.write("go", "");
+    joined.ended().expect(75).says(": 1 done");
+    assert_eq!(user.ran(), "slow slow2");
+}
