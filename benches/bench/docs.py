@@ -33,6 +33,8 @@ MANUAL_PEERS = {
     *HEADLINES,
     ("run-one", "parallel"),
     ("run-pipe", "parallel"),
+    ("run-output", "parallel"),
+    ("run-output-again", "parallel"),
     ("one", "celery"),
     ("bulk", "celery"),
     ("json-lines", "celery, prefork"),

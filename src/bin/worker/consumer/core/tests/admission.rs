@@ -167,7 +167,7 @@ fn slots_are_taken_into_use_as_the_memory_allows() {
     assert_eq!(started.concat(), ["start a in 0", "start b in 1"]);
     // This check has not seen the two commands.
     assert_eq!(script.on(Input::MemoryRoom(2)), [""; 0]);
-    assert_eq!(script.finish(0, 0), ["done a", "start c in 0"]);
+    assert_eq!(script.finish(0, 0), ["done a", "start c in 0", "ack 1"]);
     script.wait(1.0);
     assert_eq!(script.on(Input::MemoryRoom(1)), ["start d in 2"]);
 }
