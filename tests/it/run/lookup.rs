@@ -70,7 +70,7 @@ fn a_job_option_without_meaning_is_refused() {
     for (line, expected) in [
         ("status --job a -q b", "--queue"),
         ("-q b dead list --job a", "--queue"),
-        ("--job a -- true", "needs a subcommand"),
+        ("--job a -- true", "takes no COMMAND"),
         ("run --job 4 true ::: a", "-j N"),
         ("run --job a --resume=b", "has no name"),
         ("broker status --job a", "`broker`"),

@@ -69,6 +69,19 @@ fn a_terminated_or_killed_attempt_leaves_no_file_and_the_next_call_cleans_up() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn a_signal_to_all_processes_commits_nothing() {
+    let user = User::new();
+    let running = start(&user, "", "slow");
+    user.wait_until_ran("slow");
+    let id = running.id();
+    user.bash(&format!("kill {id} $(cat /proc/{id}/task/*/children)"))
+        .expect(0);
+    running.ended().expect(75);
+    assert_eq!(listing(&user), "");
+}
+
+#[test]
 fn two_attempts_at_once_both_succeed_with_one_whole_file() {
     let user = User::new();
     let running = start(&user, "-j 2 --retries 0", "slow slow");

@@ -11,7 +11,6 @@ use work_queue::cli::{CommandLine, Common, GivenOption};
 use work_queue::queues::QueueName;
 
 const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
-       worker --job NAME [OPTIONS]
        worker SUBCOMMAND [OPTIONS]";
 
 /// Run a command for each task in a durable queue

@@ -6,7 +6,7 @@
 mod sink;
 mod watch;
 
-pub(super) use watch::DEPARTURE_TIME;
+pub(super) use watch::{DEPARTURE_TIME, is_same_work};
 
 use super::job::broker::{Broker, admin_config};
 use super::job::directory::restart_in_directory;
@@ -71,7 +71,7 @@ pub fn join(
         let fault = Fault::new(Kind::NotAccepted, text);
         return Err(fault.with_commands(vec![line]).into());
     }
-    if !working_directory().is_ok_and(|directory| job.record.runs_in(&directory)) {
+    if !working_directory().is_ok_and(|directory| job.record.continues_in(&directory)) {
         let call = [GivenOption::with_value("job", name.as_str()).word];
         return Err(restart_in_directory(&job, &call, given, &[], common).into());
     }

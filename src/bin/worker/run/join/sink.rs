@@ -137,7 +137,8 @@ impl OutcomeSink for PrintingSink<'_> {
         match progress {
             Progress::Lines(_) | Progress::Retry(..) => drop(self.print(output)),
             Progress::Hosts(fates) => self.tally.borrow_mut().hosts.extend(fates),
-            Progress::Added | Progress::Started(..) => {}
+            // Suspect replies decide the exit code through the worker's own result.
+            Progress::Added | Progress::Started(..) | Progress::Suspect(_) => {}
         }
     }
 }

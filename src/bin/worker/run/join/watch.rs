@@ -1,6 +1,7 @@
 //! Follows the record of a job that this call has joined, because its run may stop or be resumed meanwhile.
 
 use crate::consumer::JobEnd;
+use crate::run::job::record::Record;
 use crate::run::job::store::Job;
 use crate::sink::Halt;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ pub const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 /// A run that lasts so much longer than its tasks is not concluding, and may have sent further tasks.
 const CONCLUSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-const OTHER_COMMAND: &str = "it was resumed with another command";
+const OTHER_COMMAND: &str = "it was resumed with another command or directory";
 
 /// What follows when the queue has no task left.
 pub enum Sequel {
@@ -37,7 +38,7 @@ pub fn start(
             let Ok(Some(current)) = job.reload() else {
                 continue;
             };
-            if !current.record.has_line_of(&job.record) {
+            if !is_same_work(&current.record, &job.record) {
                 announce_departure(&job, OTHER_COMMAND, &report);
                 return leave(Halt::Terminate);
             }
@@ -61,7 +62,7 @@ pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Seq
         if current.record.end.is_some() || !current.is_running() {
             return Sequel::End(JobEnd::Finished);
         }
-        if !current.record.has_line_of(&job.record) {
+        if !is_same_work(&current.record, &job.record) {
             announce_departure(job, OTHER_COMMAND, report);
             return Sequel::End(JobEnd::Stopped);
         }
@@ -73,6 +74,14 @@ pub fn await_run(job: &Job, interrupt: &WhenInterrupted, report: &Report) -> Seq
             return Sequel::End(JobEnd::Stopped);
         }
     }
+}
+
+/// Whether a worker that has started from one record does with an input what the other record says.
+pub fn is_same_work(one: &Record, other: &Record) -> bool {
+    let directory = |record: &Record| record.list_directory().canonicalize().ok();
+    one.command == other.command
+        && one.format() == other.format()
+        && directory(one) == directory(other)
 }
 
 fn announce_departure(job: &Job, reason: &str, report: &Report) {

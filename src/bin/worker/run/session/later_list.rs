@@ -17,7 +17,7 @@ use crate::run::job::record::Record;
 use crate::run::job::store::{Job, Lock};
 use crate::run::job::transition::Transition;
 use crate::run::job::word::display;
-use crate::run::join::DEPARTURE_TIME;
+use crate::run::join::{DEPARTURE_TIME, is_same_work};
 use crate::run::line::request::Request;
 use std::time::{Duration, Instant};
 use work_queue::amqp::Connection;
@@ -78,7 +78,7 @@ impl LaterList {
         };
         let leftovers = leftovers.unwrap_or_default();
         let is_first_call = !record.keeps_ledger;
-        let outdates_workers = has_workers && !record.has_line_of(&self.line);
+        let outdates_workers = has_workers && !is_same_work(record, &self.line);
 
         // Until the new list is sent, the job must not seem complete.
         let job = &mut self.job;

@@ -54,7 +54,7 @@ pub(super) fn make(
     };
     let mut run = run(staging.path())?;
     let status = &mut run.outcome.status;
-    if slot.control().is_interrupted() {
+    if slot.control().is_interrupted() || slot.was_signalled_with_worker() {
         // A command that traps TERM may exit with 0 and leave half a file.
         if *status == ExitStatus::Exit(0) {
             *status = ExitStatus::Refused("the command was interrupted".to_owned());
