@@ -137,3 +137,25 @@ fn a_joined_worker_stops_with_a_run_that_may_halt() {
     joined.ended().expect(75).says(": 1 done");
     assert_eq!(user.ran(), "slow slow2");
 }
+
+#[test]
+fn a_joined_worker_leaves_the_files_to_the_same_line_typed_again() {
+    let user = User::new();
+    let start = || {
+        let mut command = user.command("run -j 1 --prefetch 1 --grace 10ms --output {}.txt");
+        let line = "echo {} >> ran; until [ -e go ]; do sleep 0.02; done; touch {out}";
+        command.args([line, ":::", "a", "b", "c"]);
+        env::spawn(command)
+    };
+    let first = start();
+    user.wait_until_ran("a");
+    let mut joined = env::spawn(user.command("--job last --grace 1m"));
+    user.wait_until_ran("a b");
+    first.stopped().expect(75);
+    let second = start();
+    let message = joined.message("a newer job makes the same files");
+    assert!(message.ends_with(&user.latest_name()), "{message}");
+    user.write("go", "");
+    joined.ended().expect(75).says(": 1 done");
+    second.stopped();
+}

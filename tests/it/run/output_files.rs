@@ -242,3 +242,11 @@ fn without_the_option_the_summary_lists_the_inputs_that_started_again() {
     let retried = User::new().start("", "bad").ended().expect(1);
     assert!(!retried.stderr.contains("started again"), "{retried}");
 }
+
+#[test]
+fn a_pipe_is_never_replaced() {
+    let user = User::new();
+    let line = "mkfifo a; worker run --retries 0 --output {} touch {out} ::: a";
+    user.bash(line).expect(1).says("no regular file");
+    user.bash("test -p a").expect(0);
+}

@@ -3,6 +3,7 @@
 use crate::consumer::JobEnd;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
+use crate::run::line::name::Name;
 use crate::sink::Halt;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
@@ -38,17 +39,43 @@ pub fn start(
             let Ok(Some(current)) = job.reload() else {
                 continue;
             };
-            if !is_same_work(&current.record, &job.record) {
-                announce_departure(&job, OTHER_COMMAND, &report);
-                return leave(Halt::Terminate);
-            }
-            // Only the run counts the outcomes for `--halt`.
-            if may_halt && current.record.end.is_none() && !current.is_running() {
-                announce_departure(&job, "it has --halt, and its run has stopped", &report);
-                return leave(Halt::Drain);
+            if let Some((halt, reason)) = reason_to_leave(&job, &current, may_halt) {
+                announce_departure(&job, &reason, &report);
+                return leave(halt);
             }
         }
     })
+}
+
+/// Why a worker that has `joined` a job must not go on, now that the job is as in `current`.
+fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt, String)> {
+    let record = &current.record;
+    if !is_same_work(record, &joined.record) {
+        return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
+    }
+    let needs_run = may_halt || record.work().has(Name::Output);
+    if !needs_run || record.end.is_some() || current.is_running() {
+        return None;
+    }
+    // Only the run counts the outcomes for `--halt`.
+    if may_halt {
+        return Some((
+            Halt::Drain,
+            "it has --halt, and its run has stopped".to_owned(),
+        ));
+    }
+    // The line was typed again without `--resume`, and both jobs would make each file at the same time.
+    let is_successor = |other: &Job| {
+        other.record.started_ms > record.started_ms
+            && is_same_work(&other.record, record)
+            && other.is_running()
+    };
+    let successor = current.store().jobs().into_iter().find(is_successor)?;
+    let reason = format!(
+        "a newer job makes the same files; to join that job, use {}",
+        successor.name.as_option("--job")
+    );
+    Some((Halt::Drain, reason))
 }
 
 /// Waits for the run of a `job` whose queue is empty. A run that resumes the job first cancels the earlier
