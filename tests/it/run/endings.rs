@@ -44,6 +44,28 @@ fn a_signal_to_all_processes_leaves_no_input_done() {
 }
 
 #[test]
+fn a_signal_that_reaches_the_commands_first_leaves_no_input_done() {
+    let user = User::new();
+    let script = format!("sleep 2; {TRAPPING}");
+    let mut command = user.command("run sh -c");
+    command.args([&script, "sh", ":::", "a"]);
+    let run = env::spawn(command);
+    user.wait_until_ran("a");
+    // The command has exited before the watchdog and the run get the signal.
+    for id in family(run.id()).into_iter().rev() {
+        let _ = kill_process(Pid::from_raw(id.try_into().unwrap()).unwrap(), Signal::TERM);
+        let is_running = || {
+            fs::read_to_string(format!("/proc/{id}/stat"))
+                .is_ok_and(|it| it.contains("(sh) ") && !it.contains(") Z "))
+        };
+        while is_running() {
+            std::thread::yield_now();
+        }
+    }
+    run.ended().expect(75).says("0 done");
+}
+
+#[test]
 fn a_signal_to_the_run_alone_lets_its_commands_count() {
     let user = User::new();
     let mut run = start_trapping(&user, "");

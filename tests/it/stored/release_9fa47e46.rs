@@ -87,9 +87,11 @@ fn the_short_form_finishes_the_job() {
 fn its_line_finds_the_job_with_or_without_the_link_and_the_name() {
     for (directory, is_named) in [("../link", true), ("../link", false), (".", false)] {
         let (user, admin) = killed_job();
-        let name = is_named
-            .then(|| format!("-q {}", admin.queue))
-            .unwrap_or_default();
+        let name = if is_named {
+            format!("-q {}", admin.queue)
+        } else {
+            String::new()
+        };
         let line = format!(
             "cd {directory}; worker run --quiet --resume -k {name} '{LINE}' ::: a b bad slow c d"
         );

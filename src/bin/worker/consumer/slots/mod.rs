@@ -75,7 +75,7 @@ impl Slots {
         });
         let watchdog = watchdog.ok();
         let mut shared = Shared::new(command, output, outbox);
-        if shared.output.is_for_run() {
+        if shared.output.is_for_run() || shared.command.output().is_some() {
             shared.witness = watchdog.as_ref().map(Watchdog::witness);
         }
         let controls = Arc::<Controls>::default();

@@ -115,6 +115,7 @@ fn run(
         Ok(child) => child,
         Err(error) => return command.spawn_failure(job, &error).map(RunOutput::from),
     };
+    let started = Instant::now();
     let mut deadline = Deadline::for_task(command.limits(), slot.control());
     // Two pipes show the order of their lines only to a reader that is never late.
     let mut read_at = (!slot.has_logs()).then(|| Instant::now() + read_delay);
@@ -154,6 +155,7 @@ fn run(
     read_output(&mut child, buffer, &mut capture);
     let written = (body.len() - unwritten.len()) as u64;
     let unread = child.unread_input();
+    slot.await_stop_signal(&child, started.elapsed());
     let status = child.reap(slot.control());
     read_late_output(slot, child, buffer, &mut capture);
     let mut run = capture.finish(deadline.timed_out().unwrap_or(status));

@@ -14,6 +14,7 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::{io, thread};
 use work_queue::task::Task;
 
@@ -189,6 +190,13 @@ impl Slot {
     pub fn was_signalled_with_worker(&self) -> bool {
         let witness = self.shared.witness.as_deref();
         witness.is_some_and(Witness::has_seen_signal_to_all)
+    }
+
+    /// Call this before reaping `child`, which has exited after `elapsed`. A stop signal may be on its way to the worker.
+    pub fn await_stop_signal(&self, child: &Child, elapsed: Duration) {
+        if let Some(witness) = &self.shared.witness {
+            witness.await_signal_after(child.pid(), elapsed);
+        }
     }
 
     /// Reports a run, and returns the next job from the ready queue.

@@ -5,6 +5,9 @@
 //! signal only in that case.
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal};
+use std::fs;
 use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -16,6 +19,12 @@ use work_queue::base::signal_flag;
 pub const STOP_SIGNAL_LAG: Duration = Duration::from_millis(200);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// A scheduler may signal a command a moment before the worker. So the worker waits for a twentieth of the command's
+/// run time before it judges a command that handles TERM. It skips a wait that is shorter than [`MIN_WAIT`].
+const WAIT_DIVISOR: u32 = 20;
+const MIN_WAIT: Duration = Duration::from_millis(2);
+const MAX_WAIT: Duration = Duration::from_millis(100);
 
 pub struct Witness {
     /// Becomes readable when the watchdog gets a stop signal, or dies of one while it starts.
@@ -40,7 +49,7 @@ impl Witness {
     pub fn has_seen_signal_to_all(&self) -> bool {
         loop {
             let is_worker_signalled = self.is_worker_signalled.load(Ordering::SeqCst);
-            if is_worker_signalled == self.is_watchdog_signalled() {
+            if is_worker_signalled == self.is_watchdog_signalled(Duration::ZERO) {
                 return is_worker_signalled;
             }
             if self.first_sign.get_or_init(Instant::now).elapsed() >= STOP_SIGNAL_LAG {
@@ -50,8 +59,36 @@ impl Witness {
         }
     }
 
-    fn is_watchdog_signalled(&self) -> bool {
-        let mut fds = [PollFd::new(&self.watchdog, PollFlags::IN)];
-        poll(&mut fds, Some(&Timespec::default())) == Ok(1)
+    /// Gives a signal that has ended `command` time to reach the watchdog. The command has exited after `elapsed`, and
+    /// is not reaped yet. Without a handler it would have died of the signal, so most commands cost no wait.
+    pub fn await_signal_after(&self, command: Pid, elapsed: Duration) {
+        let wait = (elapsed / WAIT_DIVISOR).min(MAX_WAIT);
+        if wait >= MIN_WAIT && handles_term(command) {
+            self.is_watchdog_signalled(wait);
+        }
     }
+
+    /// Waits for up to `limit` if it is not.
+    fn is_watchdog_signalled(&self, limit: Duration) -> bool {
+        let deadline = Instant::now() + limit;
+        let mut fds = [PollFd::new(&self.watchdog, PollFlags::IN)];
+        loop {
+            let rest = deadline.saturating_duration_since(Instant::now());
+            match poll(
+                &mut fds,
+                Some(&Timespec::try_from(rest).unwrap_or_default()),
+            ) {
+                Err(Errno::INTR) => {}
+                polled => return polled == Ok(1),
+            }
+        }
+    }
+}
+
+/// Whether the process has a handler for TERM. Only Linux shows that.
+fn handles_term(process: Pid) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let caught = caught.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
+    caught.is_some_and(|mask| mask & (1 << (Signal::TERM.as_raw() - 1)) != 0)
 }

@@ -152,7 +152,7 @@ impl Gathered {
 fn count_groups(job: &Job, mut sample: VecDeque<Input>) -> Result<usize, Fault> {
     let (mut matcher, mut count) = (job.matcher(&Ledger::new(Order::AsFinished))?, 0);
     let assigned = matcher.assign(&mut sample, &mut |_, found| {
-        count += usize::from(found != Match::New)
+        count += usize::from(found != Match::New);
     });
     Ok(if assigned.is_ok() { count } else { 0 })
 }
