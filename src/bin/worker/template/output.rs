@@ -2,7 +2,7 @@
 
 use super::parse::{Segment, Syntax};
 use super::path::file_name;
-use super::values::{Input, Values};
+use super::values::{Input, MAX_PATH, Values};
 use memchr::memmem;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
@@ -14,9 +14,6 @@ pub(super) const OUT: &str = "out";
 
 pub const OUT_COLUMN: &str = "with --output, `{out}` is the file that the command writes, so no \
     column or field may be named `out`; rename it";
-
-/// No system takes a longer path, in bytes.
-const MAX_PATH: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutputTemplate {
@@ -74,14 +71,7 @@ impl OutputTemplate {
 
     /// Whether `test` holds for `body`, or for any of its columns or fields, where that could be a path.
     pub fn any_value(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
-        let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
-        let Ok(values) = self.values(body) else {
-            return false;
-        };
-        match values.fields() {
-            Some(fields) => fields.any_text(&test),
-            None => test(body) || values.columns().any(|it| it != body && test(it)),
-        }
+        self.syntax.any_path(body, test)
     }
 
     /// The values of a `{}` that stands for several columns are joined by spaces.

@@ -13,6 +13,9 @@ const NO_NUMBER: &str = "the task does not say its number, for {#}";
 /// More columns than this never fit into the arguments of a process.
 const MAX_COLUMNS: usize = 1_000_000;
 
+/// No system takes a longer path, in bytes.
+pub(super) const MAX_PATH: usize = 4096;
+
 /// What placeholders can refer to.
 #[derive(Clone, Copy)]
 pub struct Input<'a> {
@@ -99,6 +102,25 @@ impl<'a> Values<'a> {
         let separator = self.syntax.column_separator();
         let items = self.items.iter();
         items.flat_map(move |item| columns(item, separator))
+    }
+}
+
+impl Syntax {
+    /// Whether `test` holds for `body`, or for any of its columns or fields, where that could be a path.
+    pub fn any_path(&self, body: &[u8], test: impl Fn(&[u8]) -> bool) -> bool {
+        let test = |value: &[u8]| (1..MAX_PATH).contains(&value.len()) && test(value);
+        let input = Input {
+            body,
+            number: None,
+            slot: 0,
+        };
+        let Ok(values) = Values::new(input, self) else {
+            return false;
+        };
+        match values.fields() {
+            Some(fields) => fields.any_text(&test),
+            None => test(body) || values.columns().any(|it| it != body && test(it)),
+        }
     }
 }
 

@@ -321,7 +321,7 @@ impl CommandArgs {
     }
 
     /// The placeholders other than `{out}`.
-    fn input_syntax(&self) -> Syntax {
+    pub fn input_syntax(&self) -> Syntax {
         if self.protocol().is_some() {
             Syntax::Literal
         } else if self.fields {
