@@ -303,6 +303,20 @@ fn a_skipped_file_that_has_changed_is_named_once() {
 }
 
 #[test]
+fn a_column_may_name_the_changed_file() {
+    let user = User::new();
+    user.write("rows", "size,file\n1,a\n");
+    for line in [
+        "echo {2} ::: 1 ::: a",
+        "--colsep , echo {2} ::: 1,a",
+        "--csv rows -- echo {file}",
+    ] {
+        assert_eq!(user.silently(&format!("touch a; call {line}")), "a");
+        user.warned(&format!("pause; touch a; call {line}"), ": `a`;");
+    }
+}
+
+#[test]
 fn the_warning_about_a_changed_file_also_comes_beside_work() {
     let user = User::new();
     user.silently("touch z; call echo ::: z");

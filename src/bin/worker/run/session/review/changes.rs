@@ -6,6 +6,8 @@ use crate::run::job::ledger::matching::Match;
 use crate::run::job::record::Record as JobRecord;
 use crate::run::job::source::Source;
 use crate::run::job::store::Job;
+use crate::template::Syntax;
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::fs::Metadata;
@@ -29,9 +31,7 @@ const LISTING: &str = "changed";
 /// So many inputs are named in the warning.
 const MAX_NAMED: usize = 3;
 
-const MAX_PATH: usize = 4096;
-
-/// So many lines of a group are looked at.
+/// So many columns of an input, or lines of a group, are looked at.
 const MAX_NAMES_PER_INPUT: usize = 8;
 
 pub struct Changes {
@@ -39,6 +39,7 @@ pub struct Changes {
     base: Option<PathBuf>,
     /// An input is a group of lines.
     has_groups: bool,
+    syntax: Syntax,
     directories: Directories,
     /// The previous call of each job of the line, the latest first.
     previous_calls: Vec<Option<Previous>>,
@@ -68,11 +69,12 @@ struct Sample {
 impl Changes {
     /// For a call of this `line`, which has no previous call until [`Self::compare_with`] is called.
     pub fn new(line: &JobRecord) -> Self {
-        let workdir = line.workdir();
+        let (workdir, command) = (line.workdir(), line.work().command_args());
         let base = workdir.map_or(Some(".".into()), |it| it.is_absolute().then_some(it));
         Self {
             directories: Directories::new(base.clone().unwrap_or_default()),
             base,
+            syntax: command.map_or(Syntax::Standard, |it| it.input_syntax()),
             has_groups: line.source.as_ref().and_then(Source::group).is_some(),
             previous_calls: Vec::new(),
             continued: 0,
@@ -105,7 +107,7 @@ impl Changes {
         self.inputs += 1;
         if self.inputs <= FULLY_CHECKED && self.base.is_some() {
             for file in self.files(&record.body) {
-                self.directories.add(file);
+                self.directories.add(&file);
             }
         }
         let index = usize::try_from(record.number.wrapping_sub(1)).unwrap_or(usize::MAX);
@@ -120,9 +122,9 @@ impl Changes {
             (Match::Inherited(job), _) | (_, Some(job)) => (job as usize, None),
             _ => (self.continued, Some(record.number)),
         };
-        let mut files = self.files(&record.body);
+        let mut files = self.files(&record.body).into_iter();
         let changed = files.find(|file| self.has_changed(file, job, position));
-        self.changed.extend(changed.map(Path::to_owned));
+        self.changed.extend(changed);
     }
 
     pub fn warn(&mut self, report: &Report) {
@@ -184,14 +186,20 @@ impl Changes {
         }
     }
 
-    /// The files that an input may name.
-    fn files<'a>(&self, body: &'a [u8]) -> impl Iterator<Item = &'a Path> + use<'a> {
-        let terminator = body.last().copied().filter(|_| self.has_groups);
-        let names = body.split(move |byte| Some(*byte) == terminator);
-        let names = names.filter(|name| !name.is_empty() && name.len() < MAX_PATH);
-        names
-            .take(MAX_NAMES_PER_INPUT)
-            .map(|name| Path::new(OsStr::from_bytes(name)))
+    /// The files that an input or one of its columns may name.
+    fn files(&self, body: &[u8]) -> Vec<PathBuf> {
+        let (terminator, files) = (
+            body.last().filter(|_| self.has_groups),
+            RefCell::new(Vec::new()),
+        );
+        let add = |name: &[u8]| {
+            let mut files = files.borrow_mut();
+            files.push(PathBuf::from(OsStr::from_bytes(name)));
+            files.len() >= MAX_NAMES_PER_INPUT
+        };
+        let mut lines = body.split(|byte| Some(byte) == terminator);
+        lines.any(|line| self.syntax.any_path(line, add));
+        files.into_inner()
     }
 
     fn has_changed(&mut self, file: &Path, job: usize, position: Option<u64>) -> bool {
