@@ -55,6 +55,7 @@ nav:
       - docs/limits.md
       - Running:
           - docs/run.md
+          - docs/resuming.md
           - docs/commands.md
           - docs/output-files.md
           - docs/persistent-commands.md

@@ -85,7 +85,9 @@ fn one_job_goes_from_its_start_to_its_deletion() {
     paste(&owner, "gzip -t data/part-{1,2,3,4,5}.csv.gz");
     let record = fs::read_to_string(owner.path("job.csv")).unwrap();
     assert_eq!(record.lines().count(), 1 + 5 + 2, "{record}");
-    assert!(paste(&owner, "worker jobs").stdout.contains("no jobs"));
+    // Only the job of the input that was run again is left.
+    let rest = paste(&owner, "worker delete --job last --yes; worker jobs");
+    assert!(rest.stdout.contains("no jobs"), "{rest}");
     follow(&owner, QUEUES);
 }
 
