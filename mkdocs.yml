@@ -80,6 +80,7 @@ nav:
       - docs/events.md
       - docs/formats.md
       - docs/upgrading.md
+      - docs/upgrading-from-0.1.md
       - CHANGELOG.md
   - Internals:
       - docs/architecture.md
