@@ -65,9 +65,12 @@ pub fn names_queue(reply: &Reply, queue: &str) -> bool {
 }
 
 /// Whether the broker has closed the connection because a quorum queue could not register a consumer,
-/// as when it has no leader.
+/// as when it has no leader or no majority.
 pub fn is_failed_consumer(reply: &Reply) -> bool {
-    reply.text.contains("failed consuming from quorum queue")
+    ["failed", "timed out"]
+        .iter()
+        .filter_map(|outcome| reply.detail().strip_prefix(outcome))
+        .any(|rest| rest.starts_with(" consuming from quorum queue"))
 }
 
 /// Whether a 404 is temporary. The code alone cannot tell: RabbitMQ also uses it for a queue that

@@ -217,3 +217,17 @@ fn a_missing_replica_names_the_remedy_on_all_broker_versions() {
         assert!(fault.to_string().contains("add_replica"), "{fault}");
     }
 }
+
+#[test]
+fn both_texts_for_a_consumer_without_a_majority_are_known() {
+    let is_known = |detail| is_failed_consumer(&reply(541, &format!("INTERNAL_ERROR - {detail}")));
+    assert!(is_known(
+        "failed consuming from quorum queue 'q' in vhost '/': noproc"
+    ));
+    assert!(is_known(
+        "timed out consuming from quorum queue 'q' in vhost '/': {'%2F_q',rabbit@a}"
+    ));
+    assert!(!is_known(
+        "cannot declare queue 'failed consuming from quorum queue'"
+    ));
+}
