@@ -53,7 +53,7 @@ impl SpillBuffer {
     }
 
     /// Writes all bytes to `to`, and flushes it.
-    pub fn copy_to(&self, to: &mut impl Write) -> io::Result<()> {
+    pub fn copy_to(&self, to: &mut (impl Write + ?Sized)) -> io::Result<()> {
         if let Some(mut file) = self.file.as_ref() {
             file.rewind()?;
             io::copy(&mut file, to)?;

@@ -1,12 +1,14 @@
 //! The progress of a whole job. One thread draws it, while others print above it.
 
 use super::rows::Rows;
-use super::{fresh_line, is_drawn};
+use super::{AfterMeter, erase_line, fresh_line, is_drawn, is_dumb, is_in_background};
+use crate::output::is_stdout_piped;
 use console::Term;
-use rustix::process::getpgrp;
-use rustix::termios::tcgetpgrp;
 use std::io::{self, Write as _};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+
+/// The next program of a pipeline may have its own display under the cursor.
+static SHARES_TERMINAL: LazyLock<bool> = LazyLock::new(|| is_stdout_piped() && is_drawn(false));
 
 /// A handle to the display. The default is hidden.
 #[derive(Clone, Default)]
@@ -25,8 +27,7 @@ impl JobBar {
     /// Makes the display visible, unless `quiet` is set or stderr is not a terminal. Returns whether it is.
     pub fn enable(&self, quiet: bool) -> bool {
         let mut state = self.state();
-        let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        let is_visible = is_drawn(quiet) && !is_dumb && !state.is_ruled_out;
+        let is_visible = is_drawn(quiet) && !is_dumb() && !state.is_ruled_out;
         state.rows = is_visible.then(Rows::new);
         is_visible
     }
@@ -35,16 +36,49 @@ impl JobBar {
     pub fn draw(&self, render: impl FnOnce((usize, usize)) -> Vec<String>) {
         let mut state = self.state();
         let has_meter = state.has_meter;
-        if let Some(rows) = state.visible_rows().filter(|_| !has_meter) {
+        if let Some(rows) = state.rows.as_mut().filter(|_| !has_meter) {
             rows.draw(render);
         }
     }
 
-    /// Hides the display while `print` writes to the terminal. `print` must not use this display.
+    /// Hides the display while `print` writes to the terminal, and erases a meter. `print` must not use this display.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
+        self.make_way(|has_meter| {
+            if has_meter {
+                erase_line();
+            }
+            print()
+        })
+    }
+
+    /// Like [`Self::suspend`], for a command's output, which `print` writes through `to`. If that output `is_meter`, it
+    /// ends with a carriage return, and the display stays hidden until other text follows.
+    pub fn print_output<W, T>(
+        &self,
+        to: W,
+        is_meter: bool,
+        print: impl FnOnce(&mut AfterMeter<W>) -> T,
+    ) -> T {
+        let print = |has_meter| print(&mut AfterMeter { to, has_meter });
+        if is_meter {
+            print(self.hide_during(|state| std::mem::replace(&mut state.has_meter, true)))
+        } else {
+            self.make_way(print)
+        }
+    }
+
+    /// Hides the display during `print`, whose argument says whether a meter is under the cursor.
+    fn make_way<T>(&self, print: impl FnOnce(bool) -> T) -> T {
         let mut state = self.state();
-        state.has_meter = false;
-        let Some(rows) = state.visible_rows() else {
+        let has_meter = std::mem::take(&mut state.has_meter);
+        let print = || {
+            if *SHARES_TERMINAL && !has_meter {
+                erase_line();
+            }
+            print(has_meter)
+        };
+        let is_shown = |_: &&Rows| !is_in_background(io::stderr());
+        let Some(rows) = state.rows.as_ref().filter(is_shown) else {
             drop(state);
             return print();
         };
@@ -56,13 +90,6 @@ impl JobBar {
         })
     }
 
-    /// Like [`Self::suspend`], for text that ends with a carriage return. The display stays hidden until other text
-    /// follows.
-    pub fn yield_line<T>(&self, print: impl FnOnce() -> T) -> T {
-        self.hide_during(|state| state.has_meter = true);
-        print()
-    }
-
     /// Removes the rows, and draws none until `action` has returned.
     pub fn hide<T>(&self, action: impl FnOnce() -> T) -> T {
         self.hide_during(|_| action())
@@ -70,8 +97,8 @@ impl JobBar {
 
     fn hide_during<T>(&self, action: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state();
-        if let Some(rows) = state.visible_rows() {
-            std::mem::replace(rows, Rows::new()).clear();
+        if let Some(rows) = &state.rows {
+            rows.clear();
         }
         action(&mut state)
     }
@@ -88,17 +115,5 @@ impl JobBar {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl State {
-    /// In the background, the terminal's lines are another program's.
-    fn visible_rows(&mut self) -> Option<&mut Rows> {
-        let rows = self.rows.as_mut()?;
-        if tcgetpgrp(io::stderr()).is_ok_and(|foreground| foreground != getpgrp()) {
-            std::mem::replace(rows, Rows::new()).abandon();
-            return None;
-        }
-        Some(rows)
     }
 }

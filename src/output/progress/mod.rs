@@ -1,15 +1,20 @@
 //! Progress display when stderr is a terminal: for `new_task`, for the slots of a worker, and for a job.
 
+mod foreground;
 mod job;
 mod layout;
+mod meter;
 mod rows;
 mod tasks;
 
+pub use foreground::is_in_background;
 pub use job::JobBar;
+pub use meter::AfterMeter;
 pub use tasks::TaskBars;
 
 use console::Term;
-use indicatif::{HumanCount, HumanDuration, ProgressBar, ProgressState, ProgressStyle};
+use foreground::ForegroundBar;
+use indicatif::{HumanCount, HumanDuration, ProgressDrawTarget, ProgressState, ProgressStyle};
 use std::fmt;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
@@ -17,9 +22,11 @@ use std::time::{Duration, Instant};
 /// The redraw interval. Ten frames per second look smooth at negligible cost.
 pub const TICK: Duration = Duration::from_millis(100);
 
-/// The progress bar of `new_task` and `worker dead`.
+/// The progress bar of `new_task`, `worker dead` and `worker jobs`.
 pub struct SendBar {
-    bar: ProgressBar,
+    bar: ForegroundBar,
+    is_visible: bool,
+    started: Instant,
     last_draw: Option<Instant>,
 }
 
@@ -32,20 +39,17 @@ impl Default for SendBar {
 impl SendBar {
     /// Creates a bar, which is hidden if `quiet` is set or stderr is not a terminal.
     pub fn new(quiet: bool) -> Self {
-        let bar = if is_drawn(quiet) {
-            ProgressBar::new_spinner()
-        } else {
-            ProgressBar::hidden()
-        };
         Self {
-            bar,
+            bar: ForegroundBar::new(),
+            is_visible: is_drawn(quiet) && !ProgressDrawTarget::stderr().is_hidden(),
+            started: Instant::now(),
             last_draw: None,
         }
     }
 
     /// Whether anything is drawn.
     pub fn is_visible(&self) -> bool {
-        !self.bar.is_hidden()
+        self.is_visible
     }
 
     /// Shows that the result of a single task is pending.
@@ -55,7 +59,7 @@ impl SendBar {
 
     /// Shows publishing progress. `bytes` is the input position and the input size, if known.
     pub fn sending(&mut self, bytes: Option<(u64, u64)>, sent: u64, confirmed: u64) {
-        let rate = confirmed as f64 / self.bar.elapsed().as_secs_f64();
+        let rate = confirmed as f64 / self.started.elapsed().as_secs_f64();
         self.tick(bytes, || {
             let sent = HumanCount(sent);
             let confirmed = HumanCount(confirmed);
@@ -74,26 +78,27 @@ impl SendBar {
         });
     }
 
-    /// Shows how many dead letters have been read.
-    pub fn dead_letters(&mut self, read: u64, total: u64) {
-        self.tick(Some((read, total)), || {
-            format!("{} of {} dead letters", HumanCount(read), HumanCount(total))
+    /// Shows that `done` of `total` things are dealt with. `what` names them.
+    pub fn count(&mut self, done: u64, total: u64, what: &str) {
+        self.tick(Some((done, total)), || {
+            format!("{} of {} {what}", HumanCount(done), HumanCount(total))
         });
     }
 
     /// Hides the bar while `print` writes to the terminal.
     pub fn suspend<T>(&self, print: impl FnOnce() -> T) -> T {
-        let printed = self.bar.suspend(print);
-        if self.is_visible() && self.last_draw.is_some() {
-            park_cursor();
-        }
+        let Some(bar) = self.bar.on_screen() else {
+            return print();
+        };
+        let printed = bar.suspend(print);
+        park_cursor();
         printed
     }
 
     /// Removes the bar permanently.
     pub fn clear(&mut self) {
-        self.bar.finish_and_clear();
-        self.bar = ProgressBar::hidden();
+        self.bar.clear();
+        self.is_visible = false;
     }
 
     /// Redraws the bar if due. `progress` is the position and the total, if known.
@@ -101,17 +106,21 @@ impl SendBar {
         if !self.is_visible() || !is_due(&mut self.last_draw) {
             return;
         }
-        let template = if let Some((position, length)) = progress {
-            self.bar.set_length(length);
-            self.bar.set_position(position);
+        let Some(bar) = self.bar.for_drawing() else {
+            return;
+        };
+        let template = if progress.is_some() {
             "[{bar:20.green}] {percent:>3} %{left}: {wide_msg}"
         } else {
             "{spinner:.green} {elapsed}: {wide_msg}"
         };
-        self.bar
-            .set_style(style(template).with_key("left", time_left));
-        self.bar.set_message(text());
-        self.bar.tick();
+        bar.set_style(style(template).with_key("left", time_left));
+        if let Some((position, length)) = progress {
+            bar.set_length(length);
+            bar.set_position(position);
+        }
+        bar.set_message(text());
+        bar.tick();
         park_cursor();
     }
 }
@@ -126,6 +135,18 @@ fn time_left(state: &ProgressState, text: &mut dyn fmt::Write) {
 /// Whether progress should be drawn.
 fn is_drawn(quiet: bool) -> bool {
     !quiet && io::stderr().is_terminal()
+}
+
+/// Whether the terminal cannot move its cursor.
+fn is_dumb() -> bool {
+    std::env::var_os("TERM").is_some_and(|term| term == "dumb")
+}
+
+/// Erases the cursor's line from the cursor on, if stderr is a terminal and this process is in its foreground.
+fn erase_line() {
+    if is_drawn(false) && !is_dumb() && !is_in_background(io::stderr()) {
+        let _ = io::stderr().write_all(b"\x1b[K");
+    }
 }
 
 /// Whether a redraw is due. If so, sets `last_draw` to the current time.

@@ -1,6 +1,7 @@
 use super::User;
 use crate::env::{self, Terminal};
 use std::fs;
+use std::time::Duration;
 
 const TASK: &str =
     "#!/bin/sh\necho $$ > pid; until [ -e go ]; do (sleep 0.02); done; echo result $1\n";
@@ -105,4 +106,80 @@ fn ctrl_z_reaches_a_run_inside_a_task() {
     user.write("go", "");
     terminal.press("fg\n");
     terminal.shows("1 done, after");
+}
+
+#[test]
+fn no_display_redraws_from_the_background() {
+    let user = User::new();
+    let queue = env::unique("background");
+    let (mut terminal, _) = typed(
+        &user,
+        &format!(
+            "export TASK_QUEUE={queue}; new_task --wait --each a >out & \
+             worker -j 4 -- ./task {{}} & sleep 1; worker status --watch & echo $?-started"
+        ),
+    );
+    terminal.shows("0-started");
+    terminal.press("echo half-typed");
+    // Nothing can be awaited where nothing is to happen.
+    std::thread::sleep(Duration::from_millis(2500));
+    let screen = terminal.screen();
+    assert!(screen.ends_with("prompt> echo half-typed"), "{screen}");
+    for display in ["running 1", "results", "waiting 0"] {
+        assert!(!screen.contains(display), "{screen}");
+    }
+    terminal.press("\nkill %3; fg %2\n");
+    terminal.shows("running 1");
+    user.write("go", "");
+    terminal.shows("done 1");
+    terminal.interrupt();
+    terminal.shows("stopped");
+    terminal.press("worker delete --yes >out; echo $?-deleted\n");
+    terminal.shows("0-deleted");
+}
+
+#[test]
+fn a_meter_is_erased_before_other_text_and_kept_by_its_own_line_feed() {
+    let user = User::new();
+    user.write(
+        "fetch",
+        r"await() { until [ -e $1 ]; do sleep 0.02; done; }
+        case $1 in
+        slow) printf 'got 52000 bytes so far\r' >&2; await second; printf 'got all bytes\r' >&2
+            await end; echo >&2 ;;
+        quick) await first; echo size=7 ;;
+        esac",
+    );
+    let command = user.command("run -j 2 --line-buffer sh fetch ::: slow quick");
+    let terminal = Terminal::run(&command, 80, 24);
+    for (text, next) in [
+        ("got 52", "first"),
+        ("size=7", "second"),
+        ("got all", "end"),
+    ] {
+        terminal.shows(text);
+        user.write(next, "");
+    }
+    let (_, screen) = terminal.ended();
+    assert!(
+        screen.starts_with("size=7\ngot all bytes\njob "),
+        "{screen}"
+    );
+}
+
+#[test]
+fn two_runs_in_a_pipeline_keep_their_summaries_whole() {
+    let user = User::new();
+    let names = ["one", "two"].map(env::unique);
+    let [one, two] = &names;
+    let line = format!("worker run -q {one} ./task ::: a | worker run -q {two} echo >out");
+    let (terminal, _) = typed(&user, &line);
+    terminal.shows("2s so far");
+    user.write("go", "");
+    let screen = terminal.shows(&format!("job {two}: 1 done"));
+    for name in names {
+        let start = format!("job {name}: 1 done, after ");
+        let rest = screen.lines().find_map(|line| line.strip_prefix(&start));
+        assert!(rest.is_some_and(|it| !it.contains(' ')), "{screen}");
+    }
 }

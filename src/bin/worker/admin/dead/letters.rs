@@ -86,7 +86,7 @@ impl<'a> Letters<'a> {
             return Ok(None);
         };
         let total = cursor.total().into();
-        let batch = cursor.next_batch(|read| self.bar.dead_letters(read.into(), total))?;
+        let batch = cursor.next_batch(|read| self.bar.count(read.into(), total, "dead letters"))?;
         if batch.is_empty() {
             return Ok(None);
         }

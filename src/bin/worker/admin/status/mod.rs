@@ -18,10 +18,12 @@ use console::Term;
 use failures::FailureLog;
 use layout::Layout;
 pub use progress::ProgressDisplay;
+use std::io;
 pub(super) use task_table::task_label;
 use tracker::Tracker;
 use work_queue::base::{Fault, is_interrupted};
 use work_queue::output::Report;
+use work_queue::output::progress::is_in_background;
 
 const CURSOR_HOME: &str = "\x1b[H";
 const ERASE_LINE_END: &str = "\x1b[K";
@@ -30,7 +32,7 @@ const ERASE_BELOW: &str = "\x1b[J";
 /// Prints the status once, or every second until a signal arrives.
 pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Result<(), Fault> {
     let mut tracker = Tracker::new(config);
-    let mut is_first = true;
+    let (mut is_first, mut is_on_screen) = (true, false);
     let mut failure_log = FailureLog::default();
     let alert = report.highlight_style();
     refresh.repeat(config, || {
@@ -40,6 +42,11 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             return Ok(());
         }
         let view = tracker.view(&snapshot);
+        let is_live = refresh == Refresh::Watch && terminal_size().is_some() && !report.is_json();
+        if is_live && is_in_background(io::stdout()) {
+            is_on_screen = false;
+            return Ok(());
+        }
         let failures = failure_log.line(view.seen.failed(), view.seen.latest_failures().first());
         let text = || match (refresh, terminal_size()) {
             (Refresh::Once, None) => screen::render(&view, Layout::Unlimited, alert).join("\n"),
@@ -53,14 +60,14 @@ pub(super) fn run(config: &Config, refresh: Refresh, report: &mut Report) -> Res
             (Refresh::Watch, Some((height, width))) => {
                 // Scrolling preserves the terminal's earlier contents. No terminal mode is changed,
                 // so the last frame stays visible and nothing needs restoring after a kill.
-                let scroll = "\n".repeat(if is_first { height } else { 0 });
+                let scroll = "\n".repeat(if is_on_screen { 0 } else { height });
                 let lines = screen::render(&view, Layout::Live { width, height }, alert);
                 let frame = lines.join(&format!("{ERASE_LINE_END}\n"));
                 format!("{scroll}{CURSOR_HOME}{frame}{ERASE_BELOW}")
             }
         };
         report.event("status", || Some(text()), || json::fields(&view));
-        is_first = false;
+        (is_first, is_on_screen) = (false, true);
         report.flush();
         report.result()
     })

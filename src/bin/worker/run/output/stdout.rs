@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek as _, SeekFrom, Write};
 use work_queue::output::{Report, SpillBuffer, stdout_file};
 
 /// Writes without a buffer, so that nothing of a failed output appears later.
-pub struct Stdout {
+struct Stdout {
     /// The bytes of the current output that are written.
     written: u64,
 }
@@ -27,11 +27,13 @@ impl Write for Stdout {
 pub fn print(
     report: &Report,
     is_meter: bool,
-    write: impl FnOnce(&mut Stdout) -> io::Result<()>,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut stdout = Stdout { written: 0 };
-    let result = if is_meter && report.is_terminal() {
-        report.bar().yield_line(|| write(&mut stdout))
+    let result = if report.is_terminal() {
+        report
+            .bar()
+            .print_output(&mut stdout, is_meter, |to| write(to))
     } else {
         report.on_stdout(|_| write(&mut stdout))
     };
@@ -43,11 +45,9 @@ pub fn print(
 
 /// Prints a command's stderr. A failure cannot be reported anywhere.
 pub fn print_stderr(report: &Report, text: &SpillBuffer) {
-    let write = || drop(text.copy_to(&mut io::stderr().lock()));
-    if text.ends_with_return() {
-        report.bar().yield_line(write);
-    } else if !text.is_empty() {
-        report.bar().suspend(write);
+    if !text.is_empty() {
+        let (bar, is_meter) = (report.bar(), text.ends_with_return());
+        let _ = bar.print_output(io::stderr(), is_meter, |to| text.copy_to(to));
     }
 }
 

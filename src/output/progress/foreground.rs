@@ -1,0 +1,70 @@
+//! The rule of every live display: nothing is drawn or erased from the background, where the terminal's last lines
+//! are another program's.
+
+use indicatif::{ProgressBar, ProgressDrawTarget};
+use rustix::process::getpgrp;
+use rustix::termios::tcgetpgrp;
+use std::cell::Cell;
+use std::io;
+use std::os::fd::AsFd;
+
+/// Whether another process group has the foreground of `terminal`.
+pub fn is_in_background(terminal: impl AsFd) -> bool {
+    tcgetpgrp(terminal).is_ok_and(|foreground| foreground != getpgrp())
+}
+
+/// A bar that reaches stderr only from the foreground.
+pub(super) struct ForegroundBar {
+    bar: ProgressBar,
+    is_on_screen: Cell<bool>,
+}
+
+impl ForegroundBar {
+    pub fn new() -> Self {
+        Self {
+            bar: ProgressBar::hidden(),
+            is_on_screen: Cell::new(false),
+        }
+    }
+
+    /// The bar for a redraw, unless this process is in the background.
+    pub fn for_drawing(&self) -> Option<&ProgressBar> {
+        if self.on_screen().is_none() {
+            if is_in_background(io::stderr()) {
+                return None;
+            }
+            self.bar.set_draw_target(ProgressDrawTarget::stderr());
+            self.is_on_screen.set(true);
+        }
+        Some(&self.bar)
+    }
+
+    /// The bar, if it has lines to erase. Lines that were drawn before a move to the background are forgotten.
+    pub fn on_screen(&self) -> Option<&ProgressBar> {
+        if self.is_on_screen.get() && is_in_background(io::stderr()) {
+            self.forget();
+        }
+        self.is_on_screen.get().then_some(&self.bar)
+    }
+
+    /// Erases the bar until the next redraw.
+    pub fn clear(&self) {
+        if let Some(bar) = self.on_screen() {
+            bar.finish_and_clear();
+            self.forget();
+            bar.reset();
+        }
+    }
+
+    fn forget(&self) {
+        self.bar.set_draw_target(ProgressDrawTarget::hidden());
+        self.is_on_screen.set(false);
+    }
+}
+
+impl Drop for ForegroundBar {
+    fn drop(&mut self) {
+        // indicatif would otherwise erase the lines, even from the background.
+        self.clear();
+    }
+}
