@@ -35,7 +35,8 @@ trap 'kill $!; worker broker stop' EXIT
 worker run -q first true ::: a 2>log
 worker run -q mine --retries 0 'echo no {} >&2; test {} = a' ::: a b >out 2>log
 for line in status dead history 'logs a' 'status --retry-for 0 -q other' \
-    'delete --yes --retry-for 0' 'status --retry-for 0 | cat' 'status --retry-for 0 2>err'; do
+    'delete --yes --retry-for 0' 'status --retry-for 0 | cat' 'status --retry-for 0 2>err' \
+    'history list | grep -c no.b' 'dead list --bodies | tr b B'; do
     step "worker $line"
 done
 step 'cat err'
@@ -99,6 +100,13 @@ fn on_a_terminal_a_subcommand_finds_the_latest_job() {
     check("worker history", 0, &[named, "sent 2, done 1"], waits);
     check("worker logs a", 1, &[named, "--log-dir"], &["workers"]);
     check("worker dead list --bodies", 0, &[named, "b\n"], &[]);
+    check("worker history list | grep -c no.b", 0, &[named], waits);
+    check(
+        "worker dead list --bodies | tr b B",
+        0,
+        &[named, "B\n"],
+        waits,
+    );
 
     let hint = "  worker delete --yes --retry-for 0 --job mine\nerror:";
     check("worker delete --yes --retry-for 0", 69, &[hint], &[named]);

@@ -52,7 +52,7 @@ impl Presence {
     }
 }
 
-/// Only a command that shows something on a terminal takes the job. Any other prints its own line for it.
+/// Only a command that shows something takes the job. Any other prints its own line for it.
 pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess {
     let Some((name, is_private)) = likely_job(args, report) else {
         return Guess::None;
@@ -64,7 +64,9 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
         ));
         return Guess::Hinted;
     }
-    if action.only_shows() && report.is_terminal() {
+    // A script may use a status as a probe, and must then get the answer for its queue.
+    let is_probe = matches!(action, Action::Status(_));
+    if action.only_shows() && (report.is_terminal() || !is_probe) {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }
