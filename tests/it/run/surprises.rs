@@ -64,6 +64,11 @@ fn a_spelling_with_another_meaning_gets_a_warning() {
         ("'echo {} $PARALLEL_SEQ' ::: a", "write {#}"),
         ("'echo {} $PARALLEL_JOBSLOT' ::: a", "write {%}"),
         ("'echo ~{}' ::: root", "stays as it is"),
+        ("echo ~{}/bin ::: root", "stays as it is"),
+        (r#"'echo "a\"" ~{}' ::: root"#, "stays as it is"),
+        ("echo 'about ~{} items' ::: 3", ""),
+        (r#"'echo "about ~{} items"' ::: 3"#, ""),
+        (r#""echo 3 | awk '\$1 ~{}'" ::: 3"#, ""),
         ("--tagstring '{= s/a/b/ =}' echo ::: a", "in a tag"),
     ]);
 }

@@ -73,7 +73,15 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
             return Some(format!("${name} is not set; write {own}"));
         }
     }
-    let mut homes = text
+    // A shell expands no `~` within quotes, and the spaces within an argument were quoted.
+    let words = if work.runs_in_shell() {
+        without_quoted_text(&text)
+    } else {
+        let words = work.command.iter().map(|word| word.to_string_lossy());
+        let starts = words.filter_map(|word| Some(word.split(' ').next()?.to_owned()));
+        starts.collect::<Vec<_>>().join(" ")
+    };
+    let mut homes = words
         .split([' ', '='])
         .filter_map(|word| word.strip_prefix('~'));
     if homes.any(|rest| rest.starts_with('{') && command.has_placeholder(&rest.into())) {
@@ -82,6 +90,27 @@ pub fn about_text(work: &Work, command: &CommandArgs) -> Option<String> {
     let tag = Name::Tagstring.value(&work.options)?.to_string_lossy();
     tag.contains("=}")
         .then(|| "`{= =}` in a tag is printed as it is".to_owned())
+}
+
+/// A line for the shell, in which each quoted string is empty.
+fn without_quoted_text(line: &str) -> String {
+    let (mut rest, mut open_quote) = (String::new(), None);
+    let mut characters = line.chars();
+    while let Some(character) = characters.next() {
+        match (open_quote, character) {
+            (None | Some('"'), '\\') => {
+                characters.next();
+                rest.extend(open_quote.is_none().then_some(character));
+            }
+            (None, _) => {
+                open_quote = Some(character).filter(|it| "'\"".contains(*it));
+                rest.push(character);
+            }
+            (Some(quote), _) if character == quote => open_quote = None,
+            (Some(_), _) => {}
+        }
+    }
+    rest
 }
 
 /// The warning for placeholders of GNU parallel that `-I` or `--colsep` changes.
