@@ -7,6 +7,6 @@ mod record;
 mod writer;
 
 pub use flag::exists;
-pub use reader::{Reader, pause_state, read_from, read_recent};
+pub use reader::{Reader, find_latest, pause_state, read_from, read_recent};
 pub use record::{Change, Pause, Record};
 pub use writer::{Appended, append};

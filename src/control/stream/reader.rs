@@ -16,6 +16,10 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 const EMPTY_CHECKS: u32 = 5;
 const EMPTY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
+/// A search from the end first reads so many messages, and then each time so many times more.
+const FIRST_WINDOW: u64 = 16;
+const WINDOW_GROWTH: u64 = 8;
+
 /// A consumer of the stream.
 pub struct Reader<'a> {
     name: String,
@@ -95,6 +99,33 @@ pub fn read_from(
             return Ok(());
         }
     }
+}
+
+/// The offset of the latest message of any stream whose body `is_wanted`. The cost grows with its distance from the
+/// end, and not with the length of the stream.
+pub fn find_latest(
+    connection: &mut Connection,
+    name: &str,
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> Result<Option<u64>, Fault> {
+    let channel = connection.channel()?;
+    let mut unread = end_offset(connection, &channel, name)?.map_or(0, |end| end + 1);
+    let (mut window, mut found) = (FIRST_WINDOW, None);
+    while unread > 0 && found.is_none() {
+        let start = unread.saturating_sub(window);
+        read_from(connection, name, Some(start), |offset, message| {
+            if offset < unread && is_wanted(message) {
+                found = Some(offset);
+            }
+            if offset + 1 < unread {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+        (unread, window) = (start, window.saturating_mul(WINDOW_GROWTH));
+    }
+    Ok(found)
 }
 
 /// Passes the body of each message that any stream has received within `period` to `on_message`.

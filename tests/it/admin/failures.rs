@@ -41,7 +41,12 @@ fn errors_are_shown_while_their_tasks_wait_for_a_retry() {
         let text = run(&admin, "status").expect(0).stdout;
         let is_shown = text.contains("\nfailed attempts 2\n") && text.contains(latest);
         assert_eq!(is_shown, !history.is_empty(), "{text}");
-        run(&admin, "dead").expect(0).says("after its last retry");
+        let note = if history.is_empty() {
+            "after its last retry"
+        } else {
+            "2 tasks have failed and wait for a retry"
+        };
+        run(&admin, "dead").expect(0).says(note);
         run(&admin, "delete --yes").expect(0);
     }
 }

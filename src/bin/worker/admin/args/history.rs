@@ -26,6 +26,7 @@ impl From<PeriodArgs> for Period {
         Self {
             scope: Scope { batches, since_ms },
             note: since.and_then(|since| since.note),
+            lists: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::letter::{Copies, Letter, Selection, emit};
 use super::letters::Purpose;
+use super::pending::point_to_retries;
 use super::session::Session;
 use super::summary::note_total;
 use crate::admin::config::Config;
@@ -54,6 +55,9 @@ pub fn list(config: &Config, selection: &Selection, report: &mut Report) -> Resu
         report.note("for all of a letter's stderr and its log file, add --id ID");
     }
     note_total(config, letters.total(), report);
+    if letters.total() == 0 {
+        point_to_retries(config, report);
+    }
     letters.finish(report)
 }
 

@@ -1,12 +1,13 @@
 //! Explains an empty dead-letter queue during a job: retries join the end of the work queue.
 
 use crate::admin::config::Config;
+use crate::admin::history::awaiting_retry;
 use crate::observe::Observer;
-use crate::terms::Term;
+use crate::terms::{TASK, Term};
 use work_queue::base::counted;
 use work_queue::output::Report;
 
-/// Points to `worker status` if tasks may be in retry. Prints nothing if that cannot be observed.
+/// Points to the errors of tasks that are in retry, or may be. Prints nothing if that cannot be observed.
 pub(super) fn point_to_retries(config: &Config, report: &Report) {
     if report.is_quiet() {
         return;
@@ -20,8 +21,14 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     let Some(snapshot) = snapshot.ok().filter(|snapshot| snapshot.remaining() > 0) else {
         return;
     };
-    // A worker that has left takes its count with it, so 0 proves nothing.
-    let reason = match snapshot.total(|worker| worker.failed) {
+    // A worker that has left takes its count with it, so 0 proves nothing. Only a history outlasts the worker.
+    let failed = snapshot.total(|worker| worker.failed);
+    let recorded = (failed == 0).then(|| awaiting_retry(config, None).min(snapshot.remaining()));
+    if let Some(count @ 1..) = recorded {
+        let hint = config.queue.name.hint("worker", "history list --failed");
+        return note_awaiting_retry(count, TASK.as_str(), &hint, report);
+    }
+    let reason = match failed {
         0 => format!(
             "{} only after its last retry",
             Term(
@@ -33,4 +40,16 @@ pub(super) fn point_to_retries(config: &Config, report: &Report) {
     };
     let status = config.queue.name.hint("worker", "status");
     report.note(&format!("{reason}; `{status}` shows the latest errors"));
+}
+
+/// Says that `count` tasks wait for a retry. `noun` names a task, and the command `hint` lists the errors.
+pub fn note_awaiting_retry(count: u64, noun: &str, hint: &str, report: &Report) {
+    let verbs = if count == 1 {
+        "has failed and waits"
+    } else {
+        "have failed and wait"
+    };
+    let tasks = counted(count, noun);
+    report.note(&format!("{tasks} {verbs} for a retry; to see the errors:"));
+    report.line_on_stderr(&format!("  {hint}"));
 }

@@ -16,7 +16,7 @@ pub(super) use follower::{Follower, Recorded};
 pub use list::Filter;
 pub(super) use list::list;
 pub(super) use logs::print_log;
-pub use outcomes::attempts;
+pub use outcomes::{attempts, awaiting_retry};
 pub(super) use spreadsheet::list_csv;
 pub(super) use summary::summarize;
 
@@ -27,6 +27,7 @@ use crate::completion::display_snapshot;
 use crate::observe::Observer;
 use crate::observe::history::{Gap, Reader, Scope};
 use crate::requests::WorkerStatus;
+use crate::sink::Batches;
 use balance::Balance;
 use std::cell::RefCell;
 use std::ops::ControlFlow;
@@ -46,6 +47,8 @@ pub struct Period {
     pub scope: Scope,
     /// Says how `--since` was understood, if that may surprise.
     pub note: Option<String>,
+    /// The lists of a job, if the records of its replaced lists are of no interest.
+    pub lists: Option<Batches>,
 }
 
 struct Reading {
@@ -65,7 +68,8 @@ fn read(
     let queue = &config.queue.name;
     let queues = config.job_queues();
     let report = RefCell::new(report);
-    let mut reader = Reader::new(queue, period.scope.clone());
+    let mut reader =
+        Reader::new(queue, period.scope.clone()).skipping_replaced(period.lists.clone());
     let mut read_new = |reader: &mut Reader, connection: &mut Connection| {
         let exists = reader.read(connection, |header, attempt| {
             let mut report = report.borrow_mut();
@@ -104,6 +108,10 @@ fn read(
             // A user may be allowed to read the history and nothing else.
             Err(_) => None,
         };
+        // Only the whole history shows whether all records of a running worker have arrived.
+        if period.lists.is_some() && snapshot.iter().any(|it| !it.workers.is_empty()) {
+            reader.rewind();
+        }
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         let ((), read) = connection.overlap(
             |_| drop(observer),

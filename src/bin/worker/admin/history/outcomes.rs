@@ -2,6 +2,9 @@
 
 use super::{Period, read};
 use crate::admin::config::Config;
+use crate::observe::history::{Reader, Scope};
+use crate::sink::Batches;
+use std::ops::ControlFlow;
 use work_queue::base::Fault;
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
@@ -16,4 +19,20 @@ pub fn attempts(
         on_attempt(header, attempt);
     })
     .map(drop)
+}
+
+/// How many tasks have failed and still have a retry to come. Of a job's `lists`, only the latest counts. Without a
+/// readable history, none are known.
+pub fn awaiting_retry(config: &Config, lists: Option<Batches>) -> u64 {
+    let scope = Scope {
+        batches: Vec::from_iter(lists.as_ref().map(|it| it.latest().to_owned())),
+        since_ms: None,
+    };
+    let mut reader = Reader::new(&config.queue.name, scope).skipping_replaced(lists);
+    let Ok(mut connection) = config.connector.without_retries().connect() else {
+        return 0;
+    };
+    let read = reader.read(&mut connection, |_, _| ControlFlow::Continue(()));
+    let _ = connection.close();
+    read.map_or(0, |_| reader.ledger().account(&[]).0.retrying)
 }

@@ -2,10 +2,11 @@
 
 use super::ledger::Ledger;
 use super::scope::Scope;
+use crate::sink::Batches;
 use std::ops::ControlFlow;
 use work_queue::amqp::Connection;
 use work_queue::base::Fault;
-use work_queue::control::stream::read_from;
+use work_queue::control::stream::{find_latest, read_from};
 use work_queue::history::{Attempt, Header};
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
@@ -23,6 +24,8 @@ pub struct Reader {
     stream: String,
     ledger: Ledger,
     position: Option<Position>,
+    /// The lists of a job, if the first read may leave out what precedes the latest list.
+    lists: Option<Batches>,
 }
 
 impl Reader {
@@ -31,7 +34,20 @@ impl Reader {
             stream: Auxiliary::History.name(work),
             ledger: Ledger::new(scope),
             position: None,
+            lists: None,
         }
+    }
+
+    /// Makes the first read start at the last message of a sender whose list is replaced. All records of the latest
+    /// list follow that message, however many lists the job has had.
+    pub fn skipping_replaced(self, lists: Option<Batches>) -> Self {
+        Self { lists, ..self }
+    }
+
+    /// Makes the next read start with the oldest message.
+    pub fn rewind(&mut self) {
+        self.ledger.clear();
+        self.position = None;
     }
 
     pub fn ledger(&self) -> &Ledger {
@@ -46,50 +62,63 @@ impl Reader {
         mut on_attempt: impl FnMut(&Header, &Attempt<'_>) -> ControlFlow<()>,
     ) -> Result<bool, Fault> {
         if inspect_briefly(connection, &self.stream)?.is_none() {
-            self.forget();
+            self.rewind();
             return Ok(false);
         }
         if self.ledger.tasks() > MAX_TASKS {
-            self.forget();
+            self.rewind();
         }
-        while !self.resume(connection, &mut on_attempt)? {
-            self.forget();
+        let mut first = match self.lists.take() {
+            Some(lists) => find_latest(connection, &self.stream, |it| is_replaced(it, &lists))?,
+            None => None,
+        };
+        while !self.resume(connection, first.take(), &mut on_attempt)? {
+            self.rewind();
         }
         Ok(true)
     }
 
-    fn forget(&mut self) {
-        self.ledger.clear();
-        self.position = None;
-    }
-
+    /// Starts at the last message that was read, or else at `first`.
     /// Returns false if the last message that was read is gone: trimmed, or deleted with its stream.
     fn resume(
         &mut self,
         connection: &mut Connection,
+        first: Option<u64>,
         on_attempt: &mut impl FnMut(&Header, &Attempt<'_>) -> ControlFlow<()>,
     ) -> Result<bool, Fault> {
         let start = self.position.as_ref().map(|position| position.offset);
         let mut is_joined = start.is_none();
-        read_from(connection, &self.stream, start, |offset, message| {
-            let first_line = message.split(|byte| *byte == b'\n').next();
-            let first_line = first_line.unwrap_or_default();
-            match &self.position {
-                Some(last) if !is_joined => {
-                    is_joined = last.offset == offset && last.first_line == first_line;
-                    return if is_joined {
-                        ControlFlow::Continue(())
-                    } else {
-                        ControlFlow::Break(())
-                    };
+        read_from(
+            connection,
+            &self.stream,
+            start.or(first),
+            |offset, message| {
+                let first_line = message.split(|byte| *byte == b'\n').next();
+                let first_line = first_line.unwrap_or_default();
+                match &self.position {
+                    Some(last) if !is_joined => {
+                        is_joined = last.offset == offset && last.first_line == first_line;
+                        return if is_joined {
+                            ControlFlow::Continue(())
+                        } else {
+                            ControlFlow::Break(())
+                        };
+                    }
+                    None if offset > 0 => self.ledger.mark_trimmed(),
+                    _ => {}
                 }
-                None if offset > 0 => self.ledger.mark_trimmed(),
-                _ => {}
-            }
-            let first_line = first_line.to_vec();
-            self.position = Some(Position { offset, first_line });
-            self.ledger.add(message, &mut *on_attempt)
-        })?;
+                let first_line = first_line.to_vec();
+                self.position = Some(Position { offset, first_line });
+                self.ledger.add(message, &mut *on_attempt)
+            },
+        )?;
         Ok(is_joined)
     }
+}
+
+/// Whether `message` is from the sender of a list that a later list has replaced.
+fn is_replaced(message: &[u8], lists: &Batches) -> bool {
+    let first_line = message.split(|byte| *byte == b'\n').next();
+    let batch = first_line.and_then(|line| Header::decode(line)?.batch);
+    batch.is_some_and(|batch| lists.is_replaced(&batch.id))
 }

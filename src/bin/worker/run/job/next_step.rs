@@ -1,8 +1,10 @@
 //! Tells the reader of `worker status` or `worker jobs` how a job that has stopped goes on.
 
-use super::broker::Broker;
+use super::broker::{Broker, admin_config};
 use super::counts::{Figures, State};
 use super::store::Job;
+use crate::admin;
+use work_queue::amqp::connector::Connector;
 use work_queue::output::Report;
 
 /// Says why `job` has stopped and how to continue it, unless it is running or has ended.
@@ -19,4 +21,23 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     let needs_list = is_gone || !has_queue || figures.state == State::Incomplete;
     report.note(&text);
     report.line_on_stderr(&format!("  {}", broker.next_line(job, needs_list)));
+}
+
+/// Mentions the inputs that are left only because they wait for a retry. No column of the table shows them.
+pub(super) fn note_retries(
+    job: &Job,
+    figures: Figures,
+    broker: &Broker,
+    connector: &Connector,
+    report: &Report,
+) {
+    let is_wanted = figures.left > 0 && !report.is_json() && !report.is_quiet();
+    let Some(Ok(config)) = is_wanted.then(|| admin_config(connector, &job.name)) else {
+        return;
+    };
+    let lists = (job.record.queues.later_lists > 0).then(|| job.record.batches());
+    if let count @ 1.. = admin::awaiting_retry(&config, lists).min(figures.left) {
+        let hint = broker.job_hint("history list --failed", &job.name);
+        admin::note_awaiting_retry(count, "input", &hint, report);
+    }
 }
