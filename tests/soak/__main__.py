@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import bad_hosts
 import crashes
+import evidence
 import hosts
 import ordinary
 import plan
@@ -145,15 +146,18 @@ class Soak:
         for figures in self.figures:
             total.update(figures)
         print(json.dumps({"seed": self.seed, **total, "faults": happened}))
-        if self.wrongs:
-            shutil.copytree(
-                ROOT / "target/brokers" / self.site.name,
-                self.folder / "broker",
-                ignore=shutil.ignore_patterns("data", "home"),
-                dirs_exist_ok=True,
-            )
-            sys.exit(f"soak: {len(self.wrongs)} things were wrong; seed {self.seed}, logs in {self.folder}")
-        shutil.rmtree(self.folder)
+
+    def conclude(self):
+        """Removes the logs, or else prints what they say about the failure. The broker must still exist."""
+        if not self.wrongs:
+            return shutil.rmtree(self.folder)
+        broker = ROOT / "target/brokers" / self.site.name
+        evidence.print_jobs(self.folder, self.wrongs)
+        evidence.print_broker(broker)
+        print("--- what was wrong", *self.wrongs, sep="\n", flush=True)
+        ignored = shutil.ignore_patterns("data", "home")
+        shutil.copytree(broker, self.folder / "broker", ignore=ignored, dirs_exist_ok=True)
+        sys.exit(f"soak: {len(self.wrongs)} things were wrong; seed {self.seed}, logs in {self.folder}")
 
 
 parser = argparse.ArgumentParser()
@@ -170,6 +174,11 @@ try:
     else:
         bad_host_jobs = BAD_HOST_JOBS * math.ceil(arguments.minutes)
         soak.run(trouble.at_random(arguments.minutes), plan.short_job, LANES, bad_host_jobs)
+except Exception:
+    soak.wrong(f"the soak has given up: {traceback.format_exc()}")
+    soak.conclude()
+else:
+    soak.conclude()
 finally:
     soak.ended.set()
     for job in list(soak.jobs):

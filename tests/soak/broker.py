@@ -116,7 +116,7 @@ class Site:
             [ROOT / "scripts/broker", verb, "--name", name, *words], capture_output=True, text=True, env=ENVIRONMENT
         )
         if done.returncode:
-            raise RuntimeError(f"scripts/broker {verb} {words}: {done.stderr}")
+            raise RuntimeError(f"scripts/broker {verb} --name {name} {words}: {done.stdout}{done.stderr}")
         return done.stdout
 
     def ctl(self, *words, node=None):
