@@ -5,7 +5,7 @@
 //! closes in the background. Independent requests each get a thread, and share that round trip.
 //!
 //! Pipelining takes dozens of channels instead of one. So near the broker, and once it has refused a channel,
-//! requests go one by one.
+//! requests go one by one, unless the route is [`super::Route::eager`].
 
 use super::Connection;
 use crate::base::concurrently;
@@ -29,7 +29,7 @@ impl Connection {
     pub fn hide_latency(&self) -> bool {
         let wire = &self.kill_switch.wire;
         let is_limited = (1..MIN_CHANNELS).contains(&wire.channel_max.load(Ordering::Relaxed));
-        if self.round_trip() >= MIN_ROUND_TRIP && !is_limited && !self.route.lacks_channels() {
+        if self.is_worth_pipelining() && !is_limited && !self.route.lacks_channels() {
             wire.pipelined.get_or_init(|| self.route.clone());
         }
         self.sends_together()
@@ -37,7 +37,11 @@ impl Connection {
 
     /// A slow login makes a nearby broker seem distant, until the first reply to a request.
     pub(super) fn sends_together(&self) -> bool {
-        self.is_pipelined() && self.round_trip() >= MIN_ROUND_TRIP
+        self.is_pipelined() && self.is_worth_pipelining()
+    }
+
+    fn is_worth_pipelining(&self) -> bool {
+        self.route.is_eager() || self.round_trip() >= MIN_ROUND_TRIP
     }
 
     pub(super) fn is_pipelined(&self) -> bool {

@@ -18,9 +18,23 @@ pub struct Route(Arc<Measured>);
 struct Measured {
     connect_ms: AtomicU64,
     lacks_channels: AtomicBool,
+    is_eager: bool,
 }
 
 impl Route {
+    /// A route whose connections pipeline their requests however near the broker is. That takes many channels, so it
+    /// suits only a broker without a limit on them.
+    pub fn eager() -> Self {
+        Self(Arc::new(Measured {
+            is_eager: true,
+            ..Measured::default()
+        }))
+    }
+
+    pub(super) fn is_eager(&self) -> bool {
+        self.0.is_eager
+    }
+
     /// How long the latest connection took to open, with TLS and the login; zero before the first.
     pub fn connect_time(&self) -> Duration {
         Duration::from_millis(self.0.connect_ms.load(Ordering::Relaxed))

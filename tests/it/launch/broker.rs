@@ -1,6 +1,6 @@
 //! `worker broker`, with the installed RabbitMQ.
 
-use super::owner::START_DEADLINE;
+use super::owner::{START_DEADLINE, USUAL_LIMIT, worker_under};
 use super::require_rabbitmq;
 use crate::env::{self, Ended, Running};
 use rustix::fs::{FlockOperation, flock};
@@ -29,7 +29,7 @@ impl Home {
     }
 
     fn start(&self, arguments: &[&str]) -> Running {
-        let mut command = env::command("worker");
+        let mut command = worker_under(USUAL_LIMIT);
         command
             .arg("broker")
             .args(arguments)

@@ -1,5 +1,8 @@
 //! A private broker that dies, is stopped or idles, and homes in which it cannot work.
 
+mod damage;
+mod old_jobs;
+
 use super::owner::{Owner, START_DEADLINE};
 use crate::env::{self, Running};
 use rustix::fs::{FlockOperation, flock};

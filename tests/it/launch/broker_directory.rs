@@ -139,6 +139,33 @@ fn a_failed_start_quotes_the_cause() {
 }
 
 #[test]
+fn only_a_start_that_may_have_failed_on_the_data_advises_moving_it() {
+    let advises = |output: &str, has_data: bool| {
+        let home = Home::new("home", &format!("echo '{output}'"));
+        let directory = home.with_old_directory(&host());
+        if !has_data {
+            fs::remove_dir_all(directory.join("data")).unwrap();
+        }
+        home.run(&[]).expect(69).stderr.contains("\n  mv ")
+    };
+    assert!(advises("{case_clause,eof}", true));
+    assert!(!advises("{case_clause,eof}", false));
+    assert!(!advises("failed_to_prepare_configuration", true));
+    assert!(!advises("{cannot_listen,eaddrinuse}", true));
+}
+
+#[test]
+fn data_without_its_password_is_not_opened() {
+    let home = Home::new("home", "");
+    let directory = home.with_old_directory(&host());
+    fs::remove_file(directory.join("state.json")).unwrap();
+    home.run(&[])
+        .expect(74)
+        .says("lacks state.json")
+        .says("  mv ");
+}
+
+#[test]
 fn a_start_bounds_memory_and_log_and_keeps_the_users_own_file() {
     let home = Home::new("home", "");
     let directory = home.with_old_directory(&host());

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -21,9 +21,29 @@ exec unshare --map-root-user --mount sh -ec '
     exec chroot "$0" env -C "$PWD" "$@"' 'TREE' "/usr/lib/rabbitmq/bin/${0##*/}" "$@"
 "#;
 
+/// The limit on open files that most shells have.
+pub const USUAL_LIMIT: &str = "ulimit -Sn 1024";
+
+/// `worker`, after the shell has set a `limit`.
+pub fn worker_under(limit: &str) -> Command {
+    let worker = env::command("worker");
+    let mut command = Command::new("sh");
+    command.args(["-ec", &format!(r#"{limit}; exec "$0" "$@""#)]);
+    command.arg(worker.get_program()).stdin(Stdio::null());
+    for (name, value) in worker.get_envs() {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    command
+}
+
 /// A home and working directory, whose broker is stopped on drop. That is of the series in `BROKER_SERIES`.
 pub struct Owner {
     home: TempDir,
+    /// The shell's commands that set the limit on open files for `worker`.
+    pub limit: &'static str,
     _turn: HeavyTest,
 }
 
@@ -32,6 +52,7 @@ impl Owner {
         require_rabbitmq();
         let owner = Self {
             home: tempfile::tempdir_in("/tmp").unwrap(),
+            limit: USUAL_LIMIT,
             _turn: HeavyTest::begin(),
         };
         if let Ok(series) = std::env::var("BROKER_SERIES") {
@@ -66,7 +87,7 @@ impl Owner {
 
     /// `worker` with these space-separated arguments.
     pub fn command(&self, arguments: &str) -> Command {
-        let mut command = env::command("worker");
+        let mut command = worker_under(self.limit);
         command.args(arguments.split_whitespace());
         self.adopt(command)
     }
@@ -90,7 +111,7 @@ impl Owner {
     /// Runs `worker` after the shell has run `setup` with mounts of its own, if the user may have such.
     pub fn with_mounts(&self, setup: &str, arguments: &str) -> Option<Ended> {
         const NAMESPACES: [&str; 2] = ["--map-root-user", "--mount"];
-        let script = format!(r#"{setup}; exec "$0" {arguments}"#);
+        let script = format!(r#"{USUAL_LIMIT}; {setup}; exec "$0" {arguments}"#);
         let mut command = Command::new("unshare");
         command.args(NAMESPACES);
         command.args(["sh", "-ec", &script, env!("CARGO_BIN_EXE_worker")]);

@@ -1,11 +1,11 @@
 use super::User;
-use crate::env::{self, Admin};
+use crate::env::{self, Admin, Terminal};
 use crate::launch::require_rabbitmq;
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 #[test]
 fn jobs_are_listed_until_they_are_deleted() {
@@ -132,6 +132,53 @@ fn only_old_jobs_with_nothing_left_are_deleted() {
         (22, vec![&*names[0], &names[1], &names[3]])
     );
     user.worker(&format!("history -q {}", names[2])).expect(73);
+}
+
+#[test]
+fn many_leftover_jobs_are_mentioned_on_a_terminal_once_a_day() {
+    let user = User::new();
+    user.worker("run --retries 0 false ::: a").expect(1);
+    let only_entry = |path: PathBuf| fs::read_dir(path).unwrap().next().unwrap().unwrap().path();
+    let store = only_entry(user.path("../state/work-queue/jobs"));
+    let record = only_entry(store.clone()).join("record.json");
+    let copy = |number: u32| store.join(format!("copy{number}"));
+    let add = |number| {
+        fs::create_dir(copy(number)).unwrap();
+        fs::copy(&record, copy(number).join("record.json")).unwrap();
+    };
+    let is_mentioned = || {
+        let (_, screen) = Terminal::run(&user.command("run true ::: a"), 200, 24).ended();
+        screen.contains("unfinished or failed jobs") && screen.contains("--delete-older-than")
+    };
+    (2..50).for_each(add);
+    assert!(!is_mentioned());
+    add(50);
+    let piped = user.worker("run true ::: a").expect(0);
+    assert!(!piped.stderr.contains("failed jobs"), "{piped}");
+    assert!(is_mentioned());
+    assert!(!is_mentioned());
+    let yesterday = SystemTime::now() - Duration::from_secs(25 * 60 * 60);
+    let reminder = fs::File::open(store.join("reminded")).unwrap();
+    reminder.set_modified(yesterday).unwrap();
+    assert!(is_mentioned());
+    (2..=50).for_each(|number| fs::remove_dir_all(copy(number)).unwrap());
+}
+
+#[test]
+fn inputs_that_wait_for_a_retry_are_mentioned() {
+    let user = User::new();
+    let mut run = env::spawn(user.command("run --backoff 1h -j 1 test {} = a ::: b c a"));
+    run.message("input `c` failed");
+    run.stopped().expect(75);
+    let hint = format!("worker history list --failed --job {}", user.latest_name());
+    for subcommand in ["jobs", "dead --job last", "dead list --job last"] {
+        let ended = user.worker(subcommand).expect(0);
+        ended
+            .says("2 inputs have failed and wait for a retry")
+            .says(&hint);
+    }
+    let errors = user.bash(&hint).expect(0);
+    assert_eq!(errors.stdout.matches("exit code 1").count(), 2, "{errors}");
 }
 
 #[test]

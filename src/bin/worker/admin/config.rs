@@ -27,6 +27,8 @@ pub struct Config {
     pub management: Option<Management>,
     /// For a job of `worker run`: where the output is, if there is no log file.
     pub instead_of_log: Option<String>,
+    /// Deletes a stream that does not respond, which AMQP cannot do. Only the private broker has such a means.
+    pub delete_stream: Option<fn(&str, &Report) -> anyhow::Result<()>>,
 }
 
 impl Config {
@@ -47,6 +49,7 @@ impl Config {
             management: management.transpose()?,
             connector,
             instead_of_log: None,
+            delete_stream: None,
         })
     }
 

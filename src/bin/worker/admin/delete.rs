@@ -14,17 +14,61 @@ use work_queue::queues::{Auxiliary, ObjectType, QueueName};
 
 /// Deletes the queues and exchanges. Without consent, only lists them.
 pub(super) fn run(config: &Config, consent: Consent, report: &mut Report) -> Result<(), Fault> {
-    let (queues, connection) = find(config, report)?;
-    if queues.is_empty() {
-        config.existing_queue(&connection)?;
+    let history = Auxiliary::History.name(&config.queue.name);
+    // A stream that can be deleted by force is not worth waiting for.
+    let found = match config.delete_stream {
+        Some(_) => config.connect(report, |connection| {
+            match find_queues(config, &connection, None, report) {
+                Err(fault) if config.is_history_lost(&fault) => Ok(None),
+                queues => Ok(Some((queues?, connection))),
+            }
+        }),
+        None => find(config, None, report).map(Some),
+    };
+    match found {
+        Ok(Some((queues, connection))) => {
+            if queues.is_empty() {
+                config.existing_queue(&connection)?;
+            }
+            delete_all(config, &queues, connection, consent, report)
+        }
+        Err(fault) if !config.is_history_lost(&fault) => Err(fault),
+        Ok(None) | Err(_) => delete_with_lost_history(config, &history, consent, report),
     }
-    delete_all(config, &queues, connection, consent, report)
+}
+
+fn delete_with_lost_history(
+    config: &Config,
+    history: &str,
+    consent: Consent,
+    report: &mut Report,
+) -> Result<(), Fault> {
+    let (queues, connection) = find(config, Some(history), report)?;
+    let Some(delete_stream) = config.delete_stream else {
+        report.warn_always(&format!(
+            "keeping stream `{history}`, which does not respond"
+        ));
+        if queues.is_empty() {
+            config.existing_queue(&connection)?;
+        }
+        return delete_all(config, &queues, connection, consent, report);
+    };
+    if consent == Consent::Missing {
+        emit(report, consent, "queue", history, None);
+    }
+    delete_all(config, &queues, connection, consent, report)?;
+    delete_stream(history, report).map_err(|error| {
+        let text = format!("cannot delete stream `{history}`: {error:#}");
+        Fault::new(Kind::Other, text)
+    })?;
+    emit(report, consent, "queue", history, None);
+    Ok(())
 }
 
 /// Deletes the queues and exchanges, unless they hold a task, a dead letter or a result. Returns whether
-/// they are gone.
+/// they are gone. Fails while the history does not respond, as in the first moments after a restart.
 pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fault> {
-    let (queues, connection) = find(config, report)?;
+    let (queues, connection) = find(config, None, report)?;
     let is_empty =
         |queue: &Found| queue.contents == Contents::Bookkeeping || queue.counts.ready == 0;
     if !queues.iter().all(is_empty) {
@@ -33,26 +77,17 @@ pub fn delete_if_empty(config: &Config, report: &mut Report) -> Result<bool, Fau
     delete_all(config, &queues, connection, Consent::Given, report).map(|()| true)
 }
 
-fn find(config: &Config, report: &Report) -> Result<(Vec<Found>, Connection), Fault> {
-    let find = |without: Option<&str>| {
-        config.connect(report, |connection| {
-            Ok((
-                find_queues(config, &connection, without, report)?,
-                connection,
-            ))
-        })
-    };
-    match find(None) {
-        // AMQP offers no way to delete such a stream.
-        Err(fault) if config.is_history_lost(&fault) => {
-            let history = Auxiliary::History.name(&config.queue.name);
-            report.warn_always(&format!(
-                "keeping stream `{history}`, which does not respond"
-            ));
-            find(Some(&history))
-        }
-        found => found,
-    }
+fn find(
+    config: &Config,
+    without: Option<&str>,
+    report: &Report,
+) -> Result<(Vec<Found>, Connection), Fault> {
+    config.connect(report, |connection| {
+        Ok((
+            find_queues(config, &connection, without, report)?,
+            connection,
+        ))
+    })
 }
 
 fn delete_all(

@@ -85,13 +85,15 @@ fn advanced_settings() -> String {
 }
 
 fn settings(directory: &Directory, state: &State, installation: &Installation) -> String {
-    // Without a cluster name, RabbitMQ looks up the host's name for each connection.
+    // Without a cluster name, RabbitMQ looks up the host's name for each connection. A client is told of its
+    // channel's errors, and logging them would double the cost of each look for a missing queue.
     let mut text = format!(
         "# `worker broker` rewrites this file. Put your own settings in conf.d/NAME.conf.\n\
          cluster_name = work-queue\n\
          default_user = {USER}\n\
          default_pass = {}\n\
          consumer_timeout = {}\n\
+         log.channel.level = critical\n\
          log.file.rotation.size = {LOG_BYTES}\n\
          log.file.rotation.count = 1\n",
         state.password,

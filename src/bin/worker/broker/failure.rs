@@ -13,6 +13,14 @@ use work_queue::base::redact;
 /// An Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
+/// The words by which RabbitMQ blames its settings or a port.
+const OTHER_CAUSES: [&str; 4] = [
+    "failed_to_prepare_configuration",
+    "failed_to_parse_",
+    "eaddrinuse",
+    "dist_port_already_used",
+];
+
 /// The sentence on a broker that has died after its start.
 pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     let Ok(Some(state)) = load(directory, host) else {
@@ -37,8 +45,19 @@ pub(super) fn explain_exit(directory: &Path, host: &str) -> String {
     parts.collect::<Vec<_>>().join("; ")
 }
 
-/// The cause of a failed start in RabbitMQ's output, and the remedies that may apply.
-pub(super) fn explain(directory: &Path, installation: &Installation, password: &str) -> String {
+/// Why a start has failed.
+pub(super) struct Explanation {
+    /// The cause in RabbitMQ's output, and the remedies that may apply.
+    pub text: String,
+    /// Nothing points to the machine or to the settings.
+    pub may_be_damage: bool,
+}
+
+pub(super) fn explain(
+    directory: &Path,
+    installation: &Installation,
+    password: &str,
+) -> Explanation {
     let output = read_output(directory, password);
     let cause = first_error(&output).or_else(|| {
         error_line(output.as_bytes()).map(|line| String::from_utf8_lossy(&line).into_owned())
@@ -60,7 +79,10 @@ pub(super) fn explain(directory: &Path, installation: &Installation, password: &
     }
     parts.extend(lack_of_memory());
     parts.extend(lack_of_space(directory));
-    parts.join("; ")
+    Explanation {
+        may_be_damage: parts.len() == 1 && !OTHER_CAUSES.iter().any(|it| output.contains(it)),
+        text: parts.join("; "),
+    }
 }
 
 fn read_output(directory: &Path, password: &str) -> String {

@@ -6,7 +6,7 @@ use std::{env, fmt, fs};
 use work_queue::base::{Fault, Kind};
 
 /// The start of a command that installs into [`HOME_PREFIX`], where no activation is needed.
-pub(super) const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-forge";
+const CONDA_CREATE: &str = "micromamba create -y -p ~/.local/rabbitmq -c conda-forge";
 
 const HOME_PREFIX: &str = ".local/rabbitmq";
 
@@ -38,6 +38,12 @@ impl Version {
         let mut numbers = self.0.split('.').map(|part| part.parse().unwrap_or(0));
         (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
     }
+
+    /// The command that installs this series.
+    pub fn install_line(&self) -> String {
+        let (major, minor) = self.series();
+        format!("{CONDA_CREATE} rabbitmq-server={major}.{minor}")
+    }
 }
 
 impl fmt::Display for Version {
@@ -64,7 +70,7 @@ impl Installation {
             .chain(env::split_paths(&path).filter_map(|bin| Some(bin.parent()?.to_owned())))
             .chain(SYSTEM_PREFIXES.map(PathBuf::from));
         let found = prefixes.filter_map(|prefix| Self::at(&prefix)).collect();
-        Self::choose(found, previous.map(|previous| previous.version.series()))
+        Self::choose(found, previous.map(|previous| &previous.version))
     }
 
     /// Whether this version is still installed in its place.
@@ -95,7 +101,9 @@ impl Installation {
         })
     }
 
-    fn choose(found: Vec<Self>, preferred: Option<(u32, u32)>) -> Result<Self, Fault> {
+    /// `writer` is the version that has written the data, if there is any.
+    fn choose(found: Vec<Self>, writer: Option<&Version>) -> Result<Self, Fault> {
+        let preferred = writer.map(Version::series);
         let (supported, old): (Vec<_>, Vec<_>) = found
             .into_iter()
             .partition(|found| found.version.series() >= OLDEST_SERIES);
@@ -115,6 +123,13 @@ impl Installation {
                     )
                 },
             );
+            if let Some(writer) = writer {
+                let text = format!(
+                    "{problem}; the private broker's data is from RabbitMQ {writer}, and another series may \
+                     not open it. Install that series, as with this line, which needs no root:"
+                );
+                return Fault::new(Kind::Unreachable, text).with_commands(vec![writer.install_line()]);
+            }
             let (major, minor) = OLDEST_SERIES;
             let text = format!(
                 "{problem}; install {major}.{minor} or newer with one of these lines (the first \
@@ -168,20 +183,29 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_to_install_names_the_series_of_the_data() {
+        let writer = Version("3.10.8".to_owned());
+        let fault = Installation::choose(Vec::new(), Some(&writer)).unwrap_err();
+        assert!(fault.to_string().contains("RabbitMQ 3.10.8"), "{fault}");
+        assert!(matches!(fault.commands(), [line] if line.ends_with(" rabbitmq-server=3.10")));
+    }
+
+    #[test]
     fn the_series_of_the_data_is_preferred_to_a_newer_one() {
-        let chosen = |preferred| {
+        let chosen = |writer: Option<&str>| {
+            let writer = writer.map(|it| Version(it.to_owned()));
             let found = ["3.9.27", "3.10.8", "4.2.5", "3.13.7"].map(|version| Installation {
                 prefix: PathBuf::new(),
                 script: PathBuf::new(),
                 version: Version(version.to_owned()),
             });
-            Installation::choose(found.into(), preferred)
+            Installation::choose(found.into(), writer.as_ref())
                 .unwrap()
                 .version
                 .0
         };
         assert_eq!(chosen(None), "3.10.8");
-        assert_eq!(chosen(Some((3, 13))), "3.13.7");
-        assert_eq!(chosen(Some((4, 1))), "4.2.5");
+        assert_eq!(chosen(Some("3.13.0")), "3.13.7");
+        assert_eq!(chosen(Some("4.1.2")), "4.2.5");
     }
 }

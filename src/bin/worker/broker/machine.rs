@@ -127,7 +127,8 @@ impl Location {
         let machine = Machine::this(host);
         let named = state_home()?.join("broker").join(host);
         let mut all = directories();
-        all.retain(|path| path.join(STATE_FILE).exists());
+        // The records of jobs outlast a broker that was moved aside.
+        all.retain(|path| path.join(STATE_FILE).exists() || path.join("jobs").exists());
         let (mut own, foreign): (Vec<_>, Vec<_>) = all.into_iter().partition(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             machine.owns(&name, owner(path).as_ref(), place(path)) || serves_here(path, host)

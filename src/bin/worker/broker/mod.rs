@@ -3,14 +3,17 @@
 //! `installation` finds RabbitMQ, `machine` finds the directory, `state` holds what outlasts a
 //! restart, `address` chooses ports, `configuration` writes the settings, `node` starts and stops the
 //! processes, `failure` explains their exit, `status` describes the broker, and `queues` lists what it holds.
+//! `files` has its limit on open files, and `damage` the remedies for data that it cannot open.
 //!
 //! During a run, `watch` restarts the broker and explains a lack of `resources`. Inside the broker,
 //! `timers.erl` applies the `idle_stop`. They and the commands signal each other with `flags`.
 
 mod address;
 mod configuration;
+mod damage;
 mod directory;
 mod failure;
+mod files;
 mod flags;
 mod idle_stop;
 mod installation;
@@ -24,16 +27,18 @@ mod status;
 mod watch;
 
 pub use directory::{directory, uptime};
-pub use queues::queue_names;
+pub use files::OpenFiles;
+pub use queues::{delete_stream, queue_names};
 pub use watch::Watch;
 
 use address::Listen;
 use anyhow::Result;
 use clap::{Args, Subcommand};
+use damage::{Unusable, has_data, with_remedy};
 use directory::Directory;
 use flags::Flag;
 use idle_stop::IdleStop;
-use installation::{CONDA_CREATE, Installation};
+use installation::Installation;
 use state::{STATE_FILE, State};
 use std::io::{self, Write as _};
 use work_queue::base::private_broker::is_running;
@@ -146,6 +151,11 @@ pub fn check_space(report: &Report) -> Result<(), Fault> {
     lack.map_or(Ok(()), |text| Err(Fault::new(Kind::InputOutput, text)))
 }
 
+/// The files of the running broker, if it has too few left for a new job.
+pub fn lack_of_files(report: &Report) -> Option<OpenFiles> {
+    OpenFiles::of(&directory(report).ok()?).filter(|files| files.are_scarce())
+}
+
 /// The broker's URL, if it has ever been started.
 pub fn saved_url(report: &Report) -> Option<String> {
     let state = state::load(&directory(report).ok()?, report.host()).ok()??;
@@ -173,6 +183,14 @@ fn ensure_running(
         }
         saved => {
             directory.warn_about_others(report);
+            let path = directory.path();
+            if saved.is_none() && has_data(path) {
+                let text = format!(
+                    "{} lacks {STATE_FILE}, which has the password for its data; to start anew",
+                    path.display()
+                );
+                return Err(with_remedy(Kind::InputOutput, &text, path, Unusable::Data).into());
+            }
             let installation = Installation::find(saved.as_ref().map(|state| &state.installation))?;
             start(directory, saved, installation, listen, lifetime, report)
         }
@@ -222,17 +240,20 @@ fn start(
         None => State::new(address, installation.clone())?,
     };
     let (old, new) = (state.installation.version.clone(), &installation.version);
-    let remedy = format!(
-        "to finish the tasks, run `{CONDA_CREATE} rabbitmq-server={old}` and call this again; to \
-         discard them, remove `data` and `{STATE_FILE}` in {}",
-        directory.path().display()
-    );
+    let path = directory.path();
+    let had_data = has_data(path);
+    let other_series = |cause: &str| {
+        let text = format!(
+            "RabbitMQ {new} cannot open the data of {old}{cause}; to finish the tasks, run `{}` and \
+             call this again. To do without them",
+            old.install_line()
+        );
+        with_remedy(Kind::Unreachable, &text, path, Unusable::DataAndState)
+    };
     if new.series() < old.series() {
-        let text = format!("RabbitMQ {new} cannot open the data of {old}; {remedy}");
-        return Err(Fault::new(Kind::Unreachable, text).into());
+        return Err(other_series("").into());
     }
     directory.save(&state)?;
-    let path = directory.path();
     Flag::clear_all(path);
     let may_stop = lifetime == Lifetime::UntilIdle && state.address.is_loopback();
     let end = if may_stop && Flag::MayStop.set(path).is_ok() {
@@ -246,17 +267,20 @@ fn start(
     ));
     node::start(directory, &state, &installation)?;
     if !node::wait_until_ready(directory, &state, report)? {
-        let cause = failure::explain(path, &installation, &state.password);
+        let explanation = failure::explain(path, &installation, &state.password);
         let output = path.join(node::OUTPUT_FILE);
-        let output = output.display();
-        let text = if new.series() == old.series() {
-            format!("RabbitMQ has exited: {cause}; see {output}")
+        let cause = format!("{}; see {}", explanation.text, output.display());
+        let fault = if new.series() != old.series() {
+            other_series(&format!(" ({cause})"))
+        } else if had_data && explanation.may_be_damage {
+            let text = format!(
+                "RabbitMQ has exited: {cause}. Its data may be damaged, as by a power cut. To start anew"
+            );
+            with_remedy(Kind::Unreachable, &text, path, Unusable::Data)
         } else {
-            format!(
-                "RabbitMQ {new} cannot open the data of {old} ({cause}; see {output}); {remedy}"
-            )
+            Fault::new(Kind::Unreachable, format!("RabbitMQ has exited: {cause}"))
         };
-        return Err(Fault::new(Kind::Unreachable, text).into());
+        return Err(fault.into());
     }
     // Only now does the data belong to this version.
     state.installation = installation;

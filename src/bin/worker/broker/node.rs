@@ -5,7 +5,9 @@
 
 use super::address::free_port;
 use super::configuration::{self, PRELOAD_FILE, TIMERS_FILE};
+use super::damage::{DATA_DIRECTORY, remove_stray_indexes};
 use super::directory::Directory;
+use super::files::{check_not_exhausted, raised_limit};
 use super::flags::Flag;
 use super::installation::Installation;
 use super::resources::ADVANCED_FILE;
@@ -27,6 +29,8 @@ pub(super) const EPMD_PORT_FILE: &str = "epmd.port";
 
 /// What RabbitMQ prints, such as the reason for a failed start. Its log is in `log/`.
 pub(super) const OUTPUT_FILE: &str = "output.log";
+
+pub(super) const NODE_NAME: &str = "work-queue@localhost";
 
 /// Runs the script `$0`. An epmd that RabbitMQ starts by itself would outlive it.
 const SUPERVISE: &str = r#"echo $$ > "$1"; epmd < /dev/null & "$0"; kill $!"#;
@@ -66,9 +70,11 @@ pub(super) fn start(
     // Another command may be checking the lock for a moment.
     let locked = flock(&lock, FlockOperation::LockExclusive);
     locked.map_err(|error| cannot_use(directory.path(), &error.into()))?;
+    remove_stray_indexes(directory.path());
 
     let mut command = Role::Daemon.command()?;
-    command.args(["/bin/sh", "-c", SUPERVISE]);
+    let raise = raised_limit().map(|limit| format!("ulimit -S -n {limit}; "));
+    command.args(["/bin/sh", "-c", &(raise.unwrap_or_default() + SUPERVISE)]);
     command.arg(&installation.script).arg(PID_FILE);
     let amqp_port = state.address.socket.port();
     let epmd_port = free_port(&[amqp_port])?;
@@ -107,7 +113,7 @@ pub(super) fn set_environment(
         ("RABBITMQ_CONFIG_FILES", "conf.d"),
         ("RABBITMQ_ENABLED_PLUGINS_FILE", "enabled_plugins"),
         ("RABBITMQ_LOG_BASE", "log"),
-        ("RABBITMQ_MNESIA_BASE", "data"),
+        ("RABBITMQ_MNESIA_BASE", DATA_DIRECTORY),
     ];
     command
         .env_clear()
@@ -120,7 +126,7 @@ pub(super) fn set_environment(
         .env("ERL_EPMD_PORT", epmd_port.to_string())
         .env("ERL_FLAGS", ERLANG_FLAGS)
         .env("RABBITMQ_CONF_ENV_FILE", "/dev/null")
-        .env("RABBITMQ_NODENAME", "work-queue@localhost")
+        .env("RABBITMQ_NODENAME", NODE_NAME)
         // The script then executes Erlang in the foreground, which thus inherits the lock.
         .env("RUNNING_UNDER_SYSTEMD", "true");
     Ok(())
@@ -151,6 +157,7 @@ fn wait_for_login(directory: &Directory, state: &State, report: &Report) -> Resu
     let deadline = Instant::now() + START_TIMEOUT;
     let mut has_warned = false;
     while is_running(directory)? {
+        check_not_exhausted(directory.path())?;
         let tried_at = Instant::now();
         match try_login(&endpoint) {
             Ok(()) => return Ok(true),

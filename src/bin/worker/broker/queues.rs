@@ -1,16 +1,16 @@
-//! Lists the queues of the private broker. AMQP cannot do that, so `rabbitmqctl` is asked.
+//! Does with `rabbitmqctl` what AMQP cannot do: lists the queues, and deletes a stream that does not start.
 
 use super::directory::Directory;
 use super::node::{EPMD_PORT_FILE, set_environment};
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use std::fs;
 use std::process::{Command, Stdio};
 use work_queue::output::Report;
 
-const ARGUMENTS: &str = "list_queues name --quiet --timeout 30 --formatter json";
+const LIST: &str = "list_queues name --quiet --timeout 30 --formatter json";
 
-const REMEDY: &str = "rabbitmqctl gets no list; `worker broker stop` and a new start may help";
+const REMEDY: &str = "rabbitmqctl has failed; `worker broker stop` and a new start may help";
 
 #[derive(Deserialize)]
 struct Queue {
@@ -19,6 +19,27 @@ struct Queue {
 
 /// The names of all queues. The broker must be running.
 pub fn queue_names(report: &Report) -> Result<Vec<String>> {
+    let output = control(LIST.split(' '), report)?;
+    let queues: Vec<Queue> = serde_json::from_slice(&output).ok().context(REMEDY)?;
+    Ok(queues.into_iter().map(|queue| queue.name).collect())
+}
+
+/// Deletes the stream `name`, even if it has no process. Fails for a queue of another type.
+pub fn delete_stream(name: &str, report: &Report) -> Result<()> {
+    // The name is a list of numbers, so that it cannot become code.
+    let expression = format!(
+        r#"Name = rabbit_misc:r(<<"/">>, queue, list_to_binary({:?})),
+        Queues = rabbit_amqqueue:list() ++ rabbit_amqqueue:list_down(<<"/">>),
+        [Stream | _] = [Queue || Queue <- Queues, amqqueue:get_name(Queue) =:= Name],
+        rabbit_stream_queue = amqqueue:get_type(Stream),
+        {{ok, _}} = rabbit_queue_type:delete(Stream, false, false, <<"worker">>)."#,
+        name.as_bytes()
+    );
+    control(["eval", &expression], report).map(drop)
+}
+
+/// Runs `rabbitmqctl`, and returns its stdout.
+fn control<'a>(arguments: impl IntoIterator<Item = &'a str>, report: &Report) -> Result<Vec<u8>> {
     let directory = Directory::lock(report)?;
     let installation = directory.load()?.context(REMEDY)?.installation;
     let port = fs::read_to_string(directory.path().join(EPMD_PORT_FILE)).unwrap_or_default();
@@ -27,9 +48,8 @@ pub fn queue_names(report: &Report) -> Result<Vec<String>> {
     set_environment(&mut command, &directory, &installation, port)?;
     command.current_dir(directory.path());
     drop(directory);
-    command.args(ARGUMENTS.split(' ')).stdin(Stdio::null());
+    command.args(arguments).stdin(Stdio::null());
     let output = command.output().context("cannot run rabbitmqctl")?;
-    let queues = serde_json::from_slice::<Vec<Queue>>(&output.stdout).ok();
-    let queues = queues.filter(|_| output.status.success()).context(REMEDY)?;
-    Ok(queues.into_iter().map(|queue| queue.name).collect())
+    ensure!(output.status.success(), REMEDY);
+    Ok(output.stdout)
 }

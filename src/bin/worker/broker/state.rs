@@ -1,6 +1,7 @@
 //! The settings in the broker's directory that outlast a restart.
 
 use super::address::Address;
+use super::damage::{Unusable, with_remedy};
 use super::installation::Installation;
 use super::ownership::foreign_owner;
 use super::resources::{OTHER_DISK, free_bytes, megabytes};
@@ -57,20 +58,22 @@ pub(super) fn secret() -> Result<String, Fault> {
 /// Reads the state. With `--listen 0.0.0.0`, the URL has the present name of the `host`.
 pub(super) fn load(directory: &Path, host: &str) -> Result<Option<State>, Fault> {
     let path = directory.join(STATE_FILE);
-    let parse = |bytes: Vec<u8>| {
-        // The parser's message might quote the password.
-        serde_json::from_slice::<State>(&bytes).map_err(|_| io::Error::other("it is damaged"))
+    let bytes = match fs::read(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        read => read.map_err(|error| cannot_use(&path, &error))?,
     };
-    match fs::read(&path).and_then(parse) {
-        Ok(mut state) => {
-            if state.address.socket.ip().is_unspecified() {
-                host.clone_into(&mut state.address.host);
-            }
-            Ok(Some(state))
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(cannot_use(&path, &error)),
+    // The parser's message might quote the password.
+    let mut state: State = serde_json::from_slice(&bytes).map_err(|_| {
+        let text = format!(
+            "cannot use {}: it is damaged; to start anew",
+            path.display()
+        );
+        with_remedy(Kind::InputOutput, &text, directory, Unusable::DataAndState)
+    })?;
+    if state.address.socket.ip().is_unspecified() {
+        host.clone_into(&mut state.address.host);
     }
+    Ok(Some(state))
 }
 
 /// The error of a file or directory of the broker, with the remedy if one is known.

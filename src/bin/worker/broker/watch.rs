@@ -113,16 +113,22 @@ fn watch_until_lost(path: &Path, interrupt: &WhenInterrupted, report: &Report) -
         if was_idle || restarted_at.elapsed() >= RECOVERY_TIME {
             restarts = 0;
         }
-        let error = last_error.take();
-        let cause = error.unwrap_or_else(|| failure::explain_exit(path, report.host()));
+        let error: Option<anyhow::Error> = last_error.take();
+        let cause = error.as_ref().map_or_else(
+            || failure::explain_exit(path, report.host()),
+            |error| format!("{error:#}"),
+        );
         if restarts == MAX_RESTARTS {
             let text = format!("the private broker failed after {MAX_RESTARTS} restarts: {cause}");
-            return Some(Loss::Failed(Fault::new(Kind::Unreachable, text)));
+            let fault = error.as_ref().and_then(|error| error.downcast_ref());
+            let remedy = fault.map_or(&[][..], Fault::commands).to_vec();
+            let fault = Fault::new(Kind::Unreachable, text).with_commands(remedy);
+            return Some(Loss::Failed(fault));
         }
         if restarts == 0 && !was_idle {
             report.warn_always(&format!("{cause}; starting it again"));
         }
-        last_error = restart(report).err().map(|error| format!("{error:#}"));
+        last_error = restart(report).err();
         (restarts, restarted_at) = (restarts + 1, Instant::now());
         if last_error.is_some() && restarts < MAX_RESTARTS {
             sleep_until(restarted_at + RESTART_DELAY * restarts, interrupt).ok()?;

@@ -5,7 +5,7 @@ use super::likely_job::{self, Guess, Presence};
 use crate::admin::management::Address;
 use crate::admin::{self, Action, Config, Refresh};
 use crate::run::{self, Job};
-use crate::terms;
+use crate::{broker, terms};
 use serde_json::json;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::{ExitCode, Fault, Kind, SignalEscalation, on_signal};
@@ -142,5 +142,9 @@ fn config(
         connector.prefer_responsive_node();
     }
     let queues = args.worker.job_queues(common)?;
-    Config::new(common.work_queue(), queues, connector, management.as_ref())
+    let mut config = Config::new(common.work_queue(), queues, connector, management.as_ref())?;
+    if matches!(action, Action::Delete(_)) && broker::saved_url(report) == Some(common.url()) {
+        config.delete_stream = Some(broker::delete_stream);
+    }
+    Ok(config)
 }

@@ -22,6 +22,7 @@ pub fn describe_ages(config: &Config, count: u64, report: &Report) -> Option<Str
         connector: config.connector.without_retries(),
         management: None,
         instead_of_log: None,
+        delete_stream: None,
     };
     let ages = read_ages(&config, count, report);
     let unknown = |fault: &Fault| report.detail(&format!("cannot read the dead letters: {fault}"));

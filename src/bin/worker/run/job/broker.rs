@@ -9,8 +9,8 @@ use crate::run::line::name::Name;
 use crate::run::line::scope::{Scope, within};
 use crate::{admin, broker as private};
 use std::time::Duration;
-use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connector, RetryFor};
+use work_queue::amqp::{Connection, Route};
 use work_queue::base::{
     Endpoint, Fault, Kind, Scheme, WhenInterrupted, quoted, request_stop, split_urls, state_home,
 };
@@ -202,6 +202,20 @@ pub fn admin_config(connector: &Connector, name: &QueueName) -> Result<admin::Co
         retry_delays: Vec::new(),
     };
     admin::Config::new(work_queue(name), queues, connector.clone(), None)
+}
+
+/// Like [`admin_config`], for deleting a job. The private broker gets the many small requests together.
+pub fn deletion_config(
+    connector: &Connector,
+    job: &Job,
+    report: &Report,
+) -> Result<admin::Config, Fault> {
+    let mut config = admin_config(connector, &job.name)?;
+    if store_of(None, report).is_ok_and(|private| private == job.store()) {
+        config.connector.options.route = Route::eager();
+        config.delete_stream = Some(private::delete_stream);
+    }
+    Ok(config)
 }
 
 /// The job's queue, whatever its type.

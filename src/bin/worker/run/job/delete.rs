@@ -1,6 +1,6 @@
 //! Deletes the jobs that the user asks for, whatever their state, and whether or not a broker has their queues.
 
-use super::broker::{admin_config, store_of, with_connection};
+use super::broker::{deletion_config, store_of, with_connection};
 use super::lookup::{Reach, find_job};
 use super::store::Job;
 use crate::admin::{self, Action, Consent};
@@ -9,6 +9,7 @@ use serde_json::json;
 use work_queue::amqp::connector::Connector;
 use work_queue::base::{ExitCode, Fault, Kind, counted};
 use work_queue::cli::Common;
+use work_queue::output::progress::SendBar;
 use work_queue::output::{Report, Verbosity};
 use work_queue::queues::QueueName;
 
@@ -29,16 +30,19 @@ pub fn delete_jobs(
         return Err(Fault::new(Kind::Other, text));
     }
     let mut code = ExitCode::DONE;
-    for job in jobs {
+    let mut bar = SendBar::new(report.is_quiet());
+    for (done, job) in (0..).zip(jobs) {
         let name = &job.name;
+        bar.count(done, jobs.len() as u64, "jobs deleted");
         match delete(job, connector, report) {
-            Ok(()) => emit(name, report),
+            Ok(()) => bar.suspend(|| emit(name, report)),
             Err(fault) if fault.is_transient() || fault.kind == Kind::Interrupted => {
                 return Err(fault);
             }
             Err(fault) => {
                 code = fault.exit_code();
-                report.error(&anyhow::Error::from(fault).context(format!("keeping job {name}")));
+                let error = anyhow::Error::from(fault).context(format!("keeping job {name}"));
+                bar.suspend(|| report.error(&error));
             }
         }
     }
@@ -67,7 +71,7 @@ fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault
         let text = "its queue has tasks that were added later; `worker delete` deletes those too";
         return Err(Fault::new(Kind::Other, text));
     }
-    let config = admin_config(connector, &job.name)?;
+    let config = deletion_config(connector, job, report)?;
     let mut silent = report.for_thread(Verbosity::Quiet);
     match admin::run(Action::Delete(Consent::Given), &config, &mut silent) {
         Err(fault) if !has_no_queue(&fault) => return Err(fault),

@@ -1,6 +1,8 @@
 //! `worker jobs`: lists the user's jobs, and the broker's other work queues.
 
-use super::broker::{Broker, admin_config, with_connection};
+mod offline;
+
+use super::broker::{Broker, admin_config, store, with_connection};
 use super::counts::{Figures, Progress, State};
 use super::delete::delete_jobs;
 use super::lookup::jobs_elsewhere;
@@ -57,12 +59,18 @@ pub fn list_jobs(
     common: &Common,
     report: &mut Report,
 ) -> anyhow::Result<ExitCode> {
-    if !common.has_url() && private::saved_url(report).is_none() {
+    // The records of jobs outlast a broker whose data was moved aside.
+    let has_no_jobs = || store(common, report).map_or(true, |store| store.jobs().is_empty());
+    if !common.has_url() && private::saved_url(report).is_none() && has_no_jobs() {
         note_other_jobs(0, common, report)?;
         return Ok(ExitCode::DONE);
     }
     let api = Address::given(args.management.clone())?;
-    let broker = Broker::open(common, &args.given, report)?;
+    let broker = Broker::open(common, &args.given, report);
+    if broker.is_err() && args.delete_older_than.is_none() {
+        offline::print_from_ledgers(common, report);
+    }
+    let broker = broker?;
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;
     let connector = broker.connector(
         admin::RETRY_FOR,
@@ -98,7 +106,7 @@ pub fn list_jobs(
         return Ok(delete_jobs(&jobs, consent, &connector, report)?);
     }
     note_other_jobs(jobs.len(), common, report)?;
-    note_stopped_jobs(&jobs, &broker, report);
+    note_stopped_jobs(&jobs, &broker, &connector, report);
     let is_old = |row: &Row| row.job.record.age() > OLD && row.figures.state != State::Running;
     if jobs.iter().any(is_old) {
         report.note(&format!(
@@ -137,12 +145,13 @@ pub fn note_next_step(
     Ok(())
 }
 
-fn note_stopped_jobs(jobs: &[Row], broker: &Broker, report: &Report) {
+fn note_stopped_jobs(jobs: &[Row], broker: &Broker, connector: &Connector, report: &Report) {
     let has_work = |row: &&Row| matches!(row.figures.state, State::Unfinished | State::Incomplete);
     let stopped: Vec<_> = jobs.iter().filter(has_work).collect();
     let (older, latest) = stopped.split_at(stopped.len().saturating_sub(MAX_EXPLAINED));
     for row in latest {
         next_step::note(&row.job, row.figures, row.has_queue, broker, report);
+        next_step::note_retries(&row.job, row.figures, broker, connector, report);
     }
     if !older.is_empty() && !report.is_json() {
         let hint = broker.hint("jobs --job NAME");

@@ -13,10 +13,12 @@
 //! - `destination` remembers where the output has gone, and `next_step` says how a stopped job goes on.
 //!   A job that is done may have `stale` tasks.
 //! - `list` prints the jobs. `prune` deletes old ones that are done, and `delete` those that the user asks for.
+//!   `crowding` warns of the jobs that pile up.
 
 pub(super) mod broker;
 pub(super) mod choice;
 pub(super) mod counts;
+pub(super) mod crowding;
 pub(super) mod delete;
 pub(super) mod destination;
 pub(super) mod directory;

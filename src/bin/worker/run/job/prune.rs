@@ -1,6 +1,6 @@
 //! Deletes old jobs that have succeeded. Of a job that keeps its ledger, only the queues go.
 
-use super::broker::admin_config;
+use super::broker::deletion_config;
 use super::store::Job;
 use super::transition::Transition;
 use crate::admin;
@@ -32,7 +32,7 @@ fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), F
     let Some(mut job) = job.reload()?.filter(is_same) else {
         return Ok(());
     };
-    if !admin::delete_if_empty(&admin_config(connector, &job.name)?, report)? {
+    if !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
         return Ok(());
     }
     if job.record.keeps_ledger {

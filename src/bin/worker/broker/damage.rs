@@ -1,0 +1,58 @@
+//! What can be done about data that the broker cannot open.
+
+use super::state::STATE_FILE;
+use std::fs;
+use std::path::{Path, PathBuf};
+use work_queue::base::{Fault, Kind, quoted};
+use work_queue::history::now_ms;
+
+/// Holds all queues. The records and ledgers of jobs are beside it.
+pub(super) const DATA_DIRECTORY: &str = "data";
+
+const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs keep their \
+    ledgers and continue from their lines, which `worker jobs` prints. You can remove the moved data later";
+
+/// What must be moved aside.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unusable {
+    /// The broker keeps its URL.
+    Data,
+    DataAndState,
+}
+
+pub(super) fn has_data(directory: &Path) -> bool {
+    entries(&directory.join(DATA_DIRECTORY)).next().is_some()
+}
+
+/// An error that ends with the steps to a new, empty broker. `text` leads up to them, as in "to start anew".
+pub(super) fn with_remedy(kind: Kind, text: &str, directory: &Path, what: Unusable) -> Fault {
+    let word = |path: PathBuf| quoted(path.as_os_str().as_encoded_bytes());
+    let aside = word(directory.join(format!("old-{}", now_ms() / 1000)));
+    let state = (what == Unusable::DataAndState).then_some(STATE_FILE);
+    let paths = [DATA_DIRECTORY].into_iter().chain(state);
+    let paths = paths.map(|name| directory.join(name));
+    let moves = paths.filter(|path| path.exists());
+    let mut steps = vec!["worker broker stop".to_owned(), format!("mkdir {aside}")];
+    steps.extend(moves.map(|path| format!("mv {} {aside}", word(path))));
+    let text =
+        format!("{text}, move the broker's data aside with the lines below. {CONSEQUENCES}:");
+    Fault::new(kind, text).with_commands(steps)
+}
+
+/// Removes each stream's index whose segment was never created, as for lack of files. Such an index describes no
+/// message, but RabbitMQ would try to open its stream for ever, with a whole CPU. The broker must be stopped.
+pub(super) fn remove_stray_indexes(directory: &Path) {
+    let nodes = entries(&directory.join(DATA_DIRECTORY));
+    let streams = nodes.flat_map(|node| entries(&node.join("stream")));
+    for file in streams.flat_map(|stream| entries(&stream)) {
+        let is_index = file.extension().is_some_and(|it| it == "index");
+        if is_index && matches!(file.with_extension("segment").try_exists(), Ok(false)) {
+            let _ = fs::remove_file(file);
+        }
+    }
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path())
+}

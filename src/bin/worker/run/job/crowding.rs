@@ -1,0 +1,77 @@
+//! Keeps the jobs that nobody deletes from breaking the broker. Nothing here deletes an old job.
+
+use super::broker::Broker;
+use super::store::Job;
+use crate::broker as private;
+use std::fs;
+use std::io::{self, IsTerminal as _};
+use std::time::Duration;
+use work_queue::base::{Fault, Kind, counted};
+use work_queue::output::Report;
+
+/// So many unfinished or failed jobs are worth a reminder.
+const MANY_JOBS: usize = 50;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// A file in the store, whose time is that of the last reminder.
+const REMINDER_FILE: &str = "reminded";
+
+/// The ages that a message may suggest for deleting, the highest first.
+const AGES: [(&str, Duration); 4] = [
+    ("30d", DAY.saturating_mul(30)),
+    ("7d", DAY.saturating_mul(7)),
+    ("1d", DAY),
+    ("1h", Duration::from_secs(60 * 60)),
+];
+
+/// Fails if the private broker has too few files left for a new job. The rest is for resuming and deleting.
+pub fn check_room(broker: &Broker, report: &Report) -> Result<(), Fault> {
+    let files = broker.is_private.then(|| private::lack_of_files(report));
+    let Some(files) = files.flatten() else {
+        return Ok(());
+    };
+    let text = format!(
+        "the private broker has no room for a new job: it has {} of at most {} files open, and needs the \
+         rest for resuming and for a restart. Each old job keeps some files open. {}, or delete old jobs; this line lists them, and deletes them with --yes:",
+        files.open,
+        files.limit,
+        files.remedy()
+    );
+    let line = deletion_line(&leftover_jobs(broker), broker);
+    Err(Fault::new(Kind::InputOutput, text).with_commands(vec![line]))
+}
+
+/// Mentions many unfinished or failed jobs on a terminal, at most once a day.
+pub fn remind(broker: &Broker, report: &Report) {
+    if report.is_quiet() || !io::stderr().is_terminal() {
+        return;
+    }
+    let file = broker.store.0.join(REMINDER_FILE);
+    let reminded = fs::metadata(&file).and_then(|file| file.modified());
+    if reminded.is_ok_and(|time| time.elapsed().is_ok_and(|age| age < DAY)) {
+        return;
+    }
+    let jobs = leftover_jobs(broker);
+    if jobs.len() >= MANY_JOBS && fs::write(file, "\n").is_ok() {
+        report.note(&format!(
+            "the broker keeps {}; this line lists the older jobs, and deletes them with --yes:",
+            counted(jobs.len() as u64, "unfinished or failed job")
+        ));
+        report.line_on_stderr(&format!("  {}", deletion_line(&jobs, broker)));
+    }
+}
+
+fn leftover_jobs(broker: &Broker) -> Vec<Job> {
+    let mut jobs = broker.store.jobs();
+    jobs.retain(|job| !job.record.has_succeeded() && !job.is_running());
+    jobs
+}
+
+/// The command that selects at least the older half of `jobs`, which has the latest first.
+fn deletion_line(jobs: &[Job], broker: &Broker) -> String {
+    let median = jobs.get(jobs.len() / 2).map(|job| job.record.age());
+    let age = AGES.iter().find(|(_, age)| Some(*age) < median);
+    let age = age.map_or("0", |(text, _)| text);
+    broker.hint(&format!("jobs --delete-older-than {age}"))
+}

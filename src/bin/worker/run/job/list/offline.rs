@@ -1,0 +1,33 @@
+//! Lists the jobs from their ledgers, when the private broker cannot start.
+
+use super::{Row, print};
+use crate::observe::Leftovers;
+use crate::run::job::broker::store;
+use crate::run::job::counts::{Figures, Progress};
+use crate::run::job::store::Job;
+use work_queue::cli::Common;
+use work_queue::output::Report;
+
+/// Leaves out what cannot be read, because the broker's error follows in any case.
+pub(super) fn print_from_ledgers(common: &Common, report: &mut Report) {
+    let jobs = store(common, report).map(|store| store.jobs());
+    let rows: Vec<Row> = jobs.into_iter().flatten().rev().filter_map(row).collect();
+    print(&rows, &[], report);
+    if !rows.is_empty() {
+        report.note("the broker does not start, so this is from the ledgers, where failed inputs count as left");
+    }
+}
+
+fn row(job: Job) -> Option<Row> {
+    let totals = job.read_ledger().ok()?.totals();
+    let progress = if job.is_running() {
+        Progress::Running
+    } else {
+        Progress::Stopped
+    };
+    Some(Row {
+        figures: Figures::new(&job.record, totals, Leftovers::default(), progress),
+        has_queue: false,
+        job,
+    })
+}
