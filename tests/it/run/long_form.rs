@@ -354,3 +354,18 @@ fn added_tasks_do_not_hide_what_another_worker_has_done() {
     user.again("", "a b c").expect(0);
     assert_eq!(user.ran(), "a b c x y");
 }
+
+#[test]
+fn the_history_of_the_latest_list_is_found_behind_any_number_of_messages() {
+    let user = User::new();
+    user.again("--max-tasks 1 -j 1", "a b c d").expect(75);
+    user.again("--max-tasks 1 -j 1", "a b c d").expect(75);
+    let name = user.latest_name();
+    let mut other = user.command(&format!("-q {name} --history -p 1 --max-tasks 1 -- sh -c"));
+    other.args([super::SCRIPT, "sh", "{}"]);
+    env::spawn(other).ended().expect(0);
+    let history = format!("{name}.history");
+    Admin::new(env::shared(), "filler").publish_to(&history, &["filler"; 200]);
+    user.again("", "a b c d").expect(0);
+    assert_eq!(user.ran(), "a b c d");
+}

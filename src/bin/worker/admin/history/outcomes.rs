@@ -9,13 +9,19 @@ use work_queue::base::Fault;
 use work_queue::history::{Attempt, Header};
 use work_queue::output::Report;
 
-/// Passes every attempt to `on_attempt`, including those that running workers have yet to write.
+/// Passes every attempt to `on_attempt`, including those that running workers have yet to write. With a job's
+/// `lists`, it may leave out the attempts before the latest list, and pass others twice.
 pub fn attempts(
     config: &Config,
+    lists: Option<Batches>,
     report: &mut Report,
     mut on_attempt: impl FnMut(&Header, &Attempt<'_>),
 ) -> Result<(), Fault> {
-    read(config, &Period::default(), report, |_, header, attempt| {
+    let period = Period {
+        lists,
+        ..Period::default()
+    };
+    read(config, &period, report, |_, header, attempt| {
         on_attempt(header, attempt);
     })
     .map(drop)

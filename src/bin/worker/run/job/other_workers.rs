@@ -32,7 +32,9 @@ impl Others {
         let batches = record.batches();
         let command = record.work().command_args();
         let has_arguments = command.is_ok_and(|it| it.display().is_ok_and(|it| it.contains_body()));
-        let read = admin::attempts(config, &mut silent, |header, attempt| {
+        let has_replaced = record.keeps_ledger && record.queues.later_lists > 0;
+        let lists = has_replaced.then(|| batches.clone());
+        let read = admin::attempts(config, lists, &mut silent, |header, attempt| {
             let ending = match attempt.outcome {
                 Outcome::Done => Ending::Done,
                 Outcome::Dropped | Outcome::Cancelled => Ending::Discarded,
@@ -129,7 +131,7 @@ pub fn is_in_history(
     let (batches, mut is_found) = (record.batches(), false);
     let is_own = |batch: &str| batch == batches.latest() || batches.is_replaced(batch);
     let mut silent = report.for_thread(Verbosity::Quiet);
-    let read = admin::attempts(config, &mut silent, |_, attempt| {
+    let read = admin::attempts(config, None, &mut silent, |_, attempt| {
         is_found = is_found || attempt.batch().is_some_and(|batch| is_own(&batch));
     });
     match read {
