@@ -19,7 +19,8 @@ fn a_failed_run_ends_with_each_cause_once() {
     assert_eq!(lines[..6].join("|"), first);
     assert!(lines[6].starts_with("    xxx") && lines[6].chars().count() < 80);
     let last = format!(
-        "to run the failed inputs again:|  worker run --resume {name}|details: worker dead list --job {name}"
+        "to run the failed inputs again:|  worker run --resume {name}|or with a corrected command:|  \
+         worker run --resume {name} 'COMMAND'|details: worker dead list --job {name}"
     );
     assert_eq!(lines[7..].join("|"), last);
     assert!(stderr.lines().all(|line| line.len() < 160), "{stderr}");

@@ -163,6 +163,11 @@ impl Summary<'_> {
                 "to continue:"
             };
             lines.extend([purpose.to_owned(), format!("  {resume}")]);
+            if only_failed && has_dead {
+                let start = self.broker.resume_hint(&self.job.name);
+                lines.push("or with a corrected command:".to_owned());
+                lines.push(format!("  {start} 'COMMAND'{}", redirection()));
+            }
         }
         lines.push(self.details(if has_dead { "dead list" } else { "status" }));
         lines
