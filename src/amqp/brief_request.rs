@@ -1,7 +1,8 @@
 //! Bounds requests that a cluster leaves unanswered while a node is down.
 //!
-//! RabbitMQ 4 takes a minute to report that a classic queue's node is dead, and longer if the node
-//! is frozen. Such a request stalls its channel, so it gets one of its own, and a thread.
+//! RabbitMQ 4 takes a minute to report that a classic queue's node is dead, and longer if the node is
+//! frozen. A request about such a queue stalls its channel, so each request gets its own channel and
+//! thread.
 
 use super::Connection;
 use crate::base::{Fault, run_with_timeout};
@@ -11,15 +12,18 @@ use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Once one request has stalled, a node is probably down, and `status` must not wait for each queue.
+/// The shorter timeout that applies while an earlier request is stalled. A node is then probably down,
+/// and `worker status` must not wait for the full timeout on each queue.
 const TIMEOUT_DURING_STALL: Duration = Duration::from_millis(250);
 
-/// A request opens a channel, uses it and closes it. The fourth round trip is a margin.
+/// The round trips that are added to the timeout: three to open, use and close a channel, and a fourth
+/// as a margin.
 const ROUND_TRIPS: u32 = 4;
 
 impl Connection {
-    /// Runs `request` on a shared handle. Returns `None` if it does not finish soon, or if an earlier
-    /// request about the same `subject` still has not. The connection stays usable.
+    /// Runs `request` on another thread, with a short timeout. Returns `None` if `request` times out,
+    /// or if an earlier request about the same `subject` is still unanswered. The connection stays
+    /// usable.
     pub fn request_briefly<T: Send + 'static>(
         &self,
         subject: &str,

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// Numbers the channels of this process, so that a delivery tag is never used on another one.
+/// Numbers the channels of this process, so that a delivery tag is never used on the wrong channel.
 static NEXT_EPOCH: AtomicU64 = AtomicU64::new(0);
 
-/// The messages per coalesced write. Their frames, usually three each, must fit into the queue to
-/// the I/O thread, which is held back meanwhile.
+/// The number of messages that are coalesced into one write. The I/O thread is held back while they are
+/// queued, so their frames, usually three per message, must fit into that thread's queue.
 const MESSAGES_PER_WRITE: usize = 32;
 
 /// An open channel. Dropping it closes it.
@@ -48,8 +48,8 @@ impl Channel {
         }
     }
 
-    /// Marks this as a background channel. Its requests get a long timeout and ignore cancellation,
-    /// so that a slow one does not abort the shared connection.
+    /// Turns the channel into a background channel. Its requests get a long timeout and ignore
+    /// cancellation, so that a slow request does not abort the shared connection.
     pub fn into_background(mut self) -> Self {
         self.is_background = true;
         self
@@ -89,7 +89,7 @@ impl Channel {
         received
     }
 
-    /// The channel's process-wide number, which is also part of each [`AckToken`].
+    /// Returns the channel's process-wide number, which is also part of each [`AckToken`].
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -99,13 +99,13 @@ impl Channel {
         !self.unsettled.borrow().is_empty()
     }
 
-    /// The client library's channel.
+    /// Returns amiquip's channel, or an error if the channel is closed.
     pub(super) fn client(&self) -> amiquip::Result<&amiquip::Channel> {
         let client = self.client.as_ref();
         client.ok_or(amiquip::Error::ClientClosedChannel)
     }
 
-    /// Runs a synchronous request under the kill switch.
+    /// Runs the synchronous request `call`. The kill switch aborts the connection if `call` times out.
     pub(super) fn request<'a, T>(
         &'a self,
         call: impl FnOnce(&'a amiquip::Channel) -> amiquip::Result<T>,
@@ -145,9 +145,11 @@ impl Channel {
         Ok(delivery.nack(self.client()?, true)?)
     }
 
-    /// Frees the memory of the deliveries between the first and the last of `tokens`, which are in
-    /// order. Only [`Self::requeue_up_to`] can settle them afterwards. The first one remains to keep
-    /// [`Self::ack_all`] from covering them, so it must be requeued too.
+    /// Frees the memory of the deliveries between the first and the last of `tokens`, which must be in
+    /// delivery order. Afterwards, only [`Self::requeue_up_to`] can settle the freed deliveries.
+    ///
+    /// The first delivery stays tracked, so that [`Self::ack_all`] cannot cover the freed deliveries
+    /// with a multiple acknowledgement. The caller must therefore requeue the first delivery too.
     pub fn forget_between(&self, tokens: &[AckToken]) {
         if let [_, between @ .., _] = tokens {
             let mut unsettled = self.unsettled.borrow_mut();

@@ -174,8 +174,8 @@ impl Connection {
 }
 
 impl Confirms<'_> {
-    /// Also waits for deliveries to `consuming`, which must be on this channel and outlive the
-    /// waits.
+    /// Makes later waits also return the deliveries of the consumer `consuming`, which must be on this
+    /// channel and must outlive those waits.
     pub fn receive_replies_from(&mut self, consuming: &Consuming<'_>) {
         self.replies = consuming.messages.clone();
     }
@@ -268,8 +268,8 @@ impl Confirms<'_> {
         None
     }
 
-    /// Takes the channel's close reason if amiquip, which reports it only once, delivered it to the
-    /// reply consumer.
+    /// Takes the channel's close reason from the reply consumer. amiquip reports the reason only once,
+    /// so this returns `None` if the reason went to another caller.
     pub fn take_cause(&mut self) -> Option<Fault> {
         // The reason may be queued after unread deliveries.
         while self.try_reply().is_some() {}

@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// Explains a failed handshake, preferring what the stream observed to amiquip's `error`.
+/// Builds the fault for a failed handshake. A cause that is recorded in `wire` takes precedence over
+/// amiquip's `error`.
 pub(super) fn handshake_failed(
     endpoint: &Endpoint,
     timeout: Duration,
@@ -37,8 +38,8 @@ pub(super) fn handshake_failed(
         Error::UnsupportedAuthMechanism { available, .. } => {
             unsupported_mechanism(endpoint, &available)
         }
-        // The socket was closed after the credentials were sent. A broker that refuses them gives a
-        // reason, whereas one that is shutting down does not.
+        // The socket was closed after the credentials were sent. A broker that refuses the credentials
+        // gives a reason, whereas a broker that is shutting down does not.
         Error::InvalidCredentials | Error::UnexpectedSocketClose => cannot_connect(
             endpoint,
             "the connection was closed during the handshake; the broker may be starting or stopping",
@@ -110,14 +111,14 @@ pub(super) fn unreachable(endpoint: &Endpoint, failures: &[(SocketAddr, io::Erro
 /// The timeout description for a broker that does not respond.
 pub(super) const NO_RESPONSE: &str = "no answer";
 
-/// The fault for an expired `--connect-timeout`. `problem` describes the step that timed out.
+/// Builds the fault for an expired `--connect-timeout`. `problem` describes the step that timed out.
 pub(super) fn timed_out(endpoint: &Endpoint, timeout: Duration, problem: &str) -> Fault {
     let limit = humantime::format_duration(timeout);
     let reason = format!("{problem} within {limit} (--connect-timeout)");
     cannot_connect(endpoint, &reason)
 }
 
-/// The fault for a connection attempt that the user interrupted.
+/// Builds the fault for a connection attempt that the user interrupted.
 pub(super) fn cancelled() -> Fault {
     Fault::new(Kind::Interrupted, "interrupted while connecting")
 }

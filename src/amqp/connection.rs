@@ -29,9 +29,9 @@ pub struct Connection {
     pub(super) blocked: Receiver<ConnectionBlockedNotification>,
     pub(super) kill_switch: Arc<KillSwitch>,
     pub(super) address: String,
-    /// Whether the broker's name shows that it is Amazon MQ.
+    /// Whether the broker's host name shows that the broker is Amazon MQ.
     pub is_amazon_mq: bool,
-    /// The other nodes that the user has listed.
+    /// The broker's other nodes, from the URLs that the user has listed.
     pub other_nodes: Arc<[Endpoint]>,
     pub(super) stalls: Stalls,
     pub(super) route: Route,
@@ -65,17 +65,17 @@ impl Connection {
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// `host:port` of the broker.
+    /// Returns the broker's address as `host:port`.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// The shortest time in which the broker has replied on this connection.
+    /// Returns the shortest time in which the broker has replied on this connection.
     pub fn round_trip(&self) -> Duration {
         self.kill_switch.wire.round_trip.get()
     }
 
-    /// The version that the broker reported in the handshake.
+    /// Returns the version that the broker reported in the handshake.
     pub fn version(&self) -> BrokerVersion {
         let version = self.server_property("version");
         version
@@ -83,7 +83,7 @@ impl Connection {
             .unwrap_or_default()
     }
 
-    /// A text that the broker has announced in the handshake.
+    /// Returns the server property `name` from the handshake, or `None` if it is missing or is not a string.
     pub fn server_property(&self, name: &str) -> Option<String> {
         match self.client().as_ref()?.server_properties().get(name)? {
             AmqpValue::LongString(text) => Some(text.clone()),
@@ -91,12 +91,12 @@ impl Connection {
         }
     }
 
-    /// The negotiated maximum frame size in bytes. A message's headers must fit into one frame.
+    /// Returns the negotiated maximum frame size in bytes. A message's headers must fit into one frame.
     pub fn frame_max(&self) -> usize {
         self.kill_switch.wire.frame_max.load(Ordering::Relaxed) as usize
     }
 
-    /// Returns the spare channel, or opens a new one.
+    /// Returns the spare channel, or opens a new channel if there is no spare.
     pub fn channel(&mut self) -> Result<Channel, Fault> {
         if let Some(mut channel) = self.spare.take() {
             channel.is_background = false;
@@ -178,7 +178,8 @@ impl Connection {
         !wire.is_dropped.load(Ordering::Acquire) && wire.close.get().is_none()
     }
 
-    /// The total bytes written. While this number grows, a reply may be waiting on unsent data.
+    /// Returns the total number of bytes written. While this number grows, a reply may be late only
+    /// because its request is queued behind unsent data.
     pub fn written(&self) -> u64 {
         self.kill_switch.wire.written.load(Ordering::Relaxed)
     }

@@ -54,8 +54,9 @@ pub struct Connector {
     pub password_file: Option<PathBuf>,
     /// Whether any login has succeeded yet.
     pub has_connected: Arc<AtomicBool>,
-    /// The address of the node that has responded last, which every clone tries first. Each of a
-    /// process's connections would otherwise wait for a frozen node until `--connect-timeout`.
+    /// The address of the node that responded most recently. All clones of the connector try this node
+    /// first. Otherwise, each connection of the process would wait for a frozen node until
+    /// `--connect-timeout` expires.
     pub preferred_node: Arc<Mutex<Option<String>>>,
 }
 
@@ -70,8 +71,8 @@ pub enum Connecting {
     Failed(Fault),
 }
 
-/// How long to retry a refused login after an earlier one succeeded. Kubernetes updates a mounted
-/// secret within two minutes, and a directory service restarts faster than that.
+/// How long to retry a refused login after an earlier login succeeded. Kubernetes updates a mounted
+/// secret within two minutes, and a directory service restarts in less time.
 const LOGIN_RETRY_PERIOD: Duration = Duration::from_secs(5 * 60);
 
 /// The backoff between refused logins. More frequent attempts could lock the account.
@@ -82,7 +83,7 @@ const MAX_LOGIN_BACKOFF: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connector {
-    /// A connector that tries each node once, for callers that have a schedule of their own.
+    /// Returns a connector that tries each node only once, for callers that schedule their own retries.
     pub fn without_retries(&self) -> Self {
         Self {
             retry_for: RetryFor::AtMost(Duration::ZERO),
@@ -90,7 +91,7 @@ impl Connector {
         }
     }
 
-    /// [`Self::connect_with`], without a first operation and without reports of retries.
+    /// Connects like [`Self::connect_with`], but runs no operation and does not report retries.
     pub fn connect(&self) -> Result<Connection, Fault> {
         self.connect_with(None, Ok, |_| {})
     }
@@ -146,7 +147,8 @@ impl Connector {
                     let lacked_channels = route.lacks_channels();
                     match operation(connection) {
                         Ok(value) => return Ok(value),
-                        // The next connection is not pipelined.
+                        // The operation has run into a channel limit. Retry immediately: the next
+                        // connection is not pipelined, so it needs fewer channels.
                         Err(_) if !lacked_channels && route.lacks_channels() => continue,
                         Err(fault) => (fault, false),
                     }
@@ -184,7 +186,8 @@ impl Connector {
         }
     }
 
-    /// Prefers the first node that responds promptly.
+    /// Probes the nodes in order, and makes later connections start with the first node that responds
+    /// promptly. Does nothing if there is only one node.
     pub fn prefer_responsive_node(&self) {
         if self.endpoints.len() > 1 {
             let first = self.endpoints.iter().find(|node| self.responds(node));
@@ -197,7 +200,7 @@ impl Connector {
         address.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A refused login is a response too.
+    /// Whether `node` responds promptly to a connection attempt. A refused login also counts as a response.
     fn responds(&self, node: &Endpoint) -> bool {
         let options = OpenOptions {
             timeout: self
@@ -215,7 +218,8 @@ impl Connector {
         }
     }
 
-    /// Tries each node once.
+    /// Tries each node once and returns the first connection that opens. The preferred node is tried
+    /// first, and the node at `avoid` last.
     fn try_each_node(&self, avoid: Option<&str>) -> Result<Connection, Fault> {
         let mut failures: Vec<Fault> = Vec::new();
         let password = self.password();
@@ -242,7 +246,8 @@ impl Connector {
         }
         let texts: Vec<String> = failures.iter().map(ToString::to_string).collect();
         let fault = Fault::new(Kind::Unreachable, texts.join("; "));
-        // Callers release optional connections at a limit, so they must be able to detect one.
+        // Keep the broker's reply about a limit, because callers react to a limit by releasing optional
+        // connections.
         let limited = failures.iter().find(|failure| failure.is_limit());
         Err(match limited.and_then(Fault::reply) {
             Some(reply) => fault.with_reply(reply.clone()),

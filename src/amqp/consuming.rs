@@ -88,7 +88,7 @@ pub struct Consuming<'a> {
     /// The consumer's incoming messages. Never ready once the consumer has ended.
     pub(super) messages: Receiver<ConsumerMessage>,
     blocked: Receiver<ConnectionBlockedNotification>,
-    /// The number of unsettled deliveries above which the broker is ignoring the prefetch.
+    /// The most unsettled deliveries to expect. More deliveries mean that the broker ignores the prefetch.
     max_unsettled: usize,
     /// Whether the consumer was cancelled. Otherwise amiquip cancels it on drop, without a timeout.
     is_cancelled: bool,
@@ -122,7 +122,8 @@ impl Channel {
         self.start_consumer(connection, stream, options, arguments)
     }
 
-    /// Like [`Self::consume_stream`], from the message with this offset, or else the nearest one.
+    /// Starts a consumer like [`Self::consume_stream`], but at the message with the numeric `offset`.
+    /// If the stream has no such message, the consumer starts at the nearest message.
     pub fn consume_stream_at(
         &self,
         connection: &Connection,
@@ -135,7 +136,8 @@ impl Channel {
         self.start_consumer(connection, stream, options, arguments)
     }
 
-    /// Behaves as a consumer that was cancelled: it receives nothing, but notices a lost connection.
+    /// Returns a placeholder that behaves like a cancelled consumer: it receives no deliveries, but it
+    /// notices a lost connection.
     pub fn without_consumer(&self, connection: &Connection) -> Consuming<'_> {
         Consuming {
             channel: self,
@@ -165,7 +167,8 @@ impl Channel {
             arguments: arguments.into_table(),
             ..ConsumerOptions::default()
         };
-        // Direct replies know no prefetch, and quorum queues no `global` one.
+        // Direct reply-to does not support a prefetch. The `global` flag is off because quorum queues
+        // do not support it.
         if queue != DIRECT_REPLY_TO {
             let started = Instant::now();
             self.request(|channel| channel.qos(0, count, false))?;
@@ -179,7 +182,7 @@ impl Channel {
             // RabbitMQ applies the prefetch only with manual acknowledgement.
             (0, _) | (_, AckMode::Automatic) => usize::MAX,
             // Deliveries to earlier consumers on this channel do not count towards the prefetch.
-            // The extra one is the receiver's final message, which is not a delivery.
+            // The `+ 1` allows for the receiver's final message, which is not a delivery.
             _ => self.unsettled.borrow().len() + 2 * usize::from(count) + 1,
         };
         Ok(Consuming {
@@ -212,7 +215,7 @@ impl Channel {
 }
 
 impl<'a> Consuming<'a> {
-    /// The channel that the consumer runs on.
+    /// Returns the channel that the consumer runs on.
     pub fn channel(&self) -> &'a Channel {
         self.channel
     }
@@ -267,8 +270,8 @@ impl<'a> Consuming<'a> {
         cancelled.map(|()| buffered)
     }
 
-    /// Ends the consumer of a channel that is only closed afterwards, which takes no round trip on a
-    /// pipelined connection.
+    /// Cancels the consumer without waiting for the broker if the connection is pipelined, and cancels
+    /// it normally otherwise. Afterwards, the caller must do nothing with the channel but close it.
     pub fn abandon(mut self) {
         let tag = self.consumer.as_ref().map(Consumer::consumer_tag);
         let tag = tag.unwrap_or_default().to_owned();

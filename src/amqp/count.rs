@@ -1,9 +1,9 @@
-//! Counts a queue. A count that may be false is an error, never zero.
+//! Counts a queue's messages and consumers. A count that may be wrong is reported as an error, never as zero.
 //!
-//! RabbitMQ reports 0 messages and 0 consumers for a quorum queue whose leader takes over 250 ms,
-//! and for one that has no leader. The first is recognized here, by the time that the reply took.
-//! The second lasts for an election, so whoever acts on such zeros counts again after
-//! [`ELECTION_TIME`].
+//! RabbitMQ reports 0 messages and 0 consumers for a quorum queue in two cases: the leader takes over
+//! 250 ms to reply, or the queue has no leader. This module recognizes a slow leader by the time that
+//! the reply took. A queue lacks a leader until an election ends, so a caller that acts on two zeros
+//! must count again after [`ELECTION_TIME`].
 
 use super::{Channel, Declared};
 use crate::base::{Fault, Kind, escape};
@@ -12,10 +12,11 @@ use std::time::{Duration, Instant};
 /// How long RabbitMQ waits for a leader's counts (`rabbit_quorum_queue:stat`).
 const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How much longer than the fastest round trip a true zero may take on a distant broker.
+/// How much longer than the fastest round trip a distant broker may take to reply with correct zero counts.
 const MAX_JITTER: Duration = Duration::from_millis(100);
 
-/// A busy machine also delays true zeros, but seldom this many in a row.
+/// How often to count before giving up. A busy machine also delays correct zero counts, but seldom on
+/// every attempt.
 const ATTEMPTS: usize = 3;
 
 /// How long a quorum queue may be without a leader after the leader's node has died. RabbitMQ 4.3
@@ -23,22 +24,25 @@ const ATTEMPTS: usize = 3;
 pub const ELECTION_TIME: Duration = Duration::from_millis(1500);
 
 impl Declared {
-    /// Whether both counts are zero, as they also are if the broker does not know them.
+    /// Whether both counts are zero. The broker also reports two zeros if it does not know the counts.
     pub fn is_blank(self) -> bool {
         self == Self::default()
     }
 
-    /// Whether a reply that took `elapsed` may be that of a broker that gave up on a slow leader.
+    /// Whether the counts may be wrong: both are zero, and the reply took so long (`elapsed`) that the
+    /// broker may have stopped waiting for the queue's leader. `round_trip` is the connection's fastest
+    /// round trip.
     pub fn may_be_false(self, elapsed: Duration, round_trip: Duration) -> bool {
         self.is_blank() && elapsed >= LEADER_TIMEOUT.max(round_trip + MAX_JITTER)
     }
 }
 
 impl Channel {
-    /// Like [`Channel::inspect`], for a caller that acts on the counts.
+    /// Returns the counts of `queue` like [`Channel::inspect`], but repeats the request if the counts
+    /// may be wrong. Use this method if a decision depends on the counts.
     ///
     /// # Errors
-    /// [`Kind::Unavailable`] if the counts may be false. The channel stays open.
+    /// [`Kind::Unavailable`] if the counts of every attempt may be wrong. The channel stays open.
     pub fn count(&self, queue: &str) -> Result<Declared, Fault> {
         for _ in 0..ATTEMPTS {
             let started = Instant::now();
@@ -52,11 +56,12 @@ impl Channel {
         Err(Fault::new(Kind::Unavailable, text))
     }
 
-    /// Counts the ready messages by asking for one, which only a leader with a majority can answer.
-    /// Without one, the broker stays silent or closes the connection.
+    /// Counts the ready messages of `queue` by fetching a message, a request that only a leader with a
+    /// majority can answer. If the queue has no such leader, the broker stays silent or closes the
+    /// connection.
     ///
-    /// A message is requeued and may then count as redelivered, so this is a last resort. It takes
-    /// *read* on the queue.
+    /// The fetched message is requeued and may then count as redelivered, so this method is a last
+    /// resort. It requires the *read* permission on the queue.
     pub fn count_by_leader(&self, queue: &str) -> Result<u32, Fault> {
         self.request(|channel| {
             let Some(message) = channel.basic_get(queue, false)? else {

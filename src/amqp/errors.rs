@@ -36,7 +36,7 @@ impl From<Error> for Fault {
 /// The message for a lost connection whose cause amiquip has already reported to another caller.
 pub(super) const CONNECTION_GONE: &str = "the connection to the broker is gone";
 
-/// The fault for a `connection.close` from the broker.
+/// Builds the fault for a `connection.close` from the broker.
 pub(super) fn closed(reply: &Reply) -> Fault {
     let reason = escape(reply.text.as_bytes());
     let text = format!("the broker closed the connection: {reason}");

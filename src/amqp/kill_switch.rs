@@ -13,20 +13,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-/// Writing this many bytes restarts a call's timeout, because the call is queued after earlier
-/// data. Heartbeats stay below it, at 8 bytes at most once per second.
+/// The number of written bytes that restarts a call's timeout, because the call may be queued behind
+/// earlier data. Heartbeats stay below this threshold: they take 8 bytes, at most once per second.
 const MIN_PROGRESS_BYTES: u64 = 1024;
 
 /// The grace period of a send-only call after cancellation.
 const SEND_GRACE: Duration = Duration::from_secs(2);
 
-/// The timeout of a request on a supervised connection. It exceeds any silence that its supervisor allows.
+/// The timeout of a request on a supervised connection, which another program carries and closes on
+/// failure. The timeout is longer than any silence which that program tolerates.
 const SUPERVISED_TIMEOUT: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Tracks the deadlines of the guarded calls on one connection.
 ///
-/// Every acknowledgement is a guarded call, so guards must be cheap. Starting a call wakes the
-/// kill switch thread only if it would otherwise sleep past the new deadline.
+/// Every acknowledgement is a guarded call, so guards must be cheap. Starting a call wakes the kill
+/// switch thread only if the thread would otherwise sleep past the new deadline.
 #[derive(Debug)]
 pub(super) struct KillSwitch {
     pub(super) socket: TcpStream,
@@ -173,7 +174,7 @@ impl KillSwitch {
     }
 }
 
-/// The kill switch thread's loop, which runs until the kill switch is dropped.
+/// Runs the kill switch thread's loop until the kill switch is dropped.
 fn run(
     kill_switch: &Weak<KillSwitch>,
     wakeups: &Receiver<()>,

@@ -2,7 +2,8 @@
 
 use crate::base::{Fault, Kind, escape};
 
-/// Refuses a name that does not fit an AMQP short string, with which amiquip would corrupt the stream.
+/// Fails if `name` exceeds the 255 bytes of an AMQP short string. amiquip would corrupt the stream with
+/// a longer name.
 pub fn check_name(name: &str) -> Result<(), Fault> {
     if u8::try_from(name.len()).is_ok() {
         return Ok(());

@@ -29,8 +29,8 @@ pub struct OpenOptions {
     /// The heartbeat interval, rounded up to whole seconds from 1 to 65535. The connection fails
     /// after two intervals of silence.
     pub heartbeat: Duration,
-    /// Another program carries the connection, and closes it if it has failed. So it has no heartbeat, and
-    /// its requests wait through any silence.
+    /// Whether another program, such as an ssh tunnel, carries the connection and closes it on failure.
+    /// A supervised connection has no heartbeat, and its requests have a very long timeout.
     pub is_supervised: bool,
     /// The TLS settings for `amqps://`.
     pub tls: Tls,
@@ -42,15 +42,15 @@ pub struct OpenOptions {
     pub expected_queue: Option<String>,
     /// The unanswered requests of all connections with these options.
     pub stalls: Stalls,
-    /// What all connections with these options have measured.
+    /// The measurements, such as the time to connect, that all connections with these options share.
     pub route: Route,
     /// Cancels the attempt and every later call on the connection.
     pub when_interrupted: WhenInterrupted,
 }
 
-/// The frames a channel may queue for the I/O thread before it blocks. amiquip's default of 16
-/// costs a wake-up per frame, 0 deadlocks, and 128 cost small tasks a quarter of their throughput.
-/// The publisher limits the bytes in flight.
+/// The number of frames that a channel may queue for the I/O thread before it blocks. amiquip's default
+/// of 16 costs a wake-up per frame, a limit of 0 deadlocks, and a limit of 128 costs small tasks a
+/// quarter of their throughput. The publisher limits the bytes in flight separately.
 const FRAMES_IN_FLIGHT: usize = 512;
 
 /// The timeout per address for connecting to a loopback host on the calling thread.
@@ -226,7 +226,7 @@ impl Attempt<'_> {
         })
     }
 
-    /// The time until the deadline.
+    /// Returns the time until the deadline.
     fn remaining(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }

@@ -4,7 +4,7 @@ use super::Connection;
 use super::connector::Connector;
 use crate::base::Fault;
 
-/// Closes its connection cleanly when dropped.
+/// Holds a connection that is opened on demand, and closes the connection cleanly when dropped.
 #[derive(Default)]
 pub struct OptionalConnection(Option<Connection>);
 
@@ -13,7 +13,7 @@ impl OptionalConnection {
         Self(Some(connection))
     }
 
-    /// The connection, which is opened first unless it is alive.
+    /// Returns the current connection if it is alive, and otherwise opens a new connection with `connector`.
     pub fn get(&mut self, connector: &Connector) -> Result<&mut Connection, Fault> {
         let connection = match self.0.take().filter(Connection::is_alive) {
             Some(connection) => connection,
@@ -22,7 +22,7 @@ impl OptionalConnection {
         Ok(self.0.insert(connection))
     }
 
-    /// The connection that is held, even if it is lost.
+    /// Returns the current connection without reconnecting, even if the connection is lost.
     pub fn current(&mut self) -> Option<&mut Connection> {
         self.0.as_mut()
     }
@@ -35,7 +35,8 @@ impl OptionalConnection {
 
 impl Drop for OptionalConnection {
     fn drop(&mut self) {
-        // A clean close only keeps a warning out of the broker's log. A stalled channel would delay it.
+        // A clean close only keeps a warning out of the broker's log, so skip it if a stalled channel
+        // would delay it.
         if let Some(connection) = self.0.as_mut().filter(|open| !open.has_stalls()) {
             let _ = connection.close();
         }

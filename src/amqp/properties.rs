@@ -12,7 +12,8 @@ const PERSISTENT: u8 = 2;
 /// channel.
 pub const DIRECT_REPLY_TO: &str = "amq.rabbitmq.reply-to";
 
-/// The properties and headers of a message. Unknown ones are preserved when a task is republished.
+/// The properties and headers of a message. Unknown properties and headers are preserved when a task is
+/// republished.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[must_use]
 pub struct Properties(AmqpProperties);
@@ -23,7 +24,7 @@ impl Properties {
         Self(AmqpProperties::default().with_delivery_mode(PERSISTENT))
     }
 
-    /// Outside this module, only property tests call this.
+    /// Wraps amiquip's properties. Outside the `amqp` module, only property tests call this function.
     pub fn new(inner: AmqpProperties) -> Self {
         Self(inner)
     }
@@ -32,17 +33,17 @@ impl Properties {
         self.0
     }
 
-    /// The `message_id` property.
+    /// Returns the `message_id` property.
     pub fn id(&self) -> Option<&str> {
         self.0.message_id().as_deref()
     }
 
-    /// Sets `message_id`: at most 255 bytes.
+    /// Sets `message_id`, which must not exceed 255 bytes.
     pub fn with_id(self, id: String) -> Self {
         Self(self.0.with_message_id(id))
     }
 
-    /// The `timestamp` property, in seconds since 1970.
+    /// Returns the `timestamp` property, in seconds since 1970.
     pub fn timestamp(&self) -> Option<u64> {
         *self.0.timestamp()
     }
@@ -52,7 +53,7 @@ impl Properties {
         Self(self.0.with_timestamp(seconds))
     }
 
-    /// The `priority` property.
+    /// Returns the `priority` property.
     pub fn priority(&self) -> Option<u8> {
         *self.0.priority()
     }
@@ -75,17 +76,17 @@ impl Properties {
         }
     }
 
-    /// Sets `content_type`: at most 255 bytes.
+    /// Sets `content_type`, which must not exceed 255 bytes.
     pub fn with_content_type(self, content_type: String) -> Self {
         Self(self.0.with_content_type(content_type))
     }
 
-    /// A header's value as text, if it is a string, number or boolean.
+    /// Returns the value of the header `name` as text, if the value is a string, number or boolean.
     pub fn header(&self, name: &str) -> Option<String> {
         self.0.headers().as_ref()?.get(name).and_then(as_text)
     }
 
-    /// All headers that are strings, numbers or booleans, as text.
+    /// Returns the name and text of each header whose value is a string, number or boolean.
     pub fn headers(&self) -> impl Iterator<Item = (&str, String)> {
         let headers = self.0.headers().iter().flatten();
         headers.filter_map(|(name, value)| Some((name.as_str(), as_text(value)?)))
@@ -138,22 +139,22 @@ impl Properties {
         Self(self.0.with_headers(headers))
     }
 
-    /// Sets `correlation_id`: at most 255 bytes.
+    /// Sets `correlation_id`, which must not exceed 255 bytes.
     pub fn with_correlation_id(self, correlation_id: String) -> Self {
         Self(self.0.with_correlation_id(correlation_id))
     }
 
-    /// Sets `reply_to`: at most 255 bytes.
+    /// Sets `reply_to`, which must not exceed 255 bytes.
     pub fn with_reply_to(self, reply_to: String) -> Self {
         Self(self.0.with_reply_to(reply_to))
     }
 
-    /// The `correlation_id` property.
+    /// Returns the `correlation_id` property.
     pub fn correlation_id(&self) -> Option<&str> {
         self.0.correlation_id().as_deref()
     }
 
-    /// The `reply_to` property: the destination of the result.
+    /// Returns the `reply_to` property, which names the destination of the result.
     pub fn reply_to(&self) -> Option<&str> {
         self.0.reply_to().as_deref()
     }
@@ -169,8 +170,8 @@ impl Properties {
         Self(self.0.with_delivery_mode(PERSISTENT))
     }
 
-    /// The payload size of the content header frame, capped at `HEADER_MAX` bytes. The frame cannot
-    /// be split, and amiquip does not check its size.
+    /// Returns the payload size of the content header frame, capped at `HEADER_MAX` bytes. The frame
+    /// cannot be split, and amiquip does not check its size.
     pub fn header_len(&self) -> usize {
         /// The bytes of the class, weight and body size fields.
         const FIXED: usize = 2 + 2 + 8;
@@ -210,7 +211,7 @@ fn is_broker_header(name: &str) -> bool {
         || ["x-delivery-count", "x-acquired-count"].contains(&name)
 }
 
-/// A string, number or boolean as text.
+/// Formats a string, number or boolean as text. Returns `None` for any other type of value.
 fn as_text(value: &AmqpValue) -> Option<String> {
     macro_rules! text_of {
         ($($kind:ident)*) => {

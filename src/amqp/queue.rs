@@ -98,9 +98,9 @@ impl Channel {
             .map(drop)?)
     }
 
-    /// Declares a durable exchange and deletes it, in one round trip. Declaring it as internal
-    /// protects a user's exchange of the same name: the declaration conflicts, and the broker never
-    /// reaches the delete.
+    /// Declares the durable exchange `name` and deletes it, in one round trip. The exchange is declared
+    /// as internal to protect a user's exchange of the same name: the declaration then conflicts, and
+    /// the broker never reaches the deletion.
     pub fn declare_and_delete_exchange(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
         self.request(|channel| declare_internal_exchange(channel, name)?.delete(true))
@@ -133,7 +133,7 @@ impl Channel {
         self.request(|channel| channel.queue_declare(queue, options).map(drop))
     }
 
-    /// Declares a durable exchange of this type.
+    /// Declares the durable exchange `name` with the type `kind`.
     pub fn declare_exchange(&self, name: &str, kind: ExchangeKind) -> Result<(), Fault> {
         check_name(name)?;
         let options = ExchangeDeclareOptions {
@@ -168,9 +168,10 @@ impl Channel {
         self.request(|channel| channel.queue_bind(queue, exchange, "", FieldTable::new()))
     }
 
-    /// Removes a binding that does not exist, between exchanges that need not exist. This changes
-    /// nothing, but takes *write* on the name `writable`, *read* on `readable`, and a cluster that
-    /// has a majority.
+    /// Tests permissions and cluster health by removing a binding that does not exist, between
+    /// exchanges that need not exist. The request changes nothing, but it requires the *write*
+    /// permission on the name `writable`, the *read* permission on the name `readable`, and a cluster
+    /// that has a majority.
     pub fn probe(&self, writable: &str, readable: &str) -> Result<(), Fault> {
         check_name(writable)?;
         check_name(readable)?;
@@ -179,7 +180,7 @@ impl Channel {
         })
     }
 
-    /// Like [`Self::probe`], without waiting. A refusal closes the channel.
+    /// Sends the request of [`Self::probe`] without waiting for the reply. A refusal closes the channel.
     pub fn probe_nowait(&self, writable: &str, readable: &str) -> Result<(), Fault> {
         check_name(writable)?;
         check_name(readable)?;
@@ -199,7 +200,7 @@ impl Channel {
         self.request(|channel| channel.exchange_declare_passive(name).map(drop))
     }
 
-    /// Deletes an exchange, if there is one.
+    /// Deletes the exchange `name`, if it exists.
     pub fn delete_exchange(&self, name: &str) -> Result<(), Fault> {
         check_name(name)?;
         self.request(|channel| channel.exchange_delete(name, false))
@@ -238,7 +239,8 @@ impl Channel {
         self.request(|channel| channel.queue_delete(queue, options).map(drop))
     }
 
-    /// Passively declares a queue and returns its counters, which may be false: see [`Self::count`].
+    /// Passively declares `queue` and returns its counts. The broker may wrongly report zeros: see
+    /// [`Self::count`].
     pub fn inspect(&self, queue: &str) -> Result<Declared, Fault> {
         check_name(queue)?;
         let started = Instant::now();
@@ -249,7 +251,7 @@ impl Channel {
     }
 }
 
-/// The options for declaring a durable queue.
+/// Returns the options for declaring a durable queue with `arguments`.
 fn durable(arguments: &QueueArguments) -> QueueDeclareOptions {
     QueueDeclareOptions {
         durable: true,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// The requests that have timed out and are still unanswered, by their subject. All connections of
-/// a connector share them.
+/// The requests that have timed out and are still unanswered, keyed by their subject, such as a queue's
+/// name. All connections of a connector share this map.
 #[derive(Clone, Debug, Default)]
 pub struct Stalls(Arc<Mutex<BTreeMap<String, Weak<()>>>>);
 

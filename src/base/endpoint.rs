@@ -134,7 +134,7 @@ impl Endpoint {
         })
     }
 
-    /// `host:port`, with brackets around an IPv6 address.
+    /// Returns the address as `host:port`, with brackets around an IPv6 address.
     pub fn address(&self) -> String {
         if self.host.contains(':') {
             format!("[{}]:{}", self.host, self.port)
@@ -149,7 +149,8 @@ impl Endpoint {
         address.map_or(self.host == "localhost", |address| address.is_loopback())
     }
 
-    /// Whether the host, or the TLS server name of a tunnel, is `BROKER.mq.REGION.DOMAIN` of AWS.
+    /// Whether the broker is Amazon MQ: the host, or the TLS server name when a tunnel is used, has the
+    /// form `BROKER.mq.REGION.DOMAIN` with a domain of AWS.
     pub fn is_amazon_mq(&self) -> bool {
         const DOMAINS: [&str; 3] = ["amazonaws.com", "amazonaws.com.cn", "on.aws"];
         [&self.host]

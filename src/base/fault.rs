@@ -72,14 +72,14 @@ pub enum Limit {
 }
 
 impl Reply {
-    /// The reply text without the error name, such as `NOT_ALLOWED - `.
+    /// Returns the reply text without the leading error name, such as `NOT_ALLOWED - `.
     pub(super) fn detail(&self) -> &str {
         self.text
             .split_once(" - ")
             .map_or(&self.text, |(_, detail)| detail)
     }
 
-    /// The limit that this reply reports as reached, if any.
+    /// Returns the limit that this reply reports as reached, if any.
     ///
     /// Only the start and the end of the text are reliable, because the middle quotes names chosen
     /// by users. RabbitMQ truncates the text to 255 bytes, so a long name can displace the end.
@@ -115,7 +115,7 @@ impl Fault {
         }
     }
 
-    /// The error of an operation that a signal has stopped.
+    /// Creates the fault for an operation that a signal has stopped.
     pub fn interrupted() -> Self {
         Self::new(Kind::Interrupted, "interrupted")
     }
@@ -136,12 +136,12 @@ impl Fault {
         &self.commands
     }
 
-    /// The broker reply that caused this fault, if any.
+    /// Returns the broker reply that caused this fault, if any.
     pub fn reply(&self) -> Option<&Reply> {
         self.reply.as_ref()
     }
 
-    /// The broker limit that caused this fault, if any.
+    /// Returns the broker limit that caused this fault, if any.
     pub fn limit(&self) -> Option<Limit> {
         self.reply()?.limit()
     }
@@ -151,7 +151,7 @@ impl Fault {
         self.limit().is_some()
     }
 
-    /// Whether no node accepts connections, as opposed to refusing this one because of a limit.
+    /// Whether the broker is unreachable. A connection that is refused because of a limit is not an outage.
     pub fn is_outage(&self) -> bool {
         self.kind == Kind::Unreachable && !self.is_limit()
     }
@@ -169,7 +169,7 @@ impl Fault {
         )
     }
 
-    /// The exit code of a command that fails with this fault.
+    /// Returns the exit code of a command that fails with this fault.
     pub fn exit_code(&self) -> ExitCode {
         match self.kind {
             // `EX_UNAVAILABLE`

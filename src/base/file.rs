@@ -20,7 +20,8 @@ pub fn read_bounded(path: &Path, max_kib: u64) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
-/// Replaces a file in one step, so that a crash leaves the old or the new content. Only its owner may read it.
+/// Replaces the file at `path` atomically, so that a crash leaves either the old or the new content.
+/// Only the owner may read the new file.
 pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     let mut file = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
     file.write_all(content)?;
@@ -29,7 +30,7 @@ pub fn replace_file(path: &Path, content: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Locks `file`, unless another process has locked it.
+/// Takes an exclusive lock on `file` without blocking. Returns `false` if another process holds a lock on it.
 pub fn try_lock(file: &File) -> io::Result<bool> {
     match flock(file, FlockOperation::NonBlockingLockExclusive) {
         Err(rustix::io::Errno::WOULDBLOCK) => Ok(false),
@@ -37,7 +38,8 @@ pub fn try_lock(file: &File) -> io::Result<bool> {
     }
 }
 
-/// The working directory as the shell names it, which may be through symbolic links.
+/// Returns the working directory as the shell names it in `PWD`, which may lead through symbolic links.
+/// Returns the physical path if `PWD` is unset or names another directory.
 pub fn working_directory() -> Result<PathBuf, Fault> {
     let physical = env::current_dir().map_err(|error| {
         let text = format!("cannot find the working directory: {error}");
@@ -49,7 +51,8 @@ pub fn working_directory() -> Result<PathBuf, Fault> {
     Ok(logical.unwrap_or(physical))
 }
 
-/// The directory in which both commands keep their state.
+/// Returns the directory in which `new_task` and `worker` keep their state: `work-queue` in
+/// `XDG_STATE_HOME`, or else in `~/.local/state`.
 pub fn state_home() -> Result<PathBuf, Fault> {
     let absolute = |name| {
         env::var_os(name)

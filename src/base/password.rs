@@ -14,7 +14,6 @@ const MAX_FILE_KIB: u64 = 64;
 pub struct Password(String);
 
 impl Password {
-    /// Wraps `text`.
     pub fn new(text: String) -> Self {
         Self(text)
     }
@@ -41,7 +40,8 @@ impl Password {
         Err(invalid(reason.to_owned()))
     }
 
-    /// What may have slipped into a refused password when it was typed or saved. Reveals no more.
+    /// Describes a likely mistake in typing or saving the password, such as a trailing space, for the
+    /// message about a refused login. The description reveals nothing else about the password.
     pub fn oddity(&self) -> Option<&'static str> {
         let text = self.0.as_str();
         let is_blank = |c: char| c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}');
@@ -60,7 +60,7 @@ impl Password {
         }
     }
 
-    /// The plain text. Use it only for authentication.
+    /// Returns the password as plain text. Use it only for authentication.
     pub fn reveal(&self) -> &str {
         &self.0
     }

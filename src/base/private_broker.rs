@@ -1,4 +1,5 @@
-//! Finds out whether a private broker runs. The errors of both commands need that.
+//! Detects whether a private broker is running. The error messages of both `new_task` and `worker`
+//! depend on the answer.
 
 use super::file::state_home;
 use rustix::fs::{FlockOperation, flock};
@@ -6,30 +7,33 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// Holds the ID of the broker's process group, and is locked while the broker runs.
+/// The name of the file that holds the ID of the broker's process group. The file is locked while the
+/// broker runs.
 pub const PID_FILE: &str = "broker.pid";
 
-/// The directories of the user's private brokers, on any machine.
+/// Returns the state directories of the user's private brokers, including brokers of other machines.
 pub fn directories() -> Vec<PathBuf> {
     let entries = state_home().map(|home| fs::read_dir(home.join("broker")));
     let entries = entries.into_iter().flatten().flatten().flatten();
     entries.map(|entry| entry.path()).collect()
 }
 
-/// Whether the broker runs on any machine that shares the locks of `directory`.
+/// Whether the private broker in `directory` is running, on this machine or on another machine that
+/// shares the directory's file locks.
 pub fn is_running(directory: &Path) -> io::Result<bool> {
     let file = match File::open(directory.join(PID_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         file => file?,
     };
-    // With a shared lock, two checks do not take each other for the broker.
+    // The lock is shared, so that two concurrent checks do not mistake each other for the broker.
     match flock(file, FlockOperation::NonBlockingLockShared) {
         Err(rustix::io::Errno::WOULDBLOCK) => Ok(true),
         other => Ok(other.map(|()| false)?),
     }
 }
 
-/// Whether the broker is known to be among this machine's processes. Only Linux can tell.
+/// Whether the private broker in `directory` is running on this machine. Always `false` without Linux's
+/// `/proc`.
 pub fn runs_here(directory: &Path) -> bool {
     let id = fs::read_to_string(directory.join(PID_FILE)).unwrap_or_default();
     let words = fs::read(format!("/proc/{}/cmdline", id.trim())).unwrap_or_default();

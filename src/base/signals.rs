@@ -24,7 +24,8 @@ impl SignalEscalation {
     pub const FIRST: Self = Self { cancel: 1, exit: 2 };
     /// The first signal stops publishing; the second stops saving the unsent tasks.
     pub const BULK: Self = Self { cancel: 1, exit: 3 };
-    /// The first signal cancels, but a worker in the same process decides when to exit.
+    /// The first signal cancels blocking calls, but the process exits no earlier than a worker would.
+    /// For code that shares its process with a worker.
     pub const BESIDE_WORKER: Self = Self {
         cancel: 1,
         ..Self::WORKER
@@ -38,7 +39,7 @@ impl SignalEscalation {
 /// the whole process group. Two presses of Ctrl+C are further apart.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The process has one handler, which serves all calls of [`on_signal`].
+/// The only signal handler of the process, which serves all callers of [`on_signal`].
 static HANDLER: Mutex<Handler> = Mutex::new(Handler {
     subscribers: Vec::new(),
     count: 0,
@@ -70,7 +71,7 @@ pub fn on_signal(
     Ok(when_interrupted)
 }
 
-/// Acts like the first signal, unless there has been one.
+/// Simulates the first stop signal. Does nothing if the process has already received a signal.
 pub fn request_stop() {
     let mut handler = HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
     if handler.count == 0 {
@@ -78,8 +79,8 @@ pub fn request_stop() {
     }
 }
 
-/// A flag that the next signal sets at once, before the subscribers of [`on_signal`] learn of it. Call
-/// that function first.
+/// Returns a flag that the next signal sets immediately, before the subscribers of [`on_signal`] are
+/// notified. Call `on_signal` before this function.
 pub fn signal_flag() -> Arc<AtomicBool> {
     let flag = Arc::default();
     for signal in [SIGHUP, SIGINT, SIGTERM] {
@@ -89,8 +90,9 @@ pub fn signal_flag() -> Arc<AtomicBool> {
     flag
 }
 
-/// Blocks an ignored SIGHUP in this thread and in those that it starts, because `ctrlc` handles it in any
-/// case. Call this before starting a thread that precedes [`on_signal`].
+/// Keeps SIGHUP without effect if it was ignored at startup. `ctrlc` installs a handler for SIGHUP
+/// regardless, so the signal is blocked in this thread and in the threads that it starts. Call this
+/// function before starting any thread ahead of [`on_signal`].
 pub fn keep_hangup_ignored() {
     if is_ignored(SIGHUP) {
         let _ = SigSet::from(nix::sys::signal::SIGHUP).thread_block();
@@ -109,7 +111,7 @@ fn install() -> Result<(), Fault> {
     })
 }
 
-/// Counts signals of any type.
+/// Counts the stop signals, whatever their type, and passes each signal to the subscribers.
 struct Handler {
     subscribers: Vec<Subscriber>,
     count: u8,
@@ -137,7 +139,8 @@ struct Subscriber {
 }
 
 impl Subscriber {
-    /// Handles the signal with this number, counted from 1.
+    /// Notifies the subscriber of a signal, and escalates if necessary. `count` is the number of
+    /// signals so far, including this signal.
     fn handle_signal(&mut self, count: u8) {
         (self.notify)();
         if count >= self.escalation.cancel {

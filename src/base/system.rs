@@ -1,17 +1,18 @@
 //! Reads the host's CPUs, load and memory.
 //!
-//! Cgroup limits count, so a container sees what it was given. Only the load average is the whole
-//! machine's, since Linux keeps none per cgroup. Tests pass their own `root` directory.
+//! Cgroup limits are applied, so a container sees only the resources that it was given. The load
+//! average is that of the whole machine, because Linux keeps no load average per cgroup. The parameter
+//! `root` is the root of the file system, which tests replace with their own directory.
 
 use super::fault::{Fault, Kind};
 use std::path::Path;
 
-/// How many CPUs this process may use, given its affinity and cgroup quota.
+/// Returns how many CPUs this process may use, given its affinity and cgroup quota.
 pub fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, Into::into)
 }
 
-/// The load average of the last minute.
+/// Returns the load average of the last minute.
 pub fn load(root: &Path) -> Result<f64, Fault> {
     let path = root.join("proc/loadavg");
     let text = std::fs::read_to_string(&path).unwrap_or_default();
@@ -31,8 +32,9 @@ struct CgroupFiles {
     mount: &'static str,
     limit: &'static str,
     usage: &'static str,
-    /// The keys in `memory.stat` for reclaimable memory. Like the usage, they include subgroups.
-    /// Active page cache counts too: it only ages under pressure, and a paused worker causes none.
+    /// The keys in `memory.stat` for reclaimable memory. Like the usage, their values include
+    /// subgroups. The active page cache counts as reclaimable too, because it becomes inactive only
+    /// under memory pressure, and a paused worker causes no pressure.
     cache_keys: &'static [&'static str],
 }
 
@@ -49,7 +51,7 @@ const CGROUP_V1: CgroupFiles = CgroupFiles {
     cache_keys: &["total_inactive_file", "total_active_file"],
 };
 
-/// The memory that this process may use.
+/// Returns the total and the available memory of the machine, reduced to the limits of this process's cgroups.
 pub fn memory(root: &Path) -> Result<Memory, Fault> {
     let path = root.join("proc/meminfo");
     let machine = std::fs::read_to_string(&path).ok().and_then(|text| {
@@ -79,7 +81,8 @@ pub fn memory(root: &Path) -> Result<Memory, Fault> {
     Ok(all)
 }
 
-/// The limit of the cgroup in this directory and what is left of it, if it has one.
+/// Returns the memory limit of the cgroup in `directory` and the amount that is still available, or
+/// `None` if the cgroup has no limit.
 fn cgroup_memory(directory: &Path, files: &CgroupFiles) -> Option<Memory> {
     let read = |name: &str| std::fs::read_to_string(directory.join(name)).ok();
     // A cgroup without a limit has `max` here, which does not parse.
@@ -94,7 +97,7 @@ fn cgroup_memory(directory: &Path, files: &CgroupFiles) -> Option<Memory> {
     Some(Memory { total, available })
 }
 
-/// The number in the line that starts with `name`.
+/// Returns the number in the line of `text` that starts with `name`.
 fn field(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()

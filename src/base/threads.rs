@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// Cancels all blocking calls when dropped.
 ///
-/// The signal handler owns one and drops it when the user requests an immediate stop.
+/// The signal handler owns such a handle, and drops it when the user requests an immediate stop.
 pub type InterruptHandle = Sender<()>;
 
 /// Disconnects when its [`InterruptHandle`] is dropped. Never receives a message.
@@ -72,7 +72,8 @@ pub fn sleep_until(deadline: Instant, interrupt: &WhenInterrupted) -> Result<(),
     }
 }
 
-/// Runs `first` on a new thread while `second` runs on this one, or after it if there is no thread.
+/// Runs `first` on a new thread and `second` on the calling thread, and returns both results. If no
+/// thread can be started, `first` runs after `second`.
 pub fn concurrently<A: Send, B>(
     first: impl FnOnce() -> A + Send,
     second: impl FnOnce() -> B,

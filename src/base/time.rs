@@ -64,7 +64,7 @@ pub fn rounded(elapsed: Duration) -> humantime::FormattedDuration {
     humantime::format_duration(unit * u32::try_from(units).unwrap_or(u32::MAX))
 }
 
-/// Exponential backoff without jitter. Network clients add it with [`jittered`].
+/// Exponential backoff without jitter. Network clients add jitter with [`jittered`].
 #[derive(Clone, Copy, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -114,8 +114,8 @@ pub fn jittered(delay: Duration) -> Duration {
     delay.mul_f64(0.5 + random_fraction() / 2.0)
 }
 
-/// A number in 0..1 that differs between processes and calls. The standard library seeds each
-/// `RandomState` from the system's randomness, which is all that jitter needs.
+/// Returns a number in 0..1 that differs between processes and calls. The standard library seeds each
+/// `RandomState` from the system's randomness, which is good enough for jitter.
 fn random_fraction() -> f64 {
     let bits = RandomState::new().hash_one(0_u8);
     (bits >> 11) as f64 / (1_u64 << 53) as f64

@@ -8,7 +8,7 @@ const PROTOCOL: u32 = 1;
 /// Texts in a message are truncated to this size. A task ID always fits.
 pub const MAX_TEXT_BYTES: usize = 256;
 
-/// Shortens an overlong text and marks the cut with an ellipsis.
+/// Shortens `text` to at most `MAX_TEXT_BYTES`, and marks a cut with an ellipsis.
 pub fn truncate(text: &mut String) {
     if text.len() > MAX_TEXT_BYTES {
         let room = MAX_TEXT_BYTES - '…'.len_utf8();

@@ -1,7 +1,8 @@
-//! What steers the workers of a queue, as far as a sender reads it too.
+//! The control messages for the workers of a queue. They are in the library because senders read some
+//! of them too.
 //!
-//! - [`stream`] stores what must reach workers that start later: cancellations and pauses.
-//! - [`envelope`] encodes its records, and the requests to running workers.
+//! - [`stream`] stores cancellations and pauses, which must also reach workers that start later.
+//! - [`envelope`] encodes the stream's JSON records and the requests to running workers.
 
 pub mod envelope;
 pub mod stream;

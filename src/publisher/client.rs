@@ -10,17 +10,18 @@ use std::time::Instant;
 
 /// Supplies messages and handles their confirms. Results and queue polling are optional.
 pub trait Client: MessageSource + ConfirmHandler<Self::Payload> {
-    /// The receiver of results, if the client waits for any.
+    /// Returns the receiver of results, if the client waits for results.
     fn result_sink(&mut self) -> Option<&mut dyn ResultSink> {
         None
     }
 
-    /// The receiver of the work queue's counts, if the client needs them.
+    /// Returns the receiver of the work queue's counts, if the client needs them.
     fn queue_poller(&mut self) -> Option<&mut dyn QueuePoller<Self::Payload>> {
         None
     }
 
-    /// Whether [`ConnectionEvent::QueueFound`] for the work queue is worth a round trip.
+    /// Whether the client needs [`ConnectionEvent::QueueFound`] for the work queue, which costs an
+    /// extra round trip before the first publish.
     fn wants_counts(&self) -> bool {
         false
     }
@@ -33,7 +34,7 @@ pub trait MessageSource {
     /// An item of the inbox.
     type Item;
 
-    /// The channel to wait on for more input, or `None` while no input is wanted.
+    /// Returns the channel on which the driver waits for more input, or `None` while the client wants no input.
     fn inbox(&self) -> Option<&Receiver<Self::Item>>;
 
     /// Takes an item that the driver received from the inbox. `None` means the inbox has closed.
@@ -42,7 +43,8 @@ pub trait MessageSource {
     /// Passes available messages to the core, without blocking.
     fn feed(&mut self, core: &mut Core<Self::Payload>, now: Instant);
 
-    /// Runs before the driver blocks. Returns the latest time for the next call.
+    /// Does the client's periodic work before the driver blocks. Returns the time by which the driver
+    /// must call this method again, if there is such a deadline.
     fn tick(
         &mut self,
         _core: &mut Core<Self::Payload>,
@@ -85,10 +87,10 @@ pub enum ConnectionEvent<'a> {
     /// A broker limit refused a connection, channel or queue. Emitted in addition to the usual
     /// notice, so that the client can release optional resources.
     LimitReached(&'a Fault),
-    /// The subcommands may overlook a delay queue or a worker. The text is a warning for the user,
-    /// emitted once.
+    /// The subcommands of `worker` may overlook a delay queue or a worker, because a queue that lists them
+    /// could not be updated or was deleted. The text is a warning for the user, emitted at most once.
     Unindexed(&'a str),
-    /// A declaration has returned these counts, which may be false zeros, for this queue.
+    /// Declaring the named queue returned these counts. The broker may wrongly report both counts as zero.
     QueueFound(&'a str, Declared),
     /// Declaring the work queue revealed its type.
     QueueDeclared {
@@ -101,7 +103,7 @@ pub enum ConnectionEvent<'a> {
 
 /// Receives the results of published tasks.
 pub trait ResultSink {
-    /// Where to consume results from.
+    /// Returns the source from which the driver must consume results.
     fn source(&self) -> ResultSource;
 
     /// Handles one result message.
@@ -113,7 +115,7 @@ pub trait ResultSink {
     /// Takes the tokens of the results that are ready to be acknowledged.
     fn take_acks(&mut self) -> Vec<AckToken>;
 
-    /// The number of results that stay unacknowledged until an earlier one arrives.
+    /// Returns the number of results that stay unacknowledged until an earlier result arrives.
     fn held(&self) -> usize;
 
     /// Whether every result has been handled, so that the results queue can be deleted.
@@ -147,7 +149,8 @@ pub enum ResultEvent {
 /// The effect of one result message.
 #[derive(Debug)]
 pub struct Receipt {
-    /// The number of the awaited task, if any. A result proves that the broker accepted the task.
+    /// The number of the task that the result belongs to, if the client was waiting for that task. A
+    /// result proves that the broker accepted the task.
     pub number: Option<u64>,
     /// Whether the result could be stored or written.
     pub handled: Result<(), Fault>,
@@ -155,7 +158,7 @@ pub struct Receipt {
 
 /// Polls the work queue's message and consumer counts.
 pub trait QueuePoller<P: Content> {
-    /// When the next poll is due, or `None` if none is needed at present.
+    /// Returns when the next poll is due, or `None` if no poll is needed at present.
     fn next_poll(&self, core: &mut Core<P>) -> Option<Instant>;
 
     /// Handles the broker's reply to a poll.

@@ -104,8 +104,8 @@ impl TlsStream {
     }
 }
 
-/// Completes the handshake. Stores the peer's first bytes, which identify a protocol other than
-/// TLS.
+/// Completes the TLS handshake. Stores the peer's first bytes in `first_bytes`, so that the caller can
+/// recognize a protocol other than TLS.
 fn complete_handshake(
     tls: &mut ClientConnection,
     socket: &mut TcpStream,

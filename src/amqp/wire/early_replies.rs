@@ -2,10 +2,12 @@
 //!
 //! - The first `channel.open` is sent together with `connection.open`. The broker's replies are held
 //!   back until amiquip writes its own `channel.open`, which is dropped.
-//! - On a pipelined connection, amiquip gets the replies to `channel.open` and `basic.qos` at once, and
-//!   those of the broker are dropped. The broker refuses either only by closing the connection.
-//! - So it is with the `basic.cancel` of an [`Abandoned`] consumer. amiquip would take a later delivery for a
-//!   protocol error, so the channel's frames are dropped until it closes.
+//! - On a pipelined connection, this module answers amiquip's `channel.open` and `basic.qos`
+//!   immediately, and drops the broker's replies when they arrive. This is safe because the broker can
+//!   refuse either request only by closing the connection.
+//! - The `basic.cancel` of an [`Abandoned`] consumer is answered early in the same way. amiquip would
+//!   treat a later delivery as a protocol error, so the channel's incoming frames are dropped until the
+//!   channel closes.
 
 use super::frames::{Frame, METHOD, frame};
 use std::collections::{BTreeSet, VecDeque};
@@ -15,16 +17,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const CHANNEL: u16 = 1;
 /// `channel.open`, as amiquip writes it: class, method, and an empty string.
 const OPEN: [u8; 5] = [0, 20, 0, 10, 0];
-/// `queue.declare`: class and method.
+/// The class and method IDs of `queue.declare`.
 const QUEUE_DECLARE: [u8; 4] = [0, 50, 0, 10];
 /// The `passive` and `no-wait` flags: the broker replies only if the queue is missing.
 const PASSIVE_NOWAIT: u8 = 0b1_0001;
 
-/// The bytes held back until amiquip knows the channel: enough for the longest `channel.close`.
-/// Further frames are passed on to amiquip, which then drops the connection.
+/// The limit on the bytes that are held back until amiquip has opened the first channel. It is enough
+/// for the longest `channel.close`. Further frames are passed on to amiquip, which then drops the
+/// connection.
 const HELD_MAX: usize = 1024;
 
-/// The requests that are answered early: class and method, and the payload of the reply.
+/// The requests that are answered early, `channel.open` and `basic.qos`. Each entry holds the request's
+/// class and method IDs, and the payload of the reply.
 const ANSWERS: [([u8; 4], &[u8]); 2] = [
     ([0, 20, 0, 10], &[0, 20, 0, 11, 0, 0, 0, 0]),
     ([0, 60, 0, 10], &[0, 60, 0, 11]),
@@ -39,7 +43,7 @@ const CANCEL_OK: [u8; 4] = [0, 60, 0, 31];
 pub(in crate::amqp) struct Abandoned(Arc<Mutex<BTreeSet<Vec<u8>>>>);
 
 impl Abandoned {
-    /// Lists `tag` while `cancel` runs.
+    /// Runs `cancel`, and marks the consumer with `tag` as abandoned for the duration of that call.
     pub(in crate::amqp) fn during(&self, tag: &[u8], cancel: impl FnOnce()) {
         self.tags().insert(tag.to_vec());
         cancel();
@@ -58,12 +62,14 @@ pub(super) struct EarlyReplies {
     request: Vec<u8>,
     /// Whether the request was sent and amiquip has not yet opened the channel.
     pub(super) is_pending: bool,
-    /// Must be set only while the first open is pending, or between two incoming frames.
+    /// Whether requests are answered early. Set this flag only while `is_pending` is true, or between
+    /// two incoming frames.
     pub(super) is_pipelined: bool,
     pub(super) abandoned: Abandoned,
-    /// The channels and payloads of the replies that amiquip has had before the broker's.
+    /// The channel and payload of each early reply whose real counterpart from the broker has yet to arrive.
     answered: Vec<(u16, Vec<u8>)>,
-    /// The channels of abandoned consumers.
+    /// The channels of abandoned consumers. Their incoming frames are dropped, except those that close
+    /// the channel.
     muted: BTreeSet<u16>,
     /// An incomplete frame from the broker.
     partial: Vec<u8>,
@@ -74,7 +80,7 @@ pub(super) struct EarlyReplies {
 }
 
 impl EarlyReplies {
-    /// Prepares the request, with a passive declare of `queue` if given.
+    /// Prepares the first `channel.open`, followed by a passive declare of `queue` if a queue is given.
     pub(super) fn new(queue: Option<&str>) -> Self {
         let mut request = frame(METHOD, CHANNEL, &OPEN);
         request.extend(queue.map(passive_declare).unwrap_or_default());
@@ -99,13 +105,14 @@ impl EarlyReplies {
         }
     }
 
-    /// The reply that amiquip can get at once for `request`.
+    /// Returns the payload of an early reply to `request`, or `None` if amiquip must wait for the
+    /// broker's reply.
     pub(super) fn reply_to(&self, request: Frame<'_>) -> Option<Vec<u8>> {
         if !self.is_pipelined {
             return None;
         }
         if request.is(CANCEL) {
-            // The arguments are the tag, after its length, and a byte of flags.
+            // The arguments are the tag's length, the consumer tag and one byte of flags.
             let (_, arguments) = request.payload.get(CANCEL.len()..)?.split_last()?;
             let is_abandoned = self.abandoned.tags().contains(arguments.get(1..)?);
             return is_abandoned.then(|| [&CANCEL_OK, arguments].concat());
@@ -114,13 +121,13 @@ impl EarlyReplies {
         Some(reply.to_vec())
     }
 
-    /// Gives amiquip `reply` in place of the broker's.
+    /// Queues `reply` on `channel` for amiquip to read, and arranges for the broker's own reply to be dropped.
     pub(super) fn answer(&mut self, channel: u16, reply: Vec<u8>) {
         self.ready.extend(frame(METHOD, channel, &reply));
         if reply.starts_with(&CANCEL_OK) {
             self.muted.insert(channel);
         } else {
-            // A new channel may have the number of a muted one.
+            // A new channel may reuse the number of a muted channel.
             self.muted.remove(&channel);
             self.answered.push((channel, reply));
         }
@@ -131,7 +138,8 @@ impl EarlyReplies {
         self.is_pending || self.is_pipelined
     }
 
-    /// Sorts incoming bytes. Frame sizes must already be validated.
+    /// Splits incoming `bytes` into frames, and drops each frame, holds it back or passes it on to
+    /// amiquip. The frame sizes must already be validated.
     pub(super) fn receive(&mut self, bytes: &[u8]) {
         self.partial.extend(bytes);
         let mut offset = 0;

@@ -7,9 +7,10 @@ use crate::base::Reply;
 /// bytes of framing.
 pub(in crate::amqp) const FRAME_MAX: u32 = 131_072;
 
-/// The largest accepted content header. The broker checks the size on publish but not on delivery.
-/// By then it may have added `x-death` and its counters, or the publisher may have negotiated
-/// larger frames. A rejected message would be redelivered forever and block the queue.
+/// The largest accepted content header. The limit is generous because the broker checks the size on
+/// publish but not on delivery. By the time of delivery the broker may have added `x-death` and its
+/// counters, and the publisher may have negotiated larger frames. A rejected message would be
+/// redelivered forever and block the queue.
 pub(super) const CONTENT_HEADER_MAX: u32 = 16 << 20;
 
 /// The largest accepted body size, which is the upper bound of RabbitMQ's `max_message_size`.
@@ -26,8 +27,8 @@ const HEARTBEAT: u8 = 8;
 pub(super) const FRAME_END: u8 = 0xce;
 /// The record type of a TLS alert.
 const TLS_ALERT: u8 = 21;
-/// The maximum length of a `connection.close` through its reply text: class, method, code, text
-/// length and up to 255 bytes of text.
+/// The maximum length of a `connection.close` up to the end of its reply text: class, method, code,
+/// text length and up to 255 bytes of text.
 const CLOSE_MAX: usize = 2 + 2 + 2 + 1 + 255;
 /// The length of a content header's class, weight and body size fields.
 const CONTENT_SIZE_END: usize = 2 + 2 + 8;
@@ -49,17 +50,17 @@ pub(super) struct FrameScanner {
     pub(super) channel_max: u16,
     /// Whether the handshake is complete.
     pub(super) is_open: bool,
-    /// The returns and confirms received: legitimately at most two per published message. amiquip
-    /// buffers them without a limit.
+    /// The number of returns and confirms received. A correct broker sends at most two per published
+    /// message. They are counted because amiquip buffers them without a limit.
     pub(super) replies: u64,
-    /// The `connection.blocked` frames since the last unblock. amiquip buffers them without a
-    /// limit.
+    /// The number of `connection.blocked` frames since the last unblock. They are counted because
+    /// amiquip buffers them without a limit.
     pub(super) consecutive_blocks: u64,
 }
 
 impl FrameScanner {
-    /// Scans the next bytes, patching a disabled heartbeat in place. Returns the reply of a
-    /// `connection.close` among them.
+    /// Validates the next `bytes` from the peer, and replaces a heartbeat of 0 in `connection.tune` in
+    /// place. Returns the broker's reply code and text if the bytes contain a `connection.close`.
     pub(super) fn scan(&mut self, mut bytes: &mut [u8]) -> Result<Option<Reply>, Violation> {
         let mut close = None;
         while !bytes.is_empty() {
@@ -127,7 +128,7 @@ impl FrameScanner {
         self.remaining == 0 && self.head.is_empty()
     }
 
-    /// The negotiated maximum frame size.
+    /// Returns the negotiated maximum frame size.
     pub(super) fn frame_max(&self) -> u32 {
         match self.frame_max {
             // 0 means that the broker has no limit.
@@ -136,7 +137,7 @@ impl FrameScanner {
         }
     }
 
-    /// How many bytes of the current frame to inspect, given what has arrived so far.
+    /// Returns how many bytes of the current frame to inspect, given the part that has arrived so far.
     fn head_len(&self) -> usize {
         let Some(frame) = Frame::first(&self.head) else {
             return HEADER_LEN;
@@ -216,7 +217,7 @@ impl Violation {
         }
     }
 
-    /// Advice to append to the description. Empty unless the address is probably wrong.
+    /// Returns advice to append to the description. The advice is empty unless the address is probably wrong.
     pub(in crate::amqp) fn hint(self) -> &'static str {
         match self {
             Self::Tls => TLS_HINT,

@@ -50,7 +50,8 @@ pub(super) struct WireState {
     pub(super) frame_max: AtomicU32,
     /// The broker's limit on the channels of this connection, or 0 for none.
     pub(super) channel_max: AtomicU16,
-    /// Set once requests are pipelined. A limit on channels is recorded there.
+    /// The connector's shared measurements, in which a channel limit is recorded if the broker reports
+    /// one. This field is set only when the connection starts to pipeline requests.
     pub(super) pipelined: OnceLock<Route>,
     pub(super) abandoned: Abandoned,
     /// The total bytes written to the transport.
@@ -150,8 +151,9 @@ impl GuardedStream {
         Ok(())
     }
 
-    /// Writes the replacement. amiquip offers the same bytes again after `WouldBlock`, so none of
-    /// the original may be reported as written before all of the replacement is.
+    /// Writes the pending replacement and returns the length of the bytes that it replaces. amiquip
+    /// offers the same bytes again after `WouldBlock`, so no original byte may be reported as written
+    /// until the whole replacement is written.
     fn write_replacement(&mut self) -> io::Result<usize> {
         let Some(Replacement {
             bytes,

@@ -21,9 +21,10 @@ const BASIC_PUBLISH: [u8; 4] = [0, 60, 0, 40];
 const EMPTY_HEADER: [u8; 14] = [0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 /// The position of the body size in a content header's payload.
 const BODY_SIZE: std::ops::Range<usize> = 4..12;
-/// The bytes inspected per write, which is far more than a socket accepts at once.
+/// The maximum number of bytes inspected per write, which is far more than a socket accepts at once.
 const LOOK_AHEAD: usize = 1 << 20;
-/// The maximum padding in bytes. If more is missing, the broker closes the connection.
+/// The maximum padding in bytes. A message that lacks more bytes is not padded, and the broker then
+/// closes the connection.
 const MAX_PADDING: u64 = 16 << 20;
 
 /// What to write for the bytes that amiquip offers.
@@ -58,7 +59,7 @@ struct IncompleteMessage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Missing {
     Header,
-    /// This many bytes of the body.
+    /// The number of body bytes that are missing.
     Body(u64),
 }
 
@@ -138,7 +139,8 @@ impl Outbound {
     }
 }
 
-/// Returns the partly written message after `frame`, given the one before it.
+/// Returns the message that is still partly written after `frame`. `incomplete` is the message that was
+/// partly written before `frame`.
 fn incomplete_after(
     frame: Frame<'_>,
     incomplete: Option<IncompleteMessage>,

@@ -1,14 +1,15 @@
 //! Sets the client properties of `connection.start-ok`, for which amiquip has no API.
 //!
-//! They give the connection a name in RabbitMQ's listings and announce extra capabilities.
+//! The properties give the connection a name in RabbitMQ's listings and announce extra capabilities.
 
 use super::frames::{Frame, METHOD, frame};
 
 /// The class and method IDs of `connection.start-ok`.
 pub(super) const START_OK: [u8; 4] = [0, 10, 0, 11];
 
-/// The announced capabilities, of which the first two are amiquip's. The third makes RabbitMQ
-/// report bad credentials immediately instead of closing the socket silently after three seconds.
+/// The capabilities that the client announces. amiquip itself announces only the first two.
+/// `authentication_failure_close` makes RabbitMQ report bad credentials immediately, instead of closing
+/// the socket silently after three seconds.
 const CAPABILITIES: [&str; 5] = [
     "consumer_cancel_notify",
     "connection.blocked",

@@ -88,7 +88,7 @@ fn fill<T: PartialEq>(
 pub(super) struct Query {
     pub(super) auth_mechanism: Option<AuthMechanism>,
     pub(super) server_name: Option<String>,
-    /// The query asks to verify the broker's certificate.
+    /// Whether the query asks to verify the broker's certificate, which requires `amqps://`.
     pub(super) expects_tls: bool,
     pub(super) options: UrlOptions,
 }
@@ -142,7 +142,8 @@ impl Query {
                      CA with `cacertfile` or --cacert"
                 )));
             }
-            // The two maximums are negotiated with the broker; the third is a server setting.
+            // These parameters are ignored: the two maximums are negotiated with the broker, and
+            // `fail_if_no_peer_cert` is a server setting.
             "channel_max" | "frame_max" | "fail_if_no_peer_cert" => {}
             _ => {
                 return Err(invalid_url(

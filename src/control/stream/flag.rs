@@ -1,14 +1,15 @@
-//! Lets workers find out cheaply whether the stream exists.
+//! Lets workers find out cheaply whether the stream `QUEUE.cancelled` exists.
 //!
-//! The type of the exchange with the stream's name serves as a flag. Workers declare it `direct`,
-//! which takes under a millisecond and, unlike a failed passive declare, leaves nothing in the
-//! broker's log. The first writer replaces it with a `fanout`, so the workers' declaration fails.
+//! An exchange has the same name as the stream, and its type serves as a flag. Workers declare the
+//! exchange as `direct`, which takes under a millisecond and, unlike a failed passive declare, leaves
+//! nothing in the broker's log. The first writer to the stream replaces the exchange with a `fanout`
+//! exchange, so the workers' declaration fails from then on.
 
 use crate::amqp::{Channel, Connection, ExchangeKind};
 use crate::base::Fault;
 use crate::queues::{Auxiliary, QueueName, lock};
 
-/// Whether the stream was ever created. If it was, the broker closes `channel`.
+/// Whether the stream of the queue `work` was ever created. If it was, the broker closes `channel`.
 pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     has_other_kind(
         channel,
@@ -17,14 +18,15 @@ pub fn exists(channel: &Channel, work: &QueueName) -> Result<bool, Fault> {
     )
 }
 
-/// Makes [`exists`] return true.
+/// Replaces the flag exchange of the queue `work` with a `fanout` exchange, so that [`exists`] returns `true`.
 pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
     let name = &Auxiliary::StreamExchange.name(work);
     if !has_other_kind(&connection.channel()?, name, ExchangeKind::Fanout)? {
         return Ok(());
     }
-    // Without a lock, a concurrent writer could delete the fanout exchange that this one is using.
-    // A permission, a limit or a frozen holder may prevent the lock, but must not prevent the write.
+    // Without a lock, a concurrent writer could delete the fanout exchange that this writer is using. A
+    // missing permission, a limit or a frozen lock holder may prevent locking, but must not prevent the
+    // write.
     let lock_name = Auxiliary::StreamLock.name(work);
     let is_locked = lock(connection, &lock_name).is_ok();
     // A worker may recreate the direct exchange between the deletion and the declaration.
@@ -37,7 +39,8 @@ pub(super) fn announce(connection: &mut Connection, work: &QueueName) -> Result<
     Ok(())
 }
 
-/// Declares the exchange. If it exists with another kind, the broker closes `channel`.
+/// Declares the exchange `name` as `kind`, and returns whether it already exists with another kind. In
+/// that case, the broker closes `channel`.
 fn has_other_kind(channel: &Channel, name: &str, kind: ExchangeKind) -> Result<bool, Fault> {
     match channel.declare_exchange(name, kind) {
         Ok(()) => Ok(false),

@@ -1,7 +1,8 @@
 //! The records of the stream, and their encoding.
 //!
-//! Cancelled IDs are a NUL-separated body, and a cancelled batch is a header. All other records are
-//! JSON with the batch ID `-`, which older workers take for a batch without tasks.
+//! Cancelled task IDs are stored in the message body, separated by NUL bytes. The ID of a cancelled
+//! batch is stored in a header. All other records have a JSON body and the batch ID `-`, which older
+//! workers treat as a batch without tasks.
 //!
 //! Anyone who may send tasks can write to the stream through the default exchange. A JSON record
 //! therefore counts only if it came through the stream's own exchange.
@@ -17,13 +18,14 @@ const BATCH_HEADER: &str = "task-batch";
 const JSON_MARKER: &str = "-";
 const IDS_PER_MESSAGE: usize = 1000;
 
-/// Fits any body that can be a command-line argument, in base64.
+/// The size limit of a JSON record. It has room for the base64 form of any task body that fits into a
+/// command-line argument.
 const MAX_JSON_BYTES: usize = 4 << 20;
 
 /// One change to the state that all workers of a queue share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Unique per record; empty if an older version wrote it.
+    /// The record's unique ID, which is empty if an older version wrote the record.
     pub id: String,
     /// When the record was written, in seconds since 1970.
     pub at: u64,
@@ -33,7 +35,7 @@ pub struct Record {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     Cancel(Cancelled),
-    /// `worker pause` was run on this host.
+    /// `worker pause` was run on the machine named `host`.
     Pause {
         host: String,
     },
@@ -65,7 +67,7 @@ impl Change {
 }
 
 impl Record {
-    /// The messages that store the record. Only the last one carries the record's ID.
+    /// Encodes the record as one or more messages. Only the last message carries the record's ID.
     pub(super) fn encode(&self) -> Vec<(Properties, Vec<u8>)> {
         let properties = Properties::persistent().with_timestamp(self.at);
         let batch = |id: &str| properties.clone().with_header(BATCH_HEADER, id.to_owned());
@@ -90,7 +92,9 @@ impl Record {
         messages
     }
 
-    /// Returns `None` for a record that is malformed, of a later version or not authorized.
+    /// Decodes a `delivery` from the stream named `stream`. Returns `None` if the record is malformed,
+    /// has a later protocol version, or is a JSON record that did not come through the stream's own
+    /// exchange.
     pub(super) fn decode(delivery: &Delivery, stream: &str) -> Option<Self> {
         let change = match delivery.properties.header(BATCH_HEADER).as_deref() {
             None => {

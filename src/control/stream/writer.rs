@@ -16,12 +16,13 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Appended {
     /// The record's ID.
     pub id: String,
-    /// The command must not report success earlier. By then the record survives a broker kill, and
-    /// a new task is newer than the record, although timestamps count whole seconds.
+    /// The earliest time at which the command may report success. By then the record survives a killed
+    /// broker. After a cancellation, any new task also has a later timestamp than the record, although
+    /// timestamps count whole seconds.
     pub final_at: Instant,
 }
 
-/// Appends a record, creating the stream if necessary.
+/// Appends a record of `change` to the stream of the queue `work`, creating the stream if necessary.
 pub fn append(
     connection: &mut Connection,
     work: &QueueName,

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 /// The initial delay before reopening a channel that the broker closed.
 const MIN_CHANNEL_BACKOFF: Duration = Duration::from_millis(10);
 
-/// After more unexplained connection losses in a row than this, a message is the suspected cause.
+/// The number of consecutive unexplained connection losses that are tolerated. After more losses, the
+/// core suspects that a message causes them.
 const MAX_UNEXPLAINED_LOSSES: u32 = 3;
 
 /// A connection that lasts this long restarts the `--retry-for` period even without a confirm,
@@ -50,7 +51,8 @@ pub(super) struct ConnectionState {
     channel_backoff: Backoff,
     /// The earliest time to open a channel.
     pub(super) channel_not_before: Option<Instant>,
-    /// Consecutive unexplained connection losses with messages in flight and none settled.
+    /// The number of consecutive unexplained connection losses that occurred with messages in flight.
+    /// Settling any message resets the count.
     pub(super) unexplained_losses: u32,
     /// The time of the first connection loss since the last confirm.
     lost_since: Option<Instant>,
@@ -133,8 +135,8 @@ impl ConnectionState {
         self.phase == ConnectionPhase::Open
     }
 
-    /// Whether another message may be published. With none in flight the unwritten bytes are
-    /// ignored, because those of a closed channel may never be written.
+    /// Whether another message may be published. If `in_flight` is 0, the unwritten bytes are ignored,
+    /// because the bytes of a closed channel may never be written.
     pub(super) fn may_publish(&self, in_flight: usize) -> bool {
         let unwritten = self.queued.saturating_sub(self.written);
         self.channel == ConnectionPhase::Open
@@ -154,7 +156,8 @@ impl ConnectionState {
         self.queued = self.written;
     }
 
-    /// Restarts the stall timer, for a new oldest message or after a period that does not count.
+    /// Restarts the stall timer. Call this when another message becomes the oldest in flight, or after
+    /// a period in which no confirm was possible, as on a blocked connection.
     pub(super) fn restart_stall_timer(&mut self, now: Instant) {
         self.stall_timer_start = now;
         self.oldest_end = self.queued;

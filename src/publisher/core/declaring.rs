@@ -22,8 +22,9 @@ impl<P: Content> Core<P> {
             && self.is_needed(WORK_ROUTE)
     }
 
-    /// The routes that depend on this route's queue. Delay queues depend on the work queue, without
-    /// which their expired messages are dropped.
+    /// Returns the indexes of the routes that depend on the queue of route `index`, including that
+    /// route itself. Delay queues depend on the work queue, without which their expired messages are
+    /// dropped.
     fn dependents(&self, index: usize) -> Range<usize> {
         match self.config.declared_by {
             DeclaredBy::Publisher(_) if index == WORK_ROUTE => 0..self.routes.list.len(),
@@ -39,7 +40,7 @@ impl<P: Content> Core<P> {
         is_suspect || routes.any(|route| route.declare_wanted || !route.waiting.is_empty())
     }
 
-    /// The next route whose queue must be declared.
+    /// Returns the index of the next route whose queue must be declared.
     pub(super) fn next_to_declare(&self, now: Instant) -> Option<usize> {
         let routes = &self.routes.list;
         let is_sequential = self.config.declared_by != DeclaredBy::Consumer;
@@ -62,7 +63,9 @@ impl<P: Content> Core<P> {
         })
     }
 
-    /// Replays a route's declaration with the replies so far, and sends its next request, if any.
+    /// Advances the declaration of route `index`. The declaration can take several requests, so this
+    /// method reruns it from the start with the replies received so far, and queues the first request
+    /// that has no reply.
     pub(super) fn ensure(&mut self, index: usize, now: Instant) {
         let care = self.care;
         let config = &self.config;
@@ -179,7 +182,8 @@ impl<P: Content> Core<P> {
                 self.routes[dependent].throttle.on_refusal(refusal, now);
             }
         } else if is_result {
-            // The results queue was deleted after collection, or expired unused.
+            // The results queue was deleted after its results were collected, or it expired unused. No
+            // client can receive these results, so they count as confirmed.
             for entry in self.routes.take_if(|entry| entry.route == index) {
                 self.confirm(entry);
             }
@@ -188,7 +192,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Refuses all waiting messages that depend on this route. Later messages try it again.
+    /// Refuses all waiting messages that depend on the queue of route `index`. A later message causes a
+    /// new attempt to declare the queue.
     fn refuse_route(&mut self, index: usize, fault: &Fault) {
         let dependents = self.dependents(index);
         let entries = self
@@ -196,7 +201,8 @@ impl<P: Content> Core<P> {
             .take_if(|entry| dependents.contains(&entry.route));
         dependents.for_each(|dependent| self.routes[dependent].declare_wanted = false);
         if entries.is_empty() && self.config.declared_by != DeclaredBy::Consumer {
-            // No message can carry the failure, and none could ever be published.
+            // There is no message whose outcome could report the failure, and no later message could be
+            // published.
             self.outbox.push_back(Action::GiveUp(fault.clone()));
         }
         for entry in entries {

@@ -37,12 +37,12 @@ impl<T> InFlight<T> {
         tag
     }
 
-    /// The oldest unsettled tag, or the next tag if all are settled.
+    /// Returns the oldest unsettled tag, or the next tag if all items are settled.
     pub(super) fn first_tag(&self) -> u64 {
         self.first_tag
     }
 
-    /// The number of unsettled items.
+    /// Returns the number of unsettled items.
     pub(super) fn len(&self) -> usize {
         self.unsettled
     }
@@ -77,12 +77,12 @@ impl<T> InFlight<T> {
         }
     }
 
-    /// The oldest unsettled item.
+    /// Returns the oldest unsettled item.
     pub(super) fn oldest(&self) -> Option<&T> {
         self.items.front().and_then(Option::as_ref)
     }
 
-    /// The most recently published item, unless it is settled.
+    /// Returns the most recently published item, unless it is settled.
     pub(super) fn last(&self) -> Option<&T> {
         self.items.back().and_then(Option::as_ref)
     }

@@ -112,7 +112,7 @@ impl<P: Content> Core<P> {
         let entry = self.in_flight.find_mut(number)?;
         let (state, sent) = match entry.state {
             EntryState::ResultReceived => return None,
-            // This attempt was unroutable, so only an earlier one can have arrived.
+            // This attempt was unroutable, so only an earlier attempt can have arrived.
             EntryState::Returned => (EntryState::Withdrawn, Some(entry.sent)),
             // A blocked broker may delay the confirm indefinitely.
             _ if is_blocked => (EntryState::Withdrawn, Some(Sent::Perhaps)),

@@ -28,8 +28,8 @@ pub enum Input<P> {
     ConnectFailed(Fault),
     /// [`Action::OpenChannel`] succeeded.
     ChannelOpened,
-    /// The reply to [`Action::Request`]. A refusal closes the request's channel, so that must not be
-    /// the publishing channel.
+    /// The reply to [`Action::Request`]. A refusal closes the request's channel, so the request must
+    /// not be sent on the publishing channel.
     Reply {
         /// The request's number.
         number: u64,
@@ -168,25 +168,25 @@ pub enum Notice {
 
 /// A payload that the core can publish.
 pub trait Content: 'static {
-    /// The body and properties to publish.
+    /// Returns the body and properties to publish.
     fn task(&self) -> &Task;
 
-    /// The properties at the moment of publishing. They are no larger than those of [`Self::task`].
+    /// Returns the properties to publish now. They must be no larger than the properties of [`Self::task`].
     fn properties(&self) -> Properties {
         self.task().properties.clone()
     }
 
-    /// The `message_id`, which identifies a returned message.
+    /// Returns the `message_id`, which identifies a returned message.
     fn id(&self) -> Option<&str> {
         self.task().properties.id()
     }
 
-    /// The body size in bytes.
+    /// Returns the body size in bytes.
     fn body_len(&self) -> usize {
         self.task().body.len()
     }
 
-    /// The payload size of the content header, which must fit into one frame.
+    /// Returns the payload size of the content header, which must fit into one frame.
     fn header_len(&self) -> usize {
         self.task().properties.header_len()
     }
@@ -233,8 +233,8 @@ pub struct Config {
     pub confirm_timeout: Option<Duration>,
     /// How long to keep reconnecting while nothing is confirmed.
     pub retry_for: Option<Duration>,
-    /// How long to keep a channel on which messages are nacked. A new channel can help after a
-    /// queue's leader has died, but it loses the direct replies addressed to the old one.
+    /// How long to keep a channel on which messages are nacked. A new channel can help after a queue's
+    /// leader has died, but the direct replies addressed to the old channel are lost.
     pub keep_channel: Duration,
 }
 

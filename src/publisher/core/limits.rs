@@ -17,8 +17,8 @@ const MAX_UNREACHABLE_ADDRESSES: usize = 1000;
 pub(super) struct Limits {
     /// The latest connection's maximum frame size, which bounds a message's headers.
     frame_max: Option<usize>,
-    /// The maximum body size and the fault that revealed it. The broker reads this limit at
-    /// startup.
+    /// The maximum body size, and the fault that revealed it. The limit can change only when the broker
+    /// restarts.
     body_max: Option<(usize, Fault)>,
     /// Reply addresses that make the broker close the connection.
     unreachable: VecDeque<String>,

@@ -62,8 +62,9 @@ pub struct Core<P: 'static> {
     in_flight: InFlight<Entry<P>>,
     limits: Limits,
     connection: ConnectionState,
-    /// When a message was last confirmed, or a new one was published with none in flight. Moved
-    /// forward by the time spent disconnected.
+    /// The start of the confirm timeout: when a message was last confirmed, or a new message was
+    /// published with nothing in flight. The time spent disconnected is added, so that it does not
+    /// count.
     progress: Instant,
     /// The highest message number published so far.
     highest_published: u64,
@@ -122,7 +123,8 @@ impl<P: Content> Core<P> {
         let is_empty = self.unfinished() == 0;
         let route = &mut self.routes[index];
         if is_empty && route.is_undeclared() {
-            // Admit one message, so that the failure is reported and eventually times out.
+            // Admit one message although the queue cannot be declared, so that the failure is reported
+            // and eventually times out.
             return true;
         }
         // After a refusal, nothing else would trigger the declaration. Schedule it even while busy,
@@ -155,7 +157,6 @@ impl<P: Content> Core<P> {
         self.outbox.pop_front()
     }
 
-    /// The core's configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
@@ -172,7 +173,7 @@ impl<P: Content> Core<P> {
             .collect()
     }
 
-    /// When a message was last confirmed, or a new one was published with none in flight.
+    /// Returns when a message was last confirmed, or when a new message was published with nothing in flight.
     pub fn progress(&self) -> Instant {
         self.progress
     }

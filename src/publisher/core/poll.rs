@@ -52,7 +52,7 @@ impl<P: Content> Core<P> {
         self.config.declared_by != DeclaredBy::Consumer || self.routes.count_waiting() > 0
     }
 
-    /// Whether to open a channel, because one is needed or the current one may be causing nacks.
+    /// Whether to open a publishing channel, because none is open or the current channel may be causing nacks.
     fn is_channel_wanted(&self, now: Instant) -> bool {
         match self.connection.channel {
             ConnectionPhase::Opening => false,
@@ -74,7 +74,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// The next message to publish.
+    /// Takes the next message to publish, if any message may be published now.
     fn next_entry(&mut self, now: Instant) -> Option<Entry<P>> {
         if !self.connection.may_publish(self.in_flight.len())
             || self.is_draining(now)
@@ -89,12 +89,14 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Whether messages must be sent one at a time now.
+    /// Whether messages must be published one at a time, to find the message that closed a channel or
+    /// connection.
     pub(super) fn is_isolating(&self, now: Instant) -> bool {
         self.is_suspect_in_flight() || self.routes.due_suspect(now).is_some()
     }
 
-    /// Whether a suspect is in flight, which must remain the only in-flight message.
+    /// Whether a message that may have closed a channel or connection is in flight. Such a message must
+    /// remain the only message in flight.
     pub(super) fn is_suspect_in_flight(&self) -> bool {
         let last = self.in_flight.last();
         last.is_some_and(|entry| entry.suspicion.is_some())
@@ -128,7 +130,7 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// The next time at which the core must be polled even without input.
+    /// Returns the next time at which the core must be polled even without input.
     fn next_due(&self, now: Instant) -> Option<Instant> {
         if !self.connection.is_open() {
             return None;

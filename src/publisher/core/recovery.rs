@@ -119,8 +119,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Requeues, suspects or refuses `entries`, depending on whether one may have caused `fault`.
-    /// `is_isolated` means that only one message was in flight.
+    /// Requeues `entries`, marks them as suspects or refuses one of them, depending on whether a
+    /// message may have caused `fault`. `is_isolated` means that only one message was in flight.
     fn find_cause(
         &mut self,
         mut entries: Vec<Entry<P>>,

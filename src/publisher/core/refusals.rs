@@ -41,7 +41,7 @@ pub(super) struct Timeout {
     pub(super) option: &'static str,
 }
 
-/// The fault for an expired confirm timeout.
+/// Builds the fault for an expired confirm timeout, with `count` tasks unconfirmed.
 pub(super) fn confirm_timed_out(
     queue: &QueueName,
     Timeout { duration, option }: Timeout,
@@ -70,7 +70,7 @@ pub(super) fn confirm_timed_out(
     Fault::new(Kind::NotAccepted, text)
 }
 
-/// The fault for an expired stall timeout.
+/// Builds the fault for an expired stall timeout.
 pub(super) fn stalled(limit: Duration) -> Fault {
     let text = format!(
         "the broker has sent no confirm or other reply for {}",
@@ -79,7 +79,7 @@ pub(super) fn stalled(limit: Duration) -> Fault {
     Fault::new(Kind::Lost, text)
 }
 
-/// The fault for a message that closed the channel or connection when published alone.
+/// Builds the fault for a message that closed the channel or connection when it was published alone.
 pub(super) fn permanently_refused(fault: Fault) -> Fault {
     if fault.kind == Kind::NotAccepted {
         return fault;

@@ -82,8 +82,8 @@ impl<P> Route<P> {
     pub(super) fn on_connection_lost(&mut self) {
         if self.state != QueueState::Ready {
             self.state = QueueState::Unknown;
-            // Keep a "missing" reply: this core may just have created the queue, and must create it
-            // again.
+            // Keep a reply that reported the queue as missing. This core may just have created the
+            // queue, which a broker crash can lose, so the core must create it again.
             if self.replies.iter().all(Result::is_ok) {
                 self.replies.clear();
             }
@@ -124,7 +124,7 @@ impl<P: Content> Routes<P> {
         }
     }
 
-    /// Returns the index of the route to `to`, creating the route if necessary.
+    /// Returns the index of the route to the destination `to`, creating the route if necessary.
     pub(super) fn find_or_insert(&mut self, to: &Destination, config: &Config) -> usize {
         if let Some(index) = self.position(to) {
             return index;
@@ -147,7 +147,7 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// The index of the route to `to`, if there is one.
+    /// Returns the index of the route to the destination `to`, if that route exists.
     pub(super) fn position(&self, to: &Destination) -> Option<usize> {
         self.list.iter().position(|route| match (&route.to, to) {
             (Destination::Reply(_), Destination::Reply(_)) => true,
@@ -174,7 +174,7 @@ impl<P: Content> Routes<P> {
 
     /// Takes the next message that may be published, excluding suspects.
     pub(super) fn next(&mut self, now: Instant) -> Option<Entry<P>> {
-        // Each route has its own window, so none can starve the later ones.
+        // Each route has its own window, so no route can starve the routes after it.
         let mut open = self.list.iter_mut().filter(|route| route.is_open(now));
         open.find_map(|route| {
             let has_next = !route.waiting.is_empty() && route.throttle.window.has_room();
@@ -182,8 +182,8 @@ impl<P: Content> Routes<P> {
         })
     }
 
-    /// The index of the next suspect that is due. A suspect whose route is not open is skipped, so
-    /// that it does not block other messages.
+    /// Returns the index of the next suspect that is due to be republished. A suspect whose route is
+    /// not open is skipped, so that it does not block other messages.
     pub(super) fn due_suspect(&self, now: Instant) -> Option<usize> {
         self.suspects.iter().position(|entry| {
             let is_due = entry
@@ -224,7 +224,8 @@ impl<P: Content> Routes<P> {
         self.requeue(entries);
     }
 
-    /// Clears the suspects once the cause is found, except those that have failed in isolation.
+    /// Returns the suspects to their routes once the offending message is found. A message that has
+    /// failed while it was alone in flight remains a suspect.
     pub(super) fn clear_suspects(&mut self) {
         let mut suspects = Vec::from(std::mem::take(&mut self.suspects));
         for entry in &mut suspects {
@@ -233,13 +234,13 @@ impl<P: Content> Routes<P> {
         self.requeue(suspects);
     }
 
-    /// The number of messages waiting on one route, including suspects.
+    /// Returns the number of messages waiting on route `index`, including suspects.
     pub(super) fn waiting(&self, index: usize) -> usize {
         let suspects = self.suspects.iter();
         self.list[index].waiting.len() + suspects.filter(|entry| entry.route == index).count()
     }
 
-    /// The number of messages waiting on all routes, including suspects.
+    /// Returns the number of messages waiting on all routes, including suspects.
     pub(super) fn count_waiting(&self) -> usize {
         let waiting = self.list.iter().map(|route| route.waiting.len());
         self.suspects.len() + waiting.sum::<usize>()
@@ -278,8 +279,8 @@ fn route<P>(to: Destination, config: &Config) -> Route<P> {
     }
 }
 
-/// The initial state of a queue. Assuming `Ready` is safe because the broker returns unroutable
-/// messages.
+/// Returns the initial declaration state of the queue for the destination `to`. Assuming `Ready` is
+/// safe, because the broker returns unroutable messages.
 pub(super) fn initial_state(to: &Destination, config: &Config) -> QueueState {
     let needs_declare = match to {
         Destination::Reply(_) | Destination::Results(_) => false,

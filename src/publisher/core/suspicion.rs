@@ -3,7 +3,7 @@
 use crate::base::{Fault, Kind};
 use std::time::{Duration, Instant};
 
-/// The number of ambiguous failures in isolation after which a message is refused.
+/// A message is refused after this many closes that it may have caused while it was alone in flight.
 const MAX_AMBIGUOUS_FAILURES: u32 = 5;
 
 /// The bounds of the exponential backoff between a suspect's attempts.
@@ -31,8 +31,8 @@ impl Suspicion {
         self.failures > 0
     }
 
-    /// Records a failure in isolation and schedules the next attempt. Returns whether the message
-    /// should be refused permanently instead.
+    /// Records that a channel or connection closed with only this message in flight, and schedules the
+    /// next attempt. Returns whether the message should be refused permanently instead.
     pub(super) fn record_failure(&mut self, blame: Blame, now: Instant) -> bool {
         self.failures += 1;
         self.ambiguous_failures += u32::from(blame == Blame::Possible);

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_DOUBLINGS: u32 = 3;
 
-/// The long-run number of attempts between channel replacements. A replacement waits for the
-/// confirms of all destinations, so it must be rare.
+/// The number of refused attempts between two channel replacements, once refusals persist. A
+/// replacement waits for the confirms of all destinations, so it must be rare.
 const ATTEMPTS_PER_CHANNEL: u32 = 16;
 
 /// The minimum interval between notices about refusals.
@@ -66,7 +66,7 @@ impl Throttle {
         }
     }
 
-    /// Whether any pause has ended.
+    /// Whether publishing is allowed at `now`, because there is no pause or the pause has ended.
     pub(super) fn is_open(&self, now: Instant) -> bool {
         self.paused_until.is_none_or(|until| until <= now)
     }
@@ -102,7 +102,7 @@ impl Throttle {
     /// Records a confirm. A running backoff continues, because other in-flight messages may have
     /// been refused.
     pub(super) fn on_confirm(&mut self) {
-        // Growing by one per confirm doubles the window with each fully confirmed round.
+        // The window grows by one message per confirm, so it doubles each time that a full window is confirmed.
         self.window.limit = self.window.max.messages.min(self.window.limit + 1);
         self.refusal = None;
         self.refused_since = None;
@@ -124,8 +124,8 @@ impl Throttle {
     }
 }
 
-/// The window size after a refusal. Shrinking it avoids resending a thousand messages to a full
-/// queue for each one that is consumed.
+/// The window size after a refusal. A small window avoids resending a thousand messages to a full queue
+/// each time that one message is consumed.
 const WINDOW_AFTER_REFUSAL: usize = 16;
 
 /// Limits the unconfirmed messages of one destination.

@@ -19,7 +19,7 @@ const MAX_DOUBLINGS: u32 = 5;
 /// may still be in socket buffers.
 const SLOW_LINK_BYTES_PER_SECOND: u64 = 100_000;
 
-/// The maximum that Linux buffers for both ends of a connection.
+/// The maximum number of bytes that Linux buffers for both ends of a connection.
 const MAX_BUFFERED_BYTES: usize = 8 << 20;
 
 /// How long publishing may pause for outstanding confirms before the channel is replaced.
@@ -80,7 +80,7 @@ impl<P: Content> Core<P> {
             && self.routes.list.iter().any(wants_channel)
     }
 
-    /// The next time at which timeouts must be checked.
+    /// Returns the next time at which timeouts must be checked.
     pub(super) fn next_deadline(&self, now: Instant) -> Option<Instant> {
         let draining = self.is_draining(now);
         let draining = draining.then(|| self.connection.stall_timer_start + DRAIN_TIMEOUT);
@@ -97,7 +97,7 @@ impl<P: Content> Core<P> {
             .min()
     }
 
-    /// When the oldest in-flight message exceeds the stall timeout.
+    /// Returns the time at which the oldest in-flight message exceeds the stall timeout.
     fn stall_deadline(&self) -> Option<Instant> {
         let oldest = self.in_flight.oldest();
         let oldest = oldest.filter(|_| self.connection.blocked.is_none())?;
@@ -109,7 +109,7 @@ impl<P: Content> Core<P> {
         Some(self.connection.stall_timer_start + timeout * 2_u32.pow(self.doublings(oldest.route)))
     }
 
-    /// How often this route's stall timeout has doubled.
+    /// Returns how many times the stall timeout of `route` has doubled.
     fn doublings(&self, route: usize) -> u32 {
         let stalls = self.routes[route].stalls;
         if self.connection.was_healthy() {
@@ -119,7 +119,8 @@ impl<P: Content> Core<P> {
         }
     }
 
-    /// Reconnects after a stall. A stalled delay queue is also replaced by another one.
+    /// Reconnects after a stall. If the stalled message was for a delay queue, its route also switches
+    /// to a queue whose delay is 1 ms longer.
     fn reconnect_stalled(&mut self, now: Instant) {
         if let Some(oldest) = self.in_flight.oldest() {
             let index = oldest.route;
@@ -140,14 +141,14 @@ impl<P: Content> Core<P> {
         })
     }
 
-    /// When the confirm timeout expires.
+    /// Returns the time at which the confirm timeout expires.
     pub(super) fn confirm_deadline(&self) -> Option<Instant> {
         let limit = self.effective_confirm_timeout()?.duration;
         self.progress.checked_add(limit)
     }
 
-    /// The confirm timeout in effect. A queue that temporarily cannot be declared is treated like
-    /// an unreachable broker, so `--retry-for` applies if it is longer.
+    /// Returns the confirm timeout in effect. A queue that temporarily cannot be declared is treated
+    /// like an unreachable broker, so `--retry-for` applies if it is longer.
     fn effective_confirm_timeout(&self) -> Option<Timeout> {
         let limit = self.config.confirm_timeout?;
         let is_unavailable = self.routes.list.iter().any(Route::is_undeclared);

@@ -150,8 +150,9 @@ impl<C: Client> Driver<'_, C> {
 
     /// Opens the channel for declaring a queue that turned out to be missing or different.
     ///
-    /// The first publish does not wait for that finding, and during an alarm it gets the connection
-    /// blocked. Only a new connection can then declare the queue.
+    /// The first publish does not wait for the queue to be checked. During a resource alarm, that
+    /// publish makes the broker block the connection, and only a new connection can then declare the
+    /// queue.
     fn reserve_channel(&self, connection: &mut Connection) -> Option<Exit> {
         if self.core.is_blocked() {
             let text = "the broker has blocked the connection";
@@ -180,7 +181,8 @@ impl<C: Client> Driver<'_, C> {
         (!is_alive).then(|| Exit::Broken(Fault::new(Kind::Lost, "the connection broke")))
     }
 
-    /// Runs without a publishing channel. Returns `None` when the core requests one.
+    /// Runs the event loop while there is no publishing channel. Returns `None` when the core requests
+    /// a channel.
     fn without_channel(&mut self, connection: &mut Connection) -> Result<Option<Exit>, Fault> {
         loop {
             let now = Instant::now();

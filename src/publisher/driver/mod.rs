@@ -48,7 +48,7 @@ enum Exit {
     Done,
     /// The channel or connection failed.
     Broken(Fault),
-    /// An alarm keeps the connection from opening a channel.
+    /// The broker has blocked the connection because of a resource alarm, so no channel can be opened.
     Blocked(Fault),
     /// The core wants another channel.
     Replaced,
@@ -72,7 +72,8 @@ pub struct Driver<'a, C: Client> {
     /// The delivery tag of the latest result on the current channel.
     last_result_tag: u64,
     queue_limit_refusals: u32,
-    /// Whether an alarm has cost a connection. From then on, queues are declared before publishing.
+    /// Whether a connection was given up because of a resource alarm. From then on, queues are declared
+    /// before publishing.
     has_seen_alarm: bool,
     has_warned_unindexed: bool,
 }
@@ -146,7 +147,8 @@ impl<'a, C: Client> Driver<'a, C> {
         Ok(())
     }
 
-    /// Carries out actions until one needs the enclosing loop. `open` is the publishing channel.
+    /// Carries out the core's actions until an action must be handled by the enclosing loop. `open` is
+    /// the publishing channel.
     fn next(
         &mut self,
         mut connection: Option<&mut Connection>,
@@ -274,8 +276,9 @@ impl<'a, C: Client> Driver<'a, C> {
         }
     }
 
-    /// Makes `max-queues` a transient error for a while, during which workers release their
-    /// optional queues. `new_task` has none to release and fails at once.
+    /// Reports and returns the `fault` of a failed declaration. In a worker, the `max-queues` limit is
+    /// turned into a transient fault for several attempts, during which workers release their optional
+    /// queues. `new_task` has no such queues and fails immediately.
     fn declare_failed(&mut self, mut fault: Fault) -> Fault {
         report_limit(self.client, &fault);
         if fault.limit() == Some(Limit::Queues)
@@ -312,7 +315,7 @@ impl<'a, C: Client> Driver<'a, C> {
         Ok(None)
     }
 
-    /// Ticks the client and returns how long the driver may block.
+    /// Calls the client's `tick` method and returns how long the driver may block.
     fn timeout(&mut self, until: Option<Instant>, now: Instant) -> Result<Duration, Fault> {
         const IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
         let tick = self.client.tick(&mut self.core, now)?;

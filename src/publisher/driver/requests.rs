@@ -1,5 +1,5 @@
-//! Queue declarations, each on its own channel and thread. A refusal closes the channel, and a
-//! queue on a frozen node never replies; neither may hold up messages for other queues.
+//! Runs each queue declaration on its own channel and thread. A refusal closes the channel, and a queue
+//! on a frozen node never replies. Neither case may hold up the messages for other queues.
 
 use crate::amqp::{Channel, Connection, Declared};
 use crate::base::{Fault, spawn};
@@ -62,7 +62,8 @@ impl Requests {
             .is_none_or(|started| now >= started + POLL_TIMEOUT)
     }
 
-    /// Sends a request of the core. Returns a reply if one arrives promptly.
+    /// Sends the core's declare `request`, which is identified by `number`. Returns a reply if one
+    /// arrives promptly.
     pub(super) fn declare(
         &mut self,
         connection: &mut Connection,

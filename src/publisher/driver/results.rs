@@ -1,9 +1,9 @@
 //! Consumes and acknowledges results on the publishing channel.
 //!
-//! A small prefetch keeps results in the broker, not in memory, when stdout is slow. But
-//! `--keep-order` holds results unacknowledged, and once they fill the prefetch, the result that is
-//! due cannot arrive. The consumer is then replaced by one with a larger prefetch, against which
-//! earlier deliveries do not count.
+//! A small prefetch keeps results in the broker, not in memory, when stdout is slow. But `--keep-order`
+//! holds results unacknowledged, and once they fill the prefetch, the result that is due cannot arrive.
+//! The driver then starts a new consumer with a larger prefetch. Deliveries to the old consumer do not
+//! count towards the new prefetch.
 
 use super::{Driver, Exit, notify_results};
 use crate::amqp::{
@@ -41,8 +41,9 @@ impl ResultConsumer<'_> {
         self.acknowledged += tokens.iter().filter(is_own).count() as u64;
     }
 
-    /// Whether held results fill the prefetch. `newest` is the latest delivery tag. `held` includes
-    /// deliveries to earlier consumers; results that are not held will be acknowledged soon.
+    /// Whether results that are held for `--keep-order` fill the prefetch, so that no further result
+    /// can arrive. `newest` is the latest delivery tag. `held` is the number of held results, including
+    /// those delivered to earlier consumers. Results that are not held will be acknowledged soon.
     pub(super) fn is_stuck(&self, newest: u64, held: usize) -> bool {
         let delivered = newest.saturating_sub(self.previous_tag);
         let waiting = delivered.saturating_sub(self.acknowledged);
@@ -119,8 +120,9 @@ impl<C: Client> Driver<'_, C> {
         Ok(Exit::Replaced)
     }
 
-    /// Declares the results queue without waiting; the broker handles that before later publishes.
-    /// On later channels the declare is passive, to detect a deleted queue.
+    /// Declares the results queue without waiting, which is safe because the broker handles the
+    /// declaration before later publishes. If the queue was declared before, declares it passively
+    /// instead, to detect its deletion.
     fn declare_results_queue(
         &self,
         queue: &ResultsQueue,
@@ -167,7 +169,8 @@ impl<C: Client> Driver<'_, C> {
         }
     }
 
-    /// Replaces a consumer by one with twice the prefetch. Returns `None` if the broker refuses.
+    /// Replaces the consumer `before` with a consumer that has twice the prefetch. Returns `None` if
+    /// the broker refuses.
     pub(super) fn double_prefetch<'c>(
         &mut self,
         connection: &Connection,
@@ -190,8 +193,8 @@ impl<C: Client> Driver<'_, C> {
         Ok(self.consume(&queue, connection, channel, more).ok())
     }
 
-    /// Deletes a drained results queue. The broker does so before it replies to the connection
-    /// close.
+    /// Deletes the results queue, without waiting, if every result has been handled. The broker deletes
+    /// the queue before it replies to the closing of the connection.
     pub(super) fn delete_results(&mut self, channel: &Channel) {
         let sink = self.client.result_sink().filter(|sink| sink.is_drained());
         if let Some(ResultSource::Queue(queue)) = sink.map(|sink| sink.source()) {
