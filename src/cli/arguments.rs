@@ -14,7 +14,8 @@ use std::process::{self, Command};
 /// The environment variable that carries arguments with passwords across the re-execution.
 pub const CONCEALED: &str = "WORK_QUEUE_CONCEALED";
 
-/// The default credentials are public, so hiding them is not worth the millisecond of an `exec`.
+/// The default credentials, which are not masked. They are public, so hiding them is not worth the
+/// millisecond that an `exec` takes.
 const DEFAULT_CREDENTIALS: &str = "guest:guest";
 
 const MASK: &str = "***";

@@ -16,7 +16,7 @@ pub enum Generate {
 }
 
 impl Generate {
-    /// The path below `share` where shells and `man` expect the file for the binary `name`.
+    /// Returns the path below `share` where shells and `man` expect the file for the binary `name`.
     pub(super) fn path(self, name: &str) -> String {
         match self {
             Self::CompleteBash => format!("bash-completion/completions/{name}"),

@@ -133,7 +133,7 @@ pub struct Common {
 }
 
 impl Common {
-    /// These options for another queue, on the broker at `url`.
+    /// Returns a copy of these options that names `queue` on the broker at `url`.
     #[must_use]
     pub fn for_queue(&self, queue: QueueName, url: String) -> Self {
         Self {
@@ -144,7 +144,7 @@ impl Common {
         }
     }
 
-    /// The work queue.
+    /// Builds the work queue's settings from the queue options.
     pub fn work_queue(&self) -> WorkQueue {
         WorkQueue {
             name: self.queue.clone(),
@@ -163,8 +163,8 @@ impl Common {
         self.history || history_variable() == Some(true)
     }
 
-    /// Warns if `TASK_HISTORY` has an unknown value. That is no error, because a script may use the
-    /// name for a purpose of its own.
+    /// Warns if `TASK_HISTORY` has an unknown value. Such a value is not an error, because a script may
+    /// use the variable for a purpose of its own.
     pub fn check_history_variable(&self, report: &Report) {
         if !self.history && history_variable().is_none() {
             report.warn_always(
@@ -173,7 +173,7 @@ impl Common {
         }
     }
 
-    /// The credential files that are read, each with the name of its option.
+    /// Returns the credential files that are read, each with the name of its option.
     pub fn files(&self) -> [(&'static str, &Option<PathBuf>); 4] {
         let (cacert, cert, key) = match self.connection_options() {
             Ok(options) => (&options.cacert, &options.cert, &options.key),
@@ -188,7 +188,7 @@ impl Common {
         ]
     }
 
-    /// The connection options from the command line, completed by the URLs' query parameters.
+    /// Returns the connection options from the command line, completed by the URLs' query parameters.
     fn connection_options(&self) -> Result<&UrlOptions, Fault> {
         let resolved = self.connection_options.get_or_init(|| {
             let explicit = UrlOptions {
@@ -207,7 +207,7 @@ impl Common {
         self.urls()?.into_iter().map(Endpoint::parse).collect()
     }
 
-    /// The timeout for connecting, and the heartbeat interval.
+    /// Returns the timeout for connecting, and the heartbeat interval.
     pub fn timeouts(&self) -> Result<(Duration, Duration), Fault> {
         let options = self.connection_options()?;
         Ok((
@@ -216,7 +216,7 @@ impl Common {
         ))
     }
 
-    /// The comma-separated broker URLs, as given.
+    /// Returns the comma-separated broker URLs, as given.
     pub fn url(&self) -> String {
         let given = self.url.as_ref().map(|urls| urls.join(","));
         given.unwrap_or_else(|| DEFAULT_URL.to_owned())
@@ -227,7 +227,7 @@ impl Common {
         self.url.is_some()
     }
 
-    /// The broker URLs to pass to a command, including the password from `--password-file`.
+    /// Returns the broker URLs to pass to a command, including the password from `--password-file`.
     pub fn url_with_password(&self) -> Result<String, Fault> {
         let Some(path) = &self.password_file else {
             return Ok(self.url());
@@ -238,8 +238,8 @@ impl Common {
         Ok(urls.join(","))
     }
 
-    /// The individual broker URLs. There is no default inside a task's command, which must not
-    /// publish to a different broker than its worker uses.
+    /// Returns the individual broker URLs. Inside a task's command, the function fails instead of using the default
+    /// URL, because the command must not publish to a different broker than its worker uses.
     fn urls(&self) -> Result<Vec<&str>, Fault> {
         match &self.url {
             Some(urls) => Ok(urls.iter().flat_map(|list| split_urls(list)).collect()),
@@ -296,7 +296,7 @@ impl Common {
         })
     }
 
-    /// Builds a connector for `endpoints`, which have their passwords.
+    /// Builds a connector for `endpoints`, which must already contain their passwords.
     pub fn connector_for(
         &self,
         endpoints: Vec<Endpoint>,
@@ -337,7 +337,7 @@ impl Common {
     }
 }
 
-/// The meaning of `TASK_HISTORY`, or `None` if its value is unknown.
+/// Returns whether `TASK_HISTORY` turns the history on, or `None` if the variable has an unknown value.
 fn history_variable() -> Option<bool> {
     let value = std::env::var_os("TASK_HISTORY").unwrap_or_default();
     match value.to_str()?.trim().to_ascii_lowercase().as_str() {

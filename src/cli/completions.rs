@@ -3,7 +3,7 @@
 use clap::{Arg, Command, ValueHint};
 use clap_complete::Shell;
 
-/// The completions of `command` for `shell`.
+/// Generates the completion script of `command` for `shell`.
 pub(super) fn completions(shell: Shell, command: Command) -> String {
     let mut runs_another = false;
     let mut command = command.mut_args(|argument| {

@@ -1,4 +1,4 @@
-//! What a binary declares about its command line, and the clap commands that follow from it.
+//! The trait by which a binary describes its command line, and the clap commands that are built from it.
 
 use super::common::Common;
 use super::given::GivenOption;
@@ -10,7 +10,7 @@ const REPEATED_OPTIONS: [&str; 4] = ["url", "queue", "job", "log_format"];
 
 /// The command line of a binary.
 pub trait CommandLine: Parser {
-    /// The field names of the options that `-h` shows, separated by spaces: one screen of them.
+    /// The field names of the options that `-h` shows, separated by spaces. The options should fit on one screen.
     const COMMON_OPTIONS: &str;
 
     /// A few indented command lines, with which `-h` starts.
@@ -25,15 +25,17 @@ pub trait CommandLine: Parser {
     /// Preformatted sections that follow the options in `--help` and in the manual page.
     const HELP: &'static str;
 
-    /// The options that both binaries share.
+    /// Returns the options that both binaries share.
     fn common(&self) -> &Common;
 
-    /// Completes `command` for the help, the manual page and the completions. Parsing does not use this.
+    /// Adds descriptions to `command` for the help, the manual page and the completions. Parsing does
+    /// not call this function.
     fn describe(command: Command) -> Command {
         command
     }
 
-    /// The `arguments` as clap is to read them. `parse` tries any others. Fails with a usage error.
+    /// Rewrites ambiguous `arguments` into the form that clap should parse, or fails with a usage
+    /// error. An implementation can call `parse` to test how clap would read a list of arguments.
     fn disambiguate(
         arguments: &[OsString],
         _parse: impl FnMut(&[OsString]) -> Result<Self, clap::Error>,
@@ -41,15 +43,15 @@ pub trait CommandLine: Parser {
         Ok(arguments.to_vec())
     }
 
-    /// A usage error that clap's declarations cannot express.
+    /// Returns the message for a usage error that clap's declarations cannot detect, if there is such an error.
     fn mistake(&self) -> Option<String>;
 
-    /// What to write instead of the unexpected `word` among the `arguments`.
+    /// Returns advice on what to write instead of `word`, which clap did not expect among the `arguments`.
     fn tip(_word: &str, _subcommand: Option<&str>, _arguments: &[OsString]) -> Option<String> {
         None
     }
 
-    /// Offers the options as they were given, for passing them on.
+    /// Lets the implementation store the options as the user gave them, so that it can pass them to another process.
     fn keep_options(&mut self, _options: impl FnOnce() -> Vec<GivenOption>) {}
 
     /// Whether the process runs commands, and so must reap orphans if it is PID 1.
@@ -58,7 +60,7 @@ pub trait CommandLine: Parser {
     }
 }
 
-/// The command for parsing and completions. Shared options may precede or follow a subcommand.
+/// Builds the clap command for parsing and completions. Shared options may precede or follow a subcommand.
 pub(super) fn command<P: CommandLine>() -> Command {
     let command = P::command();
     if !command.has_subcommands() {
@@ -73,7 +75,7 @@ pub(super) fn command<P: CommandLine>() -> Command {
     })
 }
 
-/// The command for printing help: `-h` and the help of subcommands leave out most options.
+/// Builds the clap command for printing help, in which `-h` and the help of subcommands leave out most options.
 pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Command {
     let command = P::describe(command::<P>());
     let style = *command.get_styles().get_header();
@@ -85,7 +87,7 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     let about = command.get_about().cloned().unwrap_or_default();
     let examples = P::FIRST_EXAMPLES;
     let command = command.about(format!("{about}\n\n{style}Examples:{style:#}\n{examples}"));
-    // One screen leaves no room for headings between the options.
+    // `-h` must fit on one screen, so only `--help` has headings between the options.
     let has_headings = arguments.iter().any(|word| word == "--help");
     let placed = |arg: Arg| {
         if has_headings {
@@ -121,7 +123,7 @@ pub(super) fn command_for_help<P: CommandLine>(arguments: &[OsString]) -> Comman
     })
 }
 
-/// A global option as the help of a subcommand shows it.
+/// Adapts the global option `arg` to the help of a subcommand, which shows it briefly or hides it.
 fn abridged(arg: Arg) -> Arg {
     let is_repeated = REPEATED_OPTIONS.contains(&arg.get_id().as_str());
     arg.hide(!is_repeated)

@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt as _;
 pub struct GivenOption {
     /// The long name, without dashes.
     pub name: String,
-    /// `--NAME` or `--NAME=VALUE`, however the option was written.
+    /// The option as `--NAME` or `--NAME=VALUE`, regardless of how the user wrote it.
     pub word: OsString,
 }
 
@@ -28,7 +28,7 @@ impl GivenOption {
         option
     }
 
-    /// The option that [`Self::word`] was taken from.
+    /// Rebuilds an option from its [`Self::word`].
     pub fn from_word(word: OsString) -> Self {
         let text = word.to_string_lossy();
         let name = text.trim_start_matches('-').split('=').next();
@@ -38,14 +38,14 @@ impl GivenOption {
         }
     }
 
-    /// The value, which is empty for a flag.
+    /// Returns the value, which is empty for a flag.
     pub fn value(&self) -> &OsStr {
         let value = self.word.as_bytes().get("--=".len() + self.name.len()..);
         OsStr::from_bytes(value.unwrap_or_default())
     }
 
-    /// The options on the command line, without defaults and values from the environment. With a
-    /// subcommand they are its own and the shared ones.
+    /// Returns the options on the command line, without defaults and values from the environment. If a
+    /// subcommand was given, returns the subcommand's options and the shared options.
     pub fn all(matches: &ArgMatches, command: &Command) -> Vec<Self> {
         if let Some((name, matches)) = matches.subcommand() {
             let subcommand = command.find_subcommand(name);

@@ -6,7 +6,7 @@ use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 use std::io;
 
-/// The manual page of `command`, in roff with the `man` macros.
+/// Renders the manual page of `command`, in roff with the `man` macros. The preformatted `sections` come last.
 pub(super) fn manual(command: Command, sections: &str) -> io::Result<String> {
     let mut subcommands = subcommand_sections(&command, command.get_name())?;
     if !subcommands.is_empty() {
@@ -62,7 +62,7 @@ fn with_code(line: &str) -> String {
     parts.collect()
 }
 
-/// A subsection for each subcommand of `parent`, which is invoked as `path`.
+/// Renders a subsection for each subcommand of `parent`. `path` is the command line that invokes `parent`.
 fn subcommand_sections(parent: &Command, path: &str) -> io::Result<String> {
     let mut page = String::new();
     for subcommand in parent.get_subcommands() {
@@ -73,7 +73,7 @@ fn subcommand_sections(parent: &Command, path: &str) -> io::Result<String> {
         man.render_options_section(&mut section)?;
         let section = String::from_utf8_lossy(&section).replace(".SH OPTIONS\n", "");
         let section = section.replace(".SH DESCRIPTION", &format!(".SS \"{path}\""));
-        // There is no heading below a subsection.
+        // The `man` macros have no heading level below a subsection, so these headings become italic lines.
         page += &section.replace("\n.SH ", "\n.PP\n.I ");
         page += &subcommand_sections(subcommand, &path)?;
     }

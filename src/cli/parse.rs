@@ -14,7 +14,8 @@ use std::process;
 /// The hyphen, and the dashes that web pages replace it with.
 const DASHES: [char; 4] = ['-', '\u{2013}', '\u{2014}', '\u{2212}'];
 
-/// Returns the options, and a note if one is probably a mistake. Exits after help or a usage error.
+/// Returns the parsed options, and a note if an option is probably a mistake. Exits the process after
+/// printing help or a usage error.
 pub(super) fn parse<P: CommandLine>(arguments: &[OsString]) -> (P, Option<String>) {
     let mut command = command::<P>();
     let try_parse = |words: &[OsString]| read::<P>(&mut command, words).map(|(parsed, _)| parsed);
@@ -61,7 +62,7 @@ fn read<P: CommandLine>(
     Ok((parsed, matches))
 }
 
-/// Names an option of the main command that precedes a subcommand, which would ignore it.
+/// Returns an error message if an option of the main command precedes a subcommand, which would ignore the option.
 fn misplaced_option(matches: &ArgMatches, command: &Command) -> Option<String> {
     let subcommand = matches.subcommand_name()?;
     let mut local = command.get_arguments().filter(|arg| !arg.is_global_set());
@@ -93,7 +94,8 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
         _ => None,
     };
     let own = word.and_then(|word| P::tip(word, subcommand, arguments));
-    // What another program's option resembles here is mostly unrelated. A typo is one edit away.
+    // For an option of another program, clap mostly suggests an unrelated option. The word counts as a
+    // typo only if it is a prefix of the suggestion, or one edit away from it.
     let is_typo = match (word, error.get(ContextKind::SuggestedArg)) {
         (Some(word), Some(ContextValue::String(similar))) => {
             similar.starts_with(word) || strsim::osa_distance(word, similar) == 1
@@ -122,13 +124,13 @@ fn clarified<P: CommandLine>(mut error: Error, command: &Command, arguments: &[O
     error
 }
 
-/// The subcommand that is one typo away from `word`.
+/// Returns the subcommand that is one typo away from `word`.
 fn similar_subcommand<'a>(command: &'a Command, word: &str) -> Option<&'a str> {
     let mut names = command.get_subcommands().map(Command::get_name);
     names.find(|name| strsim::osa_distance(name, word) == 1)
 }
 
-/// Points out that the duration `1M` is a month, since other tools read it as a minute.
+/// Returns a note if a duration is given in months, as in `1M`, because other tools read that unit as minutes.
 fn month_note(matches: &ArgMatches, command: &Command) -> Option<String> {
     let is_duration = |arg: &&Arg| arg.get_value_names().is_some_and(|names| names == ["DUR"]);
     command.get_arguments().filter(is_duration).find_map(|arg| {

@@ -3,13 +3,13 @@
 use super::record::{Attempt, Batch, Header, now_ms, push_line};
 use std::collections::VecDeque;
 
-/// A message is closed at this size: about 1,500 records, which cost the broker under 1 µs each.
+/// The size at which a message is full. It then holds about 1,500 records, which cost the broker under 1 µs each.
 const MESSAGE_BYTES: usize = 256 << 10;
 
-/// Further records are dropped while this much waits.
+/// The buffer's capacity in bytes. While the buffer is full, new records are dropped.
 const MAX_BYTES: usize = 8 << 20;
 
-/// The attempts of one message, numbered from `first` to before `end`.
+/// The attempts of one message, which have the numbers `first..end`.
 struct Chunk {
     first: u64,
     end: u64,
@@ -27,7 +27,7 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    /// The first message is due at once, so that readers know of a writer that is killed early.
+    /// Creates a buffer whose first message is due at once, so that readers know of a writer that is killed early.
     pub fn new(header: Header) -> Self {
         Self {
             header,
@@ -42,7 +42,7 @@ impl Buffer {
         self.count
     }
 
-    /// Whether the records should be written before their time, so that none has to be dropped.
+    /// Whether the buffer is full enough that it should be written early, so that no record has to be dropped.
     pub fn is_filling(&self) -> bool {
         self.bytes >= MAX_BYTES / 4
     }
@@ -77,12 +77,12 @@ impl Buffer {
 
     /// Empties the buffer, and returns its messages in order.
     pub fn take(&mut self) -> VecDeque<Vec<u8>> {
-        // A sender shows that it is alive, even while its input pauses.
+        // A sender writes a message even while its input pauses, to show that it is alive.
         let is_sending = self.header.batch.is_some() && !self.header.last;
         if !std::mem::take(&mut self.has_news) && !is_sending {
             return VecDeque::new();
         }
-        // After dropped records, the number of an empty message tells readers how many they were.
+        // If records were dropped, this adds an empty message, whose `first` tells readers how many are missing.
         self.open_chunk();
         self.bytes = 0;
         let chunks = std::mem::take(&mut self.chunks);
@@ -102,7 +102,7 @@ impl Buffer {
         messages.collect()
     }
 
-    /// Makes the last chunk one that can take the next attempt.
+    /// Starts a new chunk, unless the last chunk has room and ends just before the next attempt.
     fn open_chunk(&mut self) {
         let is_open = |chunk: &Chunk| chunk.end == self.count && chunk.lines.len() < MESSAGE_BYTES;
         if !self.chunks.last().is_some_and(is_open) {

@@ -1,8 +1,8 @@
-//! A list whose sender has stopped before the end, as after a signal.
+//! The notice that a sender stopped before the end of its list, for example after a signal.
 //!
-//! The sender's last record says so. But `worker wait` reads only the last seconds of the history, so
-//! the sender also leaves an entry in the index of delay queues, which `wait` reads in any case. Earlier
-//! releases ignore an entry that is not a number.
+//! The sender's last record in the history has the same information. But `worker wait` reads only the
+//! last seconds of the history, so the sender also leaves an entry in the index of delay queues, which
+//! `wait` always reads. Earlier releases ignore an entry that is not a number.
 
 use crate::base::counted;
 use humantime::format_rfc3339_seconds;
@@ -11,13 +11,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const ENTRY_PREFIX: &str = "cut-short ";
 
-/// Ordered by time.
+/// A notice that a sender stopped before the end of its list. Notices are ordered by time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CutShort {
-    /// Seconds since 1970.
+    /// When the sender stopped, in seconds since 1970.
     time: u32,
     confirmed: u64,
-    /// `HOST:PID`, not escaped.
+    /// The sender's `HOST:PID`, not escaped.
     sender: String,
 }
 
@@ -31,7 +31,7 @@ impl CutShort {
         }
     }
 
-    /// The entry for the index.
+    /// Formats the notice as an entry for the index of delay queues.
     pub fn entry(&self) -> String {
         format!(
             "{ENTRY_PREFIX}{} {} {}",

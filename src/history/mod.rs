@@ -5,7 +5,7 @@
 //! - `pipe` finds the senders whose input this process keeps open.
 //! - `cut_short` describes a list that its sender did not finish.
 //!
-//! No task depends on the history. Records may be lost, but a reader must then be able to say so.
+//! No task depends on the history. Records may be lost, but a reader must be able to detect the loss.
 
 mod buffer;
 mod cut_short;

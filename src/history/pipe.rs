@@ -1,7 +1,7 @@
 //! Identifies the pipe that a sender reads, so that `worker wait` can tell whether it feeds that sender.
 //!
-//! A sender hides its descriptors from other processes, so it names its pipe in the history. All else
-//! comes from `/proc`; without that, nobody feeds anybody.
+//! A sender hides its descriptors from other processes, so it records the name of its pipe in the history. All other
+//! information comes from `/proc`. On a system without `/proc`, no process is found to feed a sender.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Metadata};
@@ -21,13 +21,14 @@ fn boot_id() -> Option<String> {
     Some(id.trim().to_owned())
 }
 
-/// A name that is unique among all machines, if `file` is a pipe.
+/// Returns a name for the pipe `file` that is unique among all machines, or `None` if `file` is not a pipe.
 pub fn pipe_name(file: &Metadata) -> Option<String> {
     let (device, inode) = pipe(file)?;
     Some(format!("{}:{device}:{inode}", boot_id()?))
 }
 
-/// Whether the pipe with this name cannot end before this process does.
+/// Whether this process keeps the pipe `name` open, directly or indirectly, so that the pipe's reader
+/// cannot reach the end of its input before this process exits.
 pub fn feeds(name: &str) -> bool {
     let parse = || {
         let numbers = name.strip_prefix(&boot_id()?)?.strip_prefix(':')?;
@@ -37,14 +38,15 @@ pub fn feeds(name: &str) -> bool {
     parse().is_some_and(|pipe| fed_pipes().contains(&pipe))
 }
 
-/// The pipes that this process or its script writes to, and those behind the filters that read them.
+/// Returns the pipes that this process or its ancestors write to. If another process reads such a pipe
+/// as its stdin, the pipes that it writes to are included too.
 fn fed_pipes() -> BTreeSet<Pipe> {
     let own = Path::new("/proc").join(process::id().to_string());
     let ancestors = iter::successors(parent(&own), |process| parent(process));
     let mut pipes: BTreeSet<Pipe> = outputs(&own).collect();
     let mut visited = BTreeSet::new();
     for ancestor in ancestors.take_while(|it| visited.insert(it.clone())) {
-        // Another program may close its other pipes while we run.
+        // An ancestor that is not waiting for its child may close its other pipes, so only its stdout counts.
         if awaits_child(&ancestor) {
             pipes.extend(outputs(&ancestor));
         } else {
@@ -71,8 +73,9 @@ fn parent(process: &Path) -> Option<PathBuf> {
     Some(Path::new("/proc").join(id.trim()))
 }
 
-/// Whether the process is a shell, which moves a redirected stdout to another descriptor, or is blocked
-/// until a child exits. Another thread could close a pipe meanwhile.
+/// Whether `process` keeps all its pipes open until its child exits. That is assumed of a shell, which
+/// moves a redirected stdout to another descriptor. Any other process must be blocked in a wait for a
+/// child, and must have no second thread that could close a pipe.
 fn awaits_child(process: &Path) -> bool {
     let program = fs::read_link(process.join("exe")).unwrap_or_default();
     let has_one_thread = fs::read_dir(process.join("task")).is_ok_and(|all| all.count() == 1);
@@ -84,7 +87,7 @@ fn pipe_at(descriptor: &Path) -> Option<Pipe> {
     pipe(&fs::metadata(descriptor).ok()?)
 }
 
-/// The pipes that a process has open for writing. The mode of a descriptor's link shows that.
+/// Returns the pipes that `process` has open for writing, as shown by the mode of each descriptor's link.
 fn outputs(process: &Path) -> impl Iterator<Item = Pipe> {
     let links = fs::read_dir(process.join("fd"))
         .into_iter()

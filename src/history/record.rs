@@ -16,35 +16,35 @@ pub const VERSION: u32 = 1;
 /// How many bytes of a body a record holds.
 const BODY_BYTES: usize = 256;
 
-/// Fits the longest texts of a record, even if JSON escapes each of their bytes.
+/// The limit for a line in bytes. The longest texts of a record fit, even if JSON escapes each of their bytes.
 const MAX_LINE_BYTES: usize = 64 << 10;
 const MAX_NAME_BYTES: usize = 255;
 
 /// The largest count or time in milliseconds. As a date, it is in the year 2527.
 const MAX_NUMBER: u64 = 1 << 44;
 
-/// The low bits of a generated task ID, which are its batch ID.
+/// The number of low bits in a generated task ID that hold its batch ID.
 pub const BATCH_BITS: u32 = 48;
 
-/// The high bits of a generated task ID, which are its time in milliseconds.
+/// The number of high bits in a generated task ID that hold its time in milliseconds.
 const TIME_BITS: u32 = 48;
 
 /// The first line of a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub version: u32,
-    /// Unique per process. For a worker, it is the ID in its status.
+    /// The ID of the writing process, which is unique. A worker uses the same ID as in its status.
     pub writer: String,
     pub host: String,
     pub pid: u32,
     pub time_ms: u64,
-    /// How many attempts the writer recorded before this message, stored or not. It shows a reader
-    /// both missing records and repeated messages.
+    /// How many attempts the writer recorded before this message, whether or not they were stored. A
+    /// reader uses this number to detect both missing records and repeated messages.
     pub first: u64,
     /// The writer will record nothing more.
     #[serde(default, skip_serializing_if = "is_default")]
     pub last: bool,
-    /// The writer is a worker of `worker run`, whose ledger has the outcomes that count.
+    /// Whether the writer is a worker of `worker run`. The run's ledger, not the history, then decides the outcomes.
     #[serde(default, skip_serializing_if = "is_default")]
     pub run: bool,
     /// The writer's command gets its tasks on stdin only because it has no placeholder.
@@ -70,7 +70,7 @@ pub struct Batch {
     pub cut_short: bool,
 }
 
-/// What became of an attempt.
+/// The outcome of an attempt.
 #[derive(
     Clone,
     Copy,
@@ -87,10 +87,10 @@ pub struct Batch {
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
 pub enum Outcome {
-    /// The worker gave the task back without judging it, usually because it was stopped.
+    /// The worker requeued the task without counting a success or a failure, usually because it was stopped.
     #[default]
     Interrupted,
-    /// The task runs again.
+    /// The attempt failed, and the task will be retried.
     Failed,
     Cancelled,
     /// The attempt failed, and the task was discarded.
@@ -106,7 +106,8 @@ impl Outcome {
     }
 }
 
-/// One attempt, or a task that was cancelled or dead-lettered without one. No text is escaped.
+/// The record of one attempt, or of a task that was cancelled or dead-lettered without running. The
+/// text fields are not escaped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attempt<'a> {
     #[serde(borrow)]
@@ -128,13 +129,13 @@ pub struct Attempt<'a> {
     pub replays: u64,
     pub outcome: Outcome,
     pub start_ms: u64,
-    /// Absent, like the slot, if the task did not run.
+    /// The attempt's duration in microseconds. Like `slot`, it is absent if the task did not run.
     #[serde(default, skip_serializing_if = "is_default")]
     pub duration_us: Option<u64>,
-    /// Counted from 1.
+    /// The worker's slot that ran the task, counted from 1.
     #[serde(default, skip_serializing_if = "is_default")]
     pub slot: Option<u64>,
-    /// Absent if it is 0.
+    /// The command's exit code, which is omitted if it is 0.
     #[serde(default, skip_serializing_if = "is_default")]
     pub exit_code: Option<i32>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -168,7 +169,7 @@ impl Header {
 }
 
 impl<'a> Attempt<'a> {
-    /// A record that names `task` and says nothing else yet.
+    /// Creates a record that identifies `task`. The caller fills in the outcome, the times and the other details.
     pub fn of(task: &'a Task) -> Self {
         let RecordedBody {
             start,
@@ -197,8 +198,8 @@ impl<'a> Attempt<'a> {
         (attempt.start_ms.max(attempt.duration_ms()) <= MAX_NUMBER).then_some(attempt)
     }
 
-    /// A number that all attempts of one task share. It ends in the batch ID, or in zeros if the
-    /// task has no batch. Equal tasks without a batch share their number too.
+    /// Returns a number that all attempts of one task share. Its low bits are the batch ID, or zeros if
+    /// the task has no batch. Identical tasks without a batch have the same number.
     pub fn task_number(&self) -> u128 {
         let key = self.key.as_deref().unwrap_or(&self.id);
         Uuid::try_parse(key).map_or_else(
@@ -207,13 +208,14 @@ impl<'a> Attempt<'a> {
         )
     }
 
-    /// The ID of the task's batch, if it has one.
+    /// Returns the ID of the task's batch, if it has one.
     pub fn batch(&self) -> Option<String> {
         let batch = batch_of(self.task_number());
         (batch != 0).then(|| format!("{batch:012x}"))
     }
 
-    /// The batch, and the time at which the task was sent: both are parts of a generated ID.
+    /// Returns the batch ID and the time in milliseconds at which the task was sent. Both are parts of
+    /// a generated ID, so the result is `None` for a task without such an ID.
     pub fn origin(&self) -> Option<(u64, u64)> {
         let number = self.task_number();
         let sent_ms = u64::try_from(number >> (128 - TIME_BITS)).ok()?;
@@ -221,7 +223,8 @@ impl<'a> Attempt<'a> {
         (batch != 0 && sent_ms <= MAX_NUMBER).then_some((batch, sent_ms))
     }
 
-    /// Orders the attempts of one task. The workers' clocks decide only where the counts are equal.
+    /// Returns a key that orders the attempts of one task. The workers' clocks decide the order only if
+    /// the replay counts and the attempt numbers are equal.
     pub fn sequence(&self) -> (u64, u64, u64) {
         (self.replays, self.attempt, self.start_ms)
     }
@@ -231,7 +234,7 @@ impl<'a> Attempt<'a> {
         self.outcome.is_failure() && self.duration_us.is_some()
     }
 
-    /// The exit code, including the 0 of a success.
+    /// Returns the exit code, including the 0 of a success.
     pub fn exit_status(&self) -> Option<i32> {
         self.exit_code
             .or((self.outcome == Outcome::Done).then_some(0))
@@ -250,7 +253,7 @@ pub fn batch_of(task_number: u128) -> u64 {
     u64::try_from(task_number % (1 << BATCH_BITS)).unwrap_or_default()
 }
 
-/// The part of `body` that a record holds.
+/// Returns the part of `body` that a record holds.
 pub fn body_start(body: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(&body[..body.len().min(BODY_BYTES)])
 }
@@ -277,7 +280,8 @@ impl<'a> RecordedBody<'a> {
         }
     }
 
-    /// The bodies that a user means by `text`: itself, and the group of `new_task -n` with this one item.
+    /// Returns the bodies that a user may mean by `text`: the text itself, and a group of `new_task -n`
+    /// that has the text as its only item.
     pub fn named_by(text: &[u8]) -> Vec<Self> {
         let terminators = [b'\n', b'\0'].into_iter().filter(|end| !text.contains(end));
         let groups = terminators.map(|end| [text, &[end]].concat());
@@ -305,13 +309,13 @@ impl<'a> RecordedBody<'a> {
     }
 }
 
-/// The milliseconds since 1970.
+/// Returns the milliseconds since 1970.
 pub fn now_ms() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     milliseconds(now.unwrap_or_default())
 }
 
-/// A hash of what stays the same in all retries and replays of a task.
+/// Hashes the parts of `task` that stay the same in all its retries and replays.
 fn fingerprint(task: &Task) -> String {
     let properties = &task.properties;
     let origin = (properties.timestamp(), properties.correlation_id());

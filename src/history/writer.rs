@@ -15,23 +15,23 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The interval where each write opens a connection, or the last one was refused.
+/// The interval between writes if each write opens a connection, or if the broker refused the last write.
 const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A message that is not confirmed in this time is sent again. During an alarm, each copy stays in
 /// the broker's socket, and is stored afterwards.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How often, and how far apart, the last records are tried.
+/// How many times the writer tries to write its last records. The next constant is the delay between the tries.
 const FINAL_TRIES: u32 = 3;
 const FINAL_RETRY_DELAY: Duration = Duration::from_millis(150);
 
-/// The round trips of the last message, and of one that may be in progress before it.
+/// The round trips to allow for writing the last message, and for an earlier write that may still be in progress.
 const FINAL_ROUND_TRIPS: u32 = 24;
 
-/// The process whose records these are.
+/// Identifies the process that writes the records.
 pub struct Origin {
-    /// Unique per process.
+    /// The ID of the process, which is unique.
     pub id: String,
     pub host: String,
     /// See [`Header::run`].
@@ -43,7 +43,7 @@ pub struct Origin {
 struct Shared {
     buffer: Buffer,
     is_suspended: bool,
-    /// Dropped when the next write has ended.
+    /// The writer's thread drops this sender after its next write, which wakes the caller of `resume_and_wait`.
     awaited_by: Option<Sender<()>>,
     keeps_connection: bool,
 }
@@ -57,7 +57,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Starts a suspended writer. `on_refusal` is called the first time that the broker refuses it.
+    /// Starts a suspended writer. `on_refusal` is called the first time that the broker refuses a write.
     pub fn start(
         origin: Origin,
         queue: &WorkQueue,
@@ -115,7 +115,7 @@ impl Writer {
         }
     }
 
-    /// How many attempts were recorded, written or not.
+    /// Returns how many attempts were recorded, written or not.
     pub fn count(&self) -> u64 {
         lock(&self.shared).buffer.count()
     }
@@ -124,8 +124,8 @@ impl Writer {
         lock(&self.shared).buffer.set_batch(batch);
     }
 
-    /// Gives up the connection until [`Self::resume`]. Under a limit on connections, the one that
-    /// carries tasks must come first.
+    /// Closes the writer's connection until [`Self::resume`] is called. If the broker limits
+    /// connections, the connection that carries tasks must have priority.
     pub fn suspend(&self) {
         lock(&self.shared).is_suspended = true;
         self.wake();
@@ -137,8 +137,8 @@ impl Writer {
         }
     }
 
-    /// Like [`Self::resume`], but waits until a write has succeeded or failed: for `timeout`, and longer
-    /// if the broker is distant.
+    /// Resumes like [`Self::resume`], then waits until a write has succeeded or failed. The wait is
+    /// limited to `timeout` plus an allowance for the round trips to the broker.
     pub fn resume_and_wait(&self, timeout: Duration) {
         let (sender, written) = bounded(0);
         let mut shared = lock(&self.shared);
@@ -146,7 +146,7 @@ impl Writer {
         drop(shared);
         self.wake();
         let is_late = |timeout| written.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout);
-        // The distance is known only once the writer has connected.
+        // The allowance is computed after the first wait, because the latency is known only after connecting.
         let _ = is_late(timeout) && is_late(self.route.time_for(FINAL_ROUND_TRIPS));
     }
 
@@ -154,7 +154,7 @@ impl Writer {
         lock(&self.shared).is_suspended
     }
 
-    /// From now on, holds a connection only while writing, and writes less often.
+    /// Makes the writer hold a connection only while it is writing, and write less often.
     pub fn release_connection(&self) {
         if std::mem::take(&mut lock(&self.shared).keeps_connection) {
             self.wake();
@@ -167,7 +167,8 @@ impl Writer {
         self.wake();
     }
 
-    /// Waits for the broker to confirm the last message: `timeout`, and longer if it is distant.
+    /// Writes the last message and waits for its confirm. The wait is limited to `timeout` plus an
+    /// allowance for the round trips to the broker.
     pub fn close(self, timeout: Duration) -> Result<(), Fault> {
         self.finish();
         let timeout = timeout + self.route.time_for(FINAL_ROUND_TRIPS);
@@ -184,7 +185,7 @@ impl Writer {
     }
 }
 
-/// The writer's thread.
+/// The state of the writer's thread.
 struct Sink {
     shared: Arc<Mutex<Shared>>,
     queue: WorkQueue,
@@ -240,7 +241,7 @@ impl Sink {
         self.write()
     }
 
-    /// Writes what an earlier failure has left, and then the buffer.
+    /// Writes the messages that are left from a failed write, and then the contents of the buffer.
     fn write(&mut self) -> Result<(), Fault> {
         let result = self.publish_all().and_then(|()| {
             self.messages = lock(&self.shared).buffer.take();

@@ -18,7 +18,7 @@ use crate::output::Report;
 use crossbeam_channel::{Receiver, select};
 use std::time::Instant;
 
-/// Sends the list, and writes the metrics file whether or not that succeeds.
+/// Sends the list, and writes the metrics file whether or not sending succeeds.
 pub fn run(
     config: &Config,
     files: &BulkConfig,
@@ -131,7 +131,7 @@ fn open<'a>(
     Ok((parts, group_guard))
 }
 
-/// The exit code of a run without a fatal error. `halt` is the policy that stopped it, if any.
+/// Returns the exit code of a run without a fatal error. `halt` is the policy that stopped the run, if any.
 fn exit_code(counts: SendCounts, results: ResultCounts, halt: Option<Halt>) -> ExitCode {
     let is_clean =
         |halt: &Halt| counts.failed == 0 && (halt.mode == HaltMode::Now || counts.unanswered == 0);
@@ -184,7 +184,7 @@ fn copy_remaining(parts: &mut Components<'_>, file: &str, reason: &str, signals:
             return;
         };
         if chunks.is_empty() && !has_warned {
-            // A file is copied in a moment, but stdin may stay open for long.
+            // A file is copied quickly, but stdin may stay open for a long time, so the user is told about the wait.
             parts.reporter.warn(&format!(
                 "{reason}; copying the rest of the input to {file}. Press Ctrl+C to skip this"
             ));

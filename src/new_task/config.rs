@@ -41,10 +41,10 @@ pub enum BodySource {
     File(PathBuf),
 }
 
-/// The files of a bulk send.
+/// The input and the output files of a bulk send.
 pub struct BulkConfig {
     pub source: ListSource,
-    /// The most records in one task, if records are grouped.
+    /// The maximum number of records in one task, if records are grouped.
     pub group: Option<NonZeroU32>,
     pub empty: EmptyRecords,
     pub unsent: Option<PathBuf>,
@@ -57,14 +57,15 @@ pub struct SendConfig {
     pub queue: WorkQueue,
     pub destination: Destination,
     pub is_list: bool,
-    /// Tasks that wait without a worker may be those of an earlier attempt at this list.
+    /// Whether to print a note if the queue already has tasks and no worker. Those tasks may be left
+    /// from an earlier attempt to send this list.
     pub notes_leftovers: bool,
     pub has_priority: bool,
     pub window: NonZeroU32,
     pub confirm_timeout: Duration,
     pub max_backlog: Option<NonZeroU32>,
     pub backlog_timeout: Duration,
-    /// `worker run` has chosen the backlog, not the user.
+    /// Whether `max_backlog` was set by `worker run` rather than by the user.
     pub is_backlog_implied: bool,
     pub records_history: bool,
 }
@@ -96,7 +97,7 @@ impl ResultsConfig {
         self.mode != ResultMode::Ignore
     }
 
-    /// The queue of the result set `name`. Fails if the queue's name would be too long.
+    /// Returns the queue of the result set `name`. Fails if the queue's name would be too long.
     pub fn queue(&self, work: &WorkQueue, name: &ResultsName) -> Result<ResultsQueue, Fault> {
         let Some(queue) = name.queue(&work.name) else {
             let text = format!("the name of the results `{name}` is too long");

@@ -17,15 +17,15 @@ use std::mem;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-/// How far a pipe is read ahead of the work. An endless one would otherwise fill the broker's disk.
+/// The maximum number of waiting tasks when the list is a pipe. An endless pipe would otherwise fill the broker's disk.
 const MAX_BACKLOG: u32 = 1_000_000;
 
-/// A list that is open, and not sent yet.
+/// A list that has been opened but not yet sent.
 pub struct List {
     config: Config,
     source: ListSource,
     input: TaskList,
-    /// The totals of what [`Self::read`] has returned.
+    /// The accumulated counts of the chunks that [`Self::read`] has consumed.
     read: Chunk,
 }
 
@@ -74,17 +74,17 @@ impl List {
         Ok(Some(mem::take(&mut self.read.records)))
     }
 
-    /// Whether [`Self::read`] has passed a record that is too large to send.
+    /// Whether [`Self::read`] has skipped a record that is too large to send.
     pub fn has_skipped_record(&self) -> bool {
         self.read.too_large > 0
     }
 
-    /// Warns about skipped empty lines, because the outputs are to line up with the list.
+    /// Turns on the warning about skipped empty lines, for a run whose outputs must line up with the list.
     pub fn keep_order(&mut self) {
         self.config.reporter.positions = Positions::Used;
     }
 
-    /// Tells further workers that the command gets each input in its arguments.
+    /// Marks the tasks with a header that tells any additional worker that the run passes each input as an argument.
     pub fn pass_as_arguments(&mut self) {
         self.config.task.run = Some(headers::AS_ARGUMENT);
     }
@@ -98,11 +98,11 @@ impl List {
         self.source.terminal_prompt().is_some()
     }
 
-    /// Sends the rest of the list as `batch`. `filter` is called at least once, and its numbers become the
-    /// positions in the task IDs.
+    /// Sends the rest of the list to `queue`, with the batch ID `batch`. `filter` is called at least
+    /// once, and the numbers that it gives to the records become the positions in the task IDs.
     ///
-    /// Returns the number of published tasks, and why they are not the whole list. If they are, `on_complete`
-    /// is called at once, while the history is still being written.
+    /// Returns the number of published tasks, and an error if the list was not sent completely. If the list was sent
+    /// completely, `on_complete` is called at once, while the history is still being written.
     pub fn send(
         mut self,
         (queue, batch): (WorkQueue, u64),
@@ -147,7 +147,7 @@ impl List {
         let complete = || outcome.and_then(|()| on_complete());
         let (outcome, ()) =
             concurrently(complete, || send::close_history(&mut parts, fault.as_ref()));
-        // A task may run before its confirm arrives.
+        // Unconfirmed tasks are counted too, because a task may run before its confirm arrives.
         (counts.sent, outcome)
     }
 }

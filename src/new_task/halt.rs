@@ -58,7 +58,7 @@ impl Halt {
         self.mode != HaltMode::Never && self.trigger != Trigger::Success
     }
 
-    /// The exit code after a halt. Reaching a success threshold outweighs earlier failures.
+    /// Returns the exit code after a halt. Reaching a success threshold outweighs earlier failures.
     pub fn exit_code(self, counts: ResultCounts) -> ExitCode {
         if self.trigger == Trigger::Success || counts.failed == 0 {
             ExitCode::DONE
@@ -67,7 +67,7 @@ impl Halt {
         }
     }
 
-    /// The reason for halting, as in `3 tasks failed` for the `noun` "task".
+    /// Returns the reason for halting, such as `3 tasks failed` if `noun` is "task".
     pub fn reason(self, counts: ResultCounts, noun: &str) -> String {
         let verb = match self.trigger {
             Trigger::Fail => "failed",

@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-/// The warning for a GNU parallel separator among the words of `--each`.
+/// Returns a warning if the `words` of `--each` contain a separator of GNU parallel, such as `:::`.
 pub fn for_each(words: &[OsString]) -> Option<String> {
     words.iter().find_map(|word| {
         let word = word.to_str()?;
@@ -24,7 +24,7 @@ pub fn for_each(words: &[OsString]) -> Option<String> {
     })
 }
 
-/// The warning for an `--output-dir` that seems to contain a placeholder.
+/// Returns a warning if the `directory` of `--output-dir` seems to contain a placeholder.
 pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
     let name = directory.to_string_lossy();
     name.split_once('{')?.1.contains('}').then_some(
@@ -33,7 +33,7 @@ pub fn for_output_dir(directory: &Path) -> Option<&'static str> {
     )
 }
 
-/// The warning for the words of a single task.
+/// Returns a warning if the `words` of a single task suggest that the user meant something else, such as a list.
 pub fn for_message(words: &[OsString]) -> Option<String> {
     const STDIN_HINT: &str =
         "--file - reads stdin (one task per line), and so does --body-file - (one task)";
@@ -59,7 +59,7 @@ pub fn for_message(words: &[OsString]) -> Option<String> {
     }
 }
 
-/// Whether something may be waiting on stdin.
+/// Whether stdin is a pipe or a non-empty file, and so may hold input.
 fn stdin_may_have_data() -> bool {
     use rustix::fs::{FileType, fstat};
     fstat(io::stdin()).is_ok_and(|stat| match FileType::from_raw_mode(stat.st_mode) {

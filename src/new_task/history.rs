@@ -11,22 +11,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// How long the exit waits for the last record.
+/// How long the sender waits for its last history record to be confirmed before it exits.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the first task of a pipe waits for the first record.
+/// How long a sender that reads a pipe waits for its first history record to be written before it sends any task.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct BatchHistory {
     writer: Writer,
     batch: Batch,
     index: IndexWriter,
-    /// `HOST:PID`.
+    /// The sender's name, as `HOST:PID`.
     name: String,
-    /// The last record is on its way, and says that the list is whole.
+    /// Whether the writer has been given the last record, which states that the list was not cut short.
     is_finished: bool,
-    /// For a pipe: a signal has arrived. One that hits the whole pipeline also ends our input, which may
-    /// be noticed first.
+    /// Whether a signal has arrived; `None` unless the input is a pipe. A signal to the whole pipeline
+    /// also closes the pipe, and the sender may see the end of its input before it handles the signal.
     was_signalled: Option<Arc<AtomicBool>>,
 }
 
@@ -43,7 +43,7 @@ impl BatchHistory {
             is_run: false,
             defaults_to_stdin: false,
         };
-        // `close` reports a refusal that lasts.
+        // Refusals are ignored here, because `close` reports a refusal that persists.
         let writer = Writer::start(origin, queue, connector, |_| {})?;
         // A sender has little to record, and its publisher may need the connection.
         writer.release_connection();
@@ -63,14 +63,15 @@ impl BatchHistory {
         })
     }
 
-    /// Writes the first record now. An input that may stall needs that before its first task has run, or
-    /// `worker wait` could return.
+    /// Writes the first record now. If the input may stall, the record must exist before the first task
+    /// has run. Otherwise `worker wait` could return while more tasks are still to come.
     pub fn announce(&self) {
         self.writer.resume_and_wait(OPEN_TIMEOUT);
     }
 
-    /// Passes on the counts. Writing begins after the first confirm at the latest, when the publisher has
-    /// its connection. The last record does not wait for the results of `--wait`.
+    /// Passes `counts` to the writer. Writing starts at the latest after the first confirm, when the
+    /// publisher already has its connection. The last record is written when all tasks are confirmed or
+    /// have failed, even if `--wait` is still waiting for results.
     pub fn update(&mut self, counts: SendCounts, input: &Pending) {
         if counts.confirmed == 0 {
             return;
@@ -89,13 +90,14 @@ impl BatchHistory {
         }
     }
 
-    /// Whether an end of the input is not the end of the list.
+    /// Whether a read error or a signal may have ended the input before the end of the list.
     fn is_broken(&self, input: &Pending) -> bool {
         let was_signalled = self.was_signalled.as_ref();
         input.check().is_err() || was_signalled.is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
-    /// Writes the last record, unless there is no first. `fault` is what has stopped the sending.
+    /// Writes the last record, unless the writer has never been started. `fault` is the error that
+    /// stopped the sending, if any.
     pub fn close(
         mut self,
         counts: SendCounts,
@@ -104,7 +106,7 @@ impl BatchHistory {
     ) -> Result<(), Fault> {
         if counts.confirmed == 0 {
             if !self.writer.is_suspended() {
-                // Without this record, `worker wait` only takes longer.
+                // The error is ignored, because without this record `worker wait` only takes longer.
                 let _ = self.writer.close(CLOSE_TIMEOUT);
             }
             return Ok(());

@@ -104,6 +104,6 @@ fn temporary_sibling(path: &Path) -> io::Result<NamedTempFile> {
         .prefix(".new_task.")
         .permissions(Permissions::from_mode(0o666))
         .tempfile_in(directory);
-    // The original message would name the temporary file.
+    // Only the error's kind is kept, because its message would name the temporary file.
     made.map_err(|error| error.kind().into())
 }

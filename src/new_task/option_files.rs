@@ -63,13 +63,13 @@ fn id(path: &Path) -> Option<FileId> {
     }
 }
 
-/// The error for a failed write to the file of `option`.
+/// Returns the error for a failed write to the file of `option`.
 pub fn write_error(option: &str, path: &Path, error: &io::Error) -> Fault {
     let text = format!("cannot write to {}: {error} ({option})", path.display());
     Fault::new(Kind::InputOutput, text)
 }
 
-/// The directory that a file is in.
+/// Returns the directory that a file is in.
 pub fn directory_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,

@@ -77,7 +77,7 @@ impl Recorder {
         self.results
     }
 
-    /// The exit status in the latest result.
+    /// Returns the exit status in the latest result.
     pub fn last_status(&self) -> Option<u8> {
         self.last_status
     }

@@ -26,13 +26,14 @@ pub struct ReporterConfig {
     pub joblog: Option<PathBuf>,
 }
 
-/// Whether groups or results go by the positions in the list, which a skipped empty line shifts.
+/// Whether groups or results depend on the positions in the list. A skipped empty line shifts the positions.
 #[derive(Clone, Copy, Debug)]
 pub enum Positions {
     Unused,
-    /// A later `--collect` decides.
+    /// The positions matter only if a later `--collect` uses them.
     MayBeUsed,
-    /// Positions do not matter, but the user may expect a task for each line, as from GNU parallel.
+    /// The positions do not matter, but skipped lines get a note, because the user may expect a task
+    /// for each line, as with GNU parallel.
     Announced,
     Used,
 }
@@ -107,7 +108,7 @@ impl<'a> Reporter<'a> {
         }
     }
 
-    /// Warns about `count` skipped empty records, if that matters.
+    /// Reports that `count` empty records were skipped. `Positions` decides whether and how this is printed.
     pub fn skipped_empty(&self, count: u64) {
         let warn = match self.config.positions {
             _ if count == 0 => return,
@@ -188,7 +189,7 @@ impl<'a> Reporter<'a> {
         ));
     }
 
-    /// Prints the command that cancels `batch`, which the line calls `subject`.
+    /// Prints the command that cancels `batch`. `subject` names the tasks in the message, as in "these tasks".
     pub fn cancel_hint(&self, subject: &str, batch: &str) {
         if !self.config.suggests_cancelling {
             return;
@@ -199,7 +200,7 @@ impl<'a> Reporter<'a> {
         self.bar.suspend(|| self.report.line_on_stderr(&line));
     }
 
-    /// Says that `count` tasks were in the queue before this list, and that no worker takes them.
+    /// Prints a note that `count` tasks were in the queue before this list, and that the queue has no worker.
     pub fn leftovers(&self, count: u32) {
         let queue = &self.config.queue.name;
         let (tasks, purge) = (

@@ -17,8 +17,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, BufReader, BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
-/// Terminates a line that a crash left incomplete, which could otherwise match a shorter body. No
-/// entry contains a raw tab.
+/// The text that is appended to a line that a crash left incomplete. Such a line could otherwise match
+/// a shorter body. The result matches no body, because no entry contains a raw tab.
 const INCOMPLETE: &[u8] = b"\t(incomplete)\n";
 
 /// The bodies to skip, as 128-bit fingerprints so that memory use does not depend on their length.
@@ -121,7 +121,8 @@ fn open_regular(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Returns the entries and, escaped for display, a last line that has no newline.
+/// Locks `file` and reads its entries. If the last line has no newline, marks that line as incomplete
+/// in the file, and also returns it, escaped for display.
 fn lock_and_load(mut file: &File) -> io::Result<(SentBodies, Option<String>)> {
     retry_on_intr(|| flock(file, FlockOperation::LockExclusive))?;
     let mut bodies = SentBodies::default();

@@ -22,7 +22,7 @@ impl Unsent {
     /// Creates the file, or empties it.
     ///
     /// # Errors
-    /// [`Kind::InputOutput`].
+    /// Fails with [`Kind::InputOutput`] if the file cannot be created.
     pub fn create(path: &Path) -> Result<Self, Fault> {
         let file = File::create(path).map_err(|error| write_error("--unsent", path, &error))?;
         Ok(Self {
@@ -51,12 +51,12 @@ impl Unsent {
         }
     }
 
-    /// The name of the file.
+    /// Returns the name of the file.
     pub fn file(&self) -> String {
         self.path.display().to_string()
     }
 
-    /// The file's part of the summary line, or `None` if the file is empty.
+    /// Returns the file's part of the summary line, or `None` if the file is empty.
     pub fn summary(&self) -> Option<String> {
         let written = self.written;
         let file = self.file();
@@ -68,7 +68,7 @@ impl Unsent {
         Some(format!("{all} unconfirmed are in {file}"))
     }
 
-    /// The write error, if records were lost.
+    /// Returns the write error, if records were lost.
     pub fn fault(&self) -> Option<Fault> {
         let error = self.first_error.as_ref()?;
         let lost = self.lost;

@@ -7,11 +7,12 @@ use super::queue_type::QueueType;
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The tokens in [`Auxiliary::Rate`]. With spare ones, the next holder of the lock need not wait
-/// until the last one has requeued its own.
+/// The number of tokens in [`Auxiliary::Rate`]. With spare tokens, the next holder of the lock need not
+/// wait until the previous holder has requeued its token.
 pub const RATE_TOKENS: u32 = 3;
 
-/// An index keeps this many entries, and this many bytes, then drops the oldest.
+/// The maximum number of entries in an index; the next constant limits its bytes. A full index drops
+/// its oldest entries.
 const MAX_INDEX_ENTRIES: i64 = 10_000;
 const MAX_INDEX_BYTES: i64 = 1 << 20;
 
@@ -40,7 +41,7 @@ pub enum Auxiliary<'a> {
     ResultsLock,
     /// Stores cancellations and pauses.
     Stream,
-    /// Carries pauses to [`Self::Stream`], and shows by its type whether that exists.
+    /// Carries pauses to [`Self::Stream`]. The type of the exchange shows whether the stream exists.
     StreamExchange,
     /// The lock for replacing [`Self::StreamExchange`].
     StreamLock,
@@ -52,24 +53,25 @@ pub enum Auxiliary<'a> {
     /// being bound to it, later declarations close the connection with `INTERNAL_ERROR`. With three
     /// series of short-lived workers, that hit over 100 of 150.
     ControlExchange,
-    /// The queue in which one worker receives requests, with a random number.
+    /// The queue in which one worker receives requests. The number is random, and makes the queue's name unique.
     Requests(u64),
     /// An empty queue with one consumer per worker that listens for requests. Its consumer count is
     /// the number of replies to expect, including those of paused and draining workers.
     Roster,
     /// An empty queue with one consumer per paused worker.
     Paused,
-    /// An empty queue with one consumer per worker that no other count includes: it may not join the
-    /// roster, and is paused or holds tasks without consuming. It has the name of a delay queue that
-    /// no task uses, because every worker with a command has permission for those.
+    /// An empty queue with one consumer per worker that no other count includes. Such a worker is not permitted to join
+    /// the roster, and is either paused or holds tasks without consuming. The queue has the name of a delay queue that
+    /// no task uses, because every worker with a command has permission for delay queues.
     Unlisted,
     /// The lock of `--rate`, which its single active consumer holds.
     Rate,
     /// Lists the delay queues.
     DelayIndex,
-    /// Lists the named results. One that release 0.2.0 created expires, until a sender replaces it.
+    /// Lists the named results. An index that release 0.2.0 created has an expiry, until a sender replaces the index.
     ResultsIndex,
-    /// Declared and deleted to flush the declaration of its parent, any new queue, to disk.
+    /// An exchange that is declared and deleted to flush the declaration of a new queue to disk. Its
+    /// parent is the new queue.
     SyncExchange,
 }
 
@@ -87,13 +89,13 @@ pub enum ObjectType {
 /// What removes an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
-    /// Only `worker delete`.
+    /// Only `worker delete` removes the object.
     Permanent,
-    /// The broker, once the queue has been unused for some time; or `worker delete`.
+    /// The broker removes the queue once it has been unused for some time. `worker delete` also removes it.
     Expiring,
-    /// The broker, when the last consumer leaves.
+    /// The broker removes the queue when its last consumer leaves.
     AutoDelete,
-    /// The process that declared the object, or the broker when that process disconnects.
+    /// The process that declared the object removes it, or the broker does when that process disconnects.
     Temporary,
 }
 
@@ -123,7 +125,7 @@ impl Auxiliary<'_> {
         Self::ResultsIndex,
     ];
 
-    /// The object's name, which may exceed the 255 bytes that AMQP allows.
+    /// Returns the object's name, which may exceed the 255 bytes that AMQP allows.
     pub fn name(self, parent: impl AsRef<str>) -> String {
         let parent = parent.as_ref();
         match self {
@@ -147,7 +149,7 @@ impl Auxiliary<'_> {
         }
     }
 
-    /// The names of the work queues that `name` would belong to.
+    /// Returns the names of the work queues of which `name` could be an auxiliary object.
     pub fn possible_owners(name: &str) -> impl Iterator<Item = &str> {
         let is_suffix = |suffix: &str| {
             let word = |suffix: &str| suffix.split('.').nth(1).map(str::to_owned);
@@ -158,7 +160,7 @@ impl Auxiliary<'_> {
         splits.filter_map(move |(owner, suffix)| is_suffix(suffix).then_some(owner))
     }
 
-    /// The delay of `queue`, if that is the name of a delay queue of `work`.
+    /// Returns the delay of `queue`, if that is the name of a delay queue of `work`.
     pub fn delay_of(queue: &str, work: impl AsRef<str>) -> Option<Duration> {
         let (_, milliseconds) = queue.rsplit_once('.')?;
         let delay = Duration::from_millis(milliseconds.parse().ok()?);
@@ -185,8 +187,8 @@ impl Auxiliary<'_> {
         }
     }
 
-    /// The arguments that do not depend on options. A queue of type [`ObjectType::LikeWorkQueue`]
-    /// has none of those.
+    /// Returns the object's arguments that do not depend on options. For a queue of type
+    /// [`ObjectType::LikeWorkQueue`], the result is empty.
     pub fn arguments(self, work: impl AsRef<str>) -> QueueArguments {
         let none = QueueArguments::default();
         let classic = QueueType::Classic.arguments();
@@ -254,8 +256,8 @@ impl Auxiliary<'_> {
         }
     }
 
-    /// The permissions on this object that creating and using it takes. Publishing to a queue goes
-    /// through the default exchange, and needs no permission on the queue.
+    /// Returns the permissions that a user needs on this object to create and use it. Publishing to a
+    /// queue goes through the default exchange, and needs no permission on the queue.
     pub fn permissions(self) -> &'static [Permission] {
         use Permission::{Configure, Read, Write};
         match self {

@@ -7,8 +7,8 @@ use super::work_queue::{Declare, WorkQueue};
 use crate::amqp::QueueArguments;
 use std::time::Duration;
 
-/// The target of a publish. Only auxiliary queues get arguments of ours, so that other clients can
-/// still declare the work queue without arguments.
+/// The target of a publish. This program adds its own arguments only to auxiliary queues, so that other
+/// clients can still declare the work queue without arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Destination {
     /// The tail of the work queue.
@@ -25,7 +25,7 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// The destination's queue name for the work queue `work`; empty for a reply.
+    /// Returns the destination's queue name for the work queue `work`; empty for a reply.
     pub fn queue(&self, work: &QueueName) -> String {
         match self {
             Self::Work => work.as_str().to_owned(),
@@ -36,7 +36,7 @@ impl Destination {
         }
     }
 
-    /// The `expiration` property for a task sent to this destination.
+    /// Returns the `expiration` property for a task sent to this destination.
     ///
     /// The queue's `x-message-ttl` is not enough. When several clients declare a quorum queue at
     /// once, RabbitMQ 3.10 accepts messages just before it applies the TTL. Such a message never
@@ -51,7 +51,7 @@ impl Destination {
         }
     }
 
-    /// The arguments for declaring the destination. `queue_type` applies to a dead-letter queue.
+    /// Returns the arguments for declaring the destination. `queue_type` applies to a dead-letter queue.
     pub fn arguments(&self, work: &WorkQueue, queue_type: QueueType) -> QueueArguments {
         match self {
             Self::Work => work.arguments(),

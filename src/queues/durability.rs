@@ -7,15 +7,16 @@ use crate::task::SHORT_STRING_MAX;
 use std::thread;
 use std::time::Duration;
 
-/// A killed broker may lose a quorum queue or stream that was declared less than a second ago. This adds a
-/// margin, which the first retry with each delay pays.
+/// How long to wait until a new quorum queue or stream is safely on disk. A killed broker may lose a
+/// queue that was declared less than a second ago, and this value adds a margin. The first retry with
+/// each delay has to wait this long.
 pub const NEW_QUEUE_SYNC_TIME: Duration = Duration::from_millis(1500);
 
-/// The first version without Mnesia. An earlier broker that already uses Khepri pays one needless
-/// round trip.
+/// The first RabbitMQ version without Mnesia. An earlier broker that already uses Khepri is treated
+/// like a broker with Mnesia, which costs one needless round trip.
 const FIRST_WITHOUT_MNESIA: BrokerVersion = (4, 3);
 
-/// Mnesia flushes its log after two seconds at the latest; this adds a margin.
+/// How long to wait for Mnesia to flush its log by itself: at most two seconds, plus a margin.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(2500);
 
 /// Whether a killed broker of this `version` may lose a newly declared queue.

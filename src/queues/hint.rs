@@ -4,7 +4,7 @@ use super::name::{DEFAULT_QUEUE, QueueName};
 use crate::base::quoted;
 use std::sync::OnceLock;
 
-/// The job that this process works on. Like `TASK_QUEUE`, it holds for the whole process.
+/// The queue of the job that this process works on. Like `TASK_QUEUE`, the setting applies to the whole process.
 static JOB: OnceLock<QueueName> = OnceLock::new();
 
 impl QueueName {
@@ -13,7 +13,7 @@ impl QueueName {
         JOB.get_or_init(|| self.clone());
     }
 
-    /// The command line that runs `program` on this queue with `arguments`, which are already quoted.
+    /// Returns the command line that runs `program` on this queue with `arguments`, which are already quoted.
     pub fn hint(&self, program: &str, arguments: &str) -> String {
         if program == "worker" && JOB.get() == Some(self) {
             return format!("{program} {arguments} {}", self.as_option("--job"));
@@ -25,7 +25,7 @@ impl QueueName {
         format!("{program} {} {arguments}", self.as_option("-q"))
     }
 
-    /// Like [`Self::hint`], for a subcommand of `worker` that reads `dead_letters`.
+    /// Builds a command line like [`Self::hint`], for a `subcommand` of `worker` that reads the queue `dead_letters`.
     pub fn dead_letter_hint(&self, dead_letters: &Self, subcommand: &str) -> String {
         let hint = self.hint("worker", subcommand);
         if *dead_letters == self.dead_letters() {
@@ -34,7 +34,7 @@ impl QueueName {
         format!("{hint} {}", dead_letters.as_option("--dead-letter-queue"))
     }
 
-    /// `option` with this name as its value.
+    /// Formats `option` with this queue name as its value, quoted for a shell.
     pub fn as_option(&self, option: &str) -> String {
         let name = self.as_str();
         // A separate word that starts with a dash would be taken for another option.

@@ -1,12 +1,12 @@
 //! Indexes of the auxiliary queues whose names depend on options, since AMQP cannot list queues.
 //!
-//! An index is a classic queue with one message per entry. Whoever creates a delay queue or named
-//! results appends an entry; only administrative commands read them. Work never depends on an
-//! index: a failed write costs only a warning, and the indexes are deleted when `max-queues` is reached.
-//! Whoever thereby hides delayed tasks from `worker wait` warns.
+//! An index is a classic queue with one message per entry. The process that creates a delay queue or named results
+//! appends an entry, and only administrative commands read the entries. Tasks never depend on an index: a failed write
+//! causes at most a warning, and the indexes are deleted to make room when `max-queues` is reached. If such a deletion
+//! hides delayed tasks from `worker wait`, the process that deletes the index prints a warning.
 //!
-//! No index expires, since it could do so before what it lists, and release a530c8f writes only to one
-//! that does not. The collector of the last results deletes their index.
+//! An index has no expiry, for two reasons: it could expire before the queues that it lists, and release a530c8f can
+//! write only to an index without an expiry. The collector of the last results deletes the index of results.
 
 mod optional;
 mod writer;
@@ -23,13 +23,13 @@ use crossbeam_channel::never;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// How long a writer waits for its confirm, and a reader for its turn.
+/// How long a writer of an index waits for its confirm, and how long a reader waits for other readers to finish.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The round trips that are added to that, for a distant broker.
+/// The number of round trips whose time is added to `TIMEOUT`, to allow for a distant broker.
 const ROUND_TRIPS: u32 = 12;
 
-/// The delays whose queues are found without an index: common ones, and those of default retries.
+/// The delays whose queues are found without an index: common delays, and the delays of retries with default options.
 pub const GUESSED_DELAYS: [Duration; 9] = [
     Duration::from_secs(1),
     Duration::from_secs(2),
@@ -60,10 +60,10 @@ impl Index {
         }
     }
 
-    /// Whether the existing queue with the index's name is the index, and not somebody else's.
+    /// Whether the existing queue with the index's name really is the index, and not an unrelated queue.
     pub fn is_own(self, connection: &mut Connection, work: &QueueName) -> Result<bool, Fault> {
         let queue = self.object().name(work);
-        // The broker's refusal, if the queue has other arguments.
+        // Declares the queue, and returns the broker's refusal if the queue has other arguments.
         let mut conflict = |arguments: &QueueArguments| match connection
             .channel()?
             .declare(&queue, arguments)
@@ -89,8 +89,7 @@ impl Index {
         }
     }
 
-    /// The entries, or `None` if the index does not exist. Any sender can write entries, so they
-    /// are untrusted.
+    /// Returns the entries, or `None` if the index does not exist. Any sender can write entries, so they are untrusted.
     pub fn read(
         self,
         connection: &mut Connection,
@@ -102,7 +101,7 @@ impl Index {
         }
     }
 
-    /// Like [`Self::read`], for an index that has just responded.
+    /// Reads the entries like [`Self::read`], but without first checking that the index exists and responds.
     pub fn read_existing(
         self,
         connection: &mut Connection,

@@ -8,13 +8,13 @@ use crate::base::{Endpoint, Fault, Kind, run_with_timeout};
 use crossbeam_channel::never;
 use std::time::Duration;
 
-/// A node that takes longer to accept a connection is treated as down, which costs one request.
+/// The timeout for connecting to a node. A slower node is treated as down, which only costs one more request.
 const DIAL_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The limit per node including name resolution, which has no timeout of its own.
+/// The timeout for checking one node, including name resolution, which has no timeout of its own.
 const NODE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// [`inspect_briefly`] for the work queue, with [`verify_zeros`].
+/// Counts the work queue with [`inspect_briefly`], and checks the counts with [`verify_zeros`].
 pub fn inspect_work_queue(
     connection: &Connection,
     work: &QueueName,
@@ -25,10 +25,12 @@ pub fn inspect_work_queue(
         .transpose()
 }
 
-/// Returns the `counts` of the work queue, corrected if they are false zeros.
+/// Returns the `counts` of the work queue. If both are zero, checks that the cluster really knows them,
+/// and corrects the number of ready tasks where it can.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] if they may be false, or a transient fault if the check cost the connection.
+/// Fails with [`Kind::Unavailable`] if the zeros may be false, or with a transient fault if the
+/// connection was lost during the check.
 pub fn verify_zeros(
     connection: &Connection,
     work: &QueueName,
@@ -50,7 +52,7 @@ pub fn verify_zeros(
     let name = work.clone();
     let request = move |shared: &mut Connection| shared.channel()?.count_by_leader(name.as_str());
     let no_leader = "it has no leader, or has lost a majority of its nodes";
-    // A list of two usually names a part of a larger cluster.
+    // One node that is down proves no minority, because two URLs usually name only a part of a larger cluster.
     let is_in_minority = down > 1 && 2 * down > connection.other_nodes.len();
     match connection.request_briefly(work.as_str(), request) {
         Some(Ok(ready)) => Ok(Declared { ready, ..counts }),
@@ -59,14 +61,14 @@ pub fn verify_zeros(
             Kind::Unavailable,
             "too many nodes are down, and asking its leader needs the read permission",
         )),
-        // The user may not read, or the queue has a single active consumer.
+        // The user lacks the read permission, or the queue has a single active consumer.
         Some(Err(_)) => Ok(counts),
         None => Err(unknown(Kind::Unavailable, no_leader)),
     }
 }
 
-/// Without a majority, Khepri still counts queues, but leaves every change unanswered. A refusal is
-/// a reply.
+/// Whether the cluster replies to a request for a change; a refusal counts as a reply. Without a
+/// majority, Khepri still counts queues, but leaves every change unanswered.
 fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
     let writable = Auxiliary::ControlExchange.name(work);
     let readable = Auxiliary::StreamExchange.name(work);
@@ -74,7 +76,7 @@ fn accepts_changes(connection: &Connection, work: &QueueName) -> bool {
     connection.request_briefly("", probe).is_some()
 }
 
-/// How many of the listed nodes accept no connection.
+/// Counts the other nodes in the list of URLs that accept no connection.
 fn nodes_down(connection: &Connection) -> usize {
     let margin = 2 * connection.round_trip();
     let is_up = |node: &Endpoint| {

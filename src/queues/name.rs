@@ -15,12 +15,12 @@ pub const DEFAULT_QUEUE: &str = "task_queue";
 pub struct QueueName(String);
 
 impl QueueName {
-    /// The name on the wire, not escaped.
+    /// Returns the name on the wire, not escaped.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The default name of this queue's dead-letter queue.
+    /// Returns the default name of this queue's dead-letter queue.
     pub fn dead_letters(&self) -> Self {
         Self(Auxiliary::DeadLetters.name(self))
     }

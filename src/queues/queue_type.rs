@@ -34,7 +34,7 @@ impl QueueType {
         }
     }
 
-    /// The arguments for an auxiliary queue. The type is explicit, to override the vhost's default.
+    /// Returns the arguments for an auxiliary queue. The type is explicit, to override the vhost's default.
     pub(super) fn arguments(self) -> QueueArguments {
         let arguments = QueueArguments::default().with_text("x-queue-type", self.name());
         match self {

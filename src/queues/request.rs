@@ -1,8 +1,8 @@
 //! Declare requests to the broker.
 //!
-//! The procedures that declare queues do no I/O. They send each request through an [`Requester`]. If no
-//! reply is available yet, it returns [`Stop::Unanswered`], and the caller reruns the procedure once
-//! the reply has arrived.
+//! The procedures that declare queues do no I/O. They send each request through a [`Requester`]. If no
+//! reply is available yet, the requester returns [`Stop::Unanswered`], and the caller reruns the
+//! procedure once the reply has arrived.
 
 use super::durability::{make_durable, may_lose_new_queue};
 use crate::amqp::{BrokerVersion, Channel, Connection, Declared, QueueArguments};
@@ -13,9 +13,7 @@ use crate::task::SHORT_STRING_MAX;
 /// One declare request. A refusal closes the channel.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclareRequest {
-    /// The queue's name.
     pub queue: String,
-    /// The kind of declaration.
     pub what: DeclareMode,
 }
 
@@ -69,7 +67,8 @@ impl DeclareRequest {
         Self { queue, what }
     }
 
-    /// Sends the request. Returns the counts, which may be false, and the channel unless the broker closed it.
+    /// Sends the request. Returns the queue's counts, and the channel unless the broker closed it. The
+    /// counts may be false zeros, as from a quorum queue without a leader.
     pub fn put(
         &self,
         channel: Channel,
@@ -120,15 +119,16 @@ fn reports_missing(fault: &Fault, queue: &str) -> bool {
     fault.reply().is_some_and(|reply| is_missing(reply, queue))
 }
 
-/// Passively declares a queue. Returns `None` if it does not exist. The counts may be false.
+/// Passively declares a queue. Returns `None` if it does not exist. The counts may be false zeros, as
+/// from a quorum queue without a leader.
 pub fn inspect(connection: &mut Connection, queue: &str) -> Result<Option<Declared>, Fault> {
     if_exists(connection, queue, Channel::inspect)
 }
 
-/// The counts of a queue, or `None` if it does not exist. Takes less than two seconds.
+/// Returns the counts of a queue, or `None` if it does not exist. Takes less than two seconds.
 ///
 /// # Errors
-/// [`Kind::Unavailable`] if the queue does not respond, or its counts may be false.
+/// Fails with [`Kind::Unavailable`] if the queue does not respond, or if its counts may be false.
 pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<Declared>, Fault> {
     let name = queue.to_owned();
     let counted = connection.request_briefly(queue, move |shared| {
@@ -149,7 +149,7 @@ pub fn inspect_briefly(connection: &Connection, queue: &str) -> Result<Option<De
     }
 }
 
-/// [`inspect_briefly`] for queues whose order does not matter.
+/// Calls [`inspect_briefly`] for each of the `queues`. The requests may reach the broker in any order.
 pub fn inspect_all(
     connection: &Connection,
     queues: impl IntoIterator<Item = impl AsRef<str> + Send>,
@@ -172,7 +172,7 @@ fn if_exists(
     }
 }
 
-/// The conflicting argument, if `fault` is a refused redeclaration.
+/// Returns the conflicting argument, if `fault` is a refused redeclaration.
 pub(super) fn mismatch(fault: &Fault) -> Option<Mismatch> {
     Mismatch::parse(&fault.reply()?.text)
 }

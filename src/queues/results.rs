@@ -21,12 +21,12 @@ impl ResultsName {
         Self(uuid::Uuid::now_v7().to_string())
     }
 
-    /// The name on the wire, not escaped.
+    /// Returns the name on the wire, not escaped.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The name of the results queue for `work`; `None` if it would be too long.
+    /// Returns the name of the results queue for `work`; `None` if it would be too long.
     pub fn queue(&self, work: &QueueName) -> Option<String> {
         let name = Auxiliary::Results(&self.0).name(work);
         // The collector's lock queue has the longest derived name.
@@ -65,22 +65,20 @@ impl fmt::Display for ResultsName {
 pub struct ResultsQueue {
     /// The name of the results.
     pub results: ResultsName,
-    /// The queue's name.
     pub name: String,
-    /// The queue's type.
     pub queue_type: QueueType,
     /// The broker deletes the queue after this long without a collector.
     pub expires: Duration,
 }
 
 impl ResultsQueue {
-    /// The arguments for declaring the queue.
+    /// Returns the arguments for declaring the queue.
     pub fn arguments(&self) -> QueueArguments {
         let arguments = self.queue_type.arguments();
         arguments.with_milliseconds("x-expires", self.expires)
     }
 
-    /// The queue that records how many results are expected and which were collected.
+    /// Returns the queue that records how many results are expected and which were collected.
     pub fn state(&self) -> Self {
         Self {
             name: Auxiliary::ResultsState.name(&self.name),
@@ -89,8 +87,8 @@ impl ResultsQueue {
     }
 }
 
-/// The `x-consumer-timeout` that in effect disables the acknowledgement timeout: one year. Only
-/// quorum queues of RabbitMQ 4.3 and later accept the argument.
+/// Returns an `x-consumer-timeout` of one year, which in effect disables the acknowledgement timeout. Returns `None`
+/// unless the queue is a quorum queue of RabbitMQ 4.3 or later, because no other queue accepts the argument.
 pub fn consumer_timeout(queue_type: QueueType, version: BrokerVersion) -> Option<Duration> {
     const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
     (queue_type == QueueType::Quorum && version >= (4, 3)).then_some(LONGEST)
@@ -118,7 +116,7 @@ impl ReplyPolicy {
         }
     }
 
-    /// The destination for the result of a task with this `reply_to`; `None` if it is not allowed.
+    /// Returns the destination for the result of a task with this `reply_to`; `None` if it is not allowed.
     pub fn destination(&self, reply_to: &str) -> Option<Destination> {
         // Other clients, such as RabbitMQ's RPC tutorial, use exclusive queues with
         // server-generated names.

@@ -20,7 +20,8 @@ pub fn declare_stream(
     channel.declare(&name, &stream.arguments(work)).map(drop)
 }
 
-/// Like [`declare_stream`], but without waiting: a refusal fails whatever the connection does next.
+/// Declares a stream like [`declare_stream`], but does not wait for the reply. If the broker refuses,
+/// the next operation on the connection fails.
 pub fn declare_stream_nowait(
     connection: &mut Connection,
     stream: Auxiliary<'_>,

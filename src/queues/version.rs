@@ -3,14 +3,14 @@
 use super::name::QueueName;
 use crate::amqp::BrokerVersion;
 
-/// The first version whose quorum queues have a message TTL, on which delay queues rest.
+/// The first version whose quorum queues have a message TTL, which delay queues need.
 const OLDEST_SUPPORTED: BrokerVersion = (3, 10);
 
 /// The version that fails to encode its reply when a queue is missing and the name is not ASCII.
 const ASCII_ONLY: BrokerVersion = (3, 13);
 
-/// The warning for a RabbitMQ that is too old, or that cannot handle the name of `queue`. Versions
-/// below 3 are unknown, or another broker's.
+/// Returns a warning if RabbitMQ is too old, or cannot handle the name of `queue`. A version below 3
+/// gets no warning, because it means that the version is unknown or that the broker is not RabbitMQ.
 pub fn version_warning(version: BrokerVersion, queue: &QueueName) -> Option<String> {
     let (major, minor) = version;
     let problem = if ((3, 0)..OLDEST_SUPPORTED).contains(&version) {

@@ -21,7 +21,6 @@ pub enum Declare {
 /// The user's settings for the work queue, which is always durable.
 #[derive(Clone, Debug)]
 pub struct WorkQueue {
-    /// The queue's name.
     pub name: QueueName,
     /// The required type; `None` accepts any.
     pub queue_type: Option<QueueType>,
@@ -32,7 +31,7 @@ pub struct WorkQueue {
 }
 
 impl WorkQueue {
-    /// The arguments for declaring the queue.
+    /// Returns the arguments for declaring the queue.
     pub fn arguments(&self) -> QueueArguments {
         let mut arguments = QueueArguments::default();
         if let Some(queue_type) = self.queue_type {
@@ -44,7 +43,7 @@ impl WorkQueue {
         arguments
     }
 
-    /// The existing queue's type, if a declaration failed on the type and the user required none.
+    /// Returns the existing queue's type, if `fault` reports a different type and the user did not require a type.
     fn other_type(&self, fault: &Fault) -> Option<String> {
         let mismatch = mismatch(fault)?;
         let adoptable = self.queue_type.is_none() && mismatch.argument == "x-queue-type";
@@ -52,8 +51,8 @@ impl WorkQueue {
     }
 
     /// Declares the queue. An existing queue of another type is adopted unless the user required a
-    /// type: RabbitMQ's tutorials declare theirs without a type until March 2026 and as `quorum`
-    /// since, and both must work.
+    /// type. The reason is that RabbitMQ's tutorials declared their queue without a type until March
+    /// 2026 and as `quorum` since then, and both queues must work.
     pub(super) fn ensure(
         &self,
         care: Thoroughness,
@@ -217,7 +216,7 @@ impl KnownQueue {
         }
     }
 
-    /// An existing queue that is used without knowing its arguments.
+    /// Describes an existing queue that is used without knowing its arguments.
     pub(super) fn unverified() -> Self {
         Self {
             has_unknown_arguments: true,

@@ -23,7 +23,7 @@ const SIZE: &str = "task-size";
 pub struct TaskBody {
     /// The body, or its beginning.
     pub bytes: Vec<u8>,
-    /// Bytes of the whole body.
+    /// The size of the whole body in bytes.
     pub size: usize,
 }
 
@@ -34,7 +34,7 @@ impl TaskBody {
         Self { bytes, size }
     }
 
-    /// The part of `body` that a result carries.
+    /// Copies the part of `body` that a result carries in its headers.
     pub fn repeated(body: &[u8]) -> Self {
         Self {
             bytes: prefix(body).to_vec(),
@@ -58,7 +58,7 @@ impl TaskBody {
         self.bytes.len() == self.size
     }
 
-    /// The body as one escaped, truncated line.
+    /// Formats the body as one escaped, truncated line.
     pub fn line(&self) -> String {
         truncated_line(&self.bytes, self.size)
     }
@@ -76,12 +76,12 @@ impl Task {
     }
 }
 
-/// The properties of a result without the task's body.
+/// Returns the properties of a result without the task's body.
 pub fn without_body(result: Properties) -> Properties {
     result.without_header(BODY).without_header(BODY_BASE64)
 }
 
-/// The part of a body that is copied, cut at a character boundary.
+/// Returns the part of a body that is copied, cut at a character boundary.
 fn prefix(body: &[u8]) -> &[u8] {
     let Some(cut) = body.get(..MAX_COPIED_BYTES) else {
         return body;

@@ -4,8 +4,8 @@ use super::headers;
 use super::message::Task;
 
 impl Task {
-    /// The body as a single value: a group of one item loses its terminator. Any other body is
-    /// unchanged, because its final newline may be data.
+    /// Returns the body as a single value. If the body is a group of one item, its terminator is
+    /// removed. Any other body is unchanged, because its final newline may be data.
     pub fn item(&self) -> &[u8] {
         match &self.body[..] {
             [item @ .., end @ (b'\n' | b'\0')]
@@ -17,7 +17,7 @@ impl Task {
         }
     }
 
-    /// The items of a group without their terminators, or else the whole body.
+    /// Returns the items of a group without their terminators. A body that is not a group is returned as one item.
     pub fn items(&self) -> Vec<&[u8]> {
         match &self.body[..] {
             [items @ .., end @ (b'\n' | b'\0')]

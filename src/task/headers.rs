@@ -9,7 +9,7 @@ pub const ATTEMPTS: &str = "task-attempts";
 pub const REDELIVERIES: &str = "task-redeliveries";
 /// The workers on which the task has failed, separated by spaces.
 pub const FAILED_ON: &str = "task-failed-on";
-/// How often a worker has left the task's last attempt to another.
+/// How often a worker has left the task's last attempt to another worker.
 pub const DEFERRALS: &str = "task-deferrals";
 /// The time of the first deferral, in milliseconds since 1970.
 pub const DEFERRED_AT: &str = "task-deferred-at";
@@ -25,7 +25,7 @@ pub const STDERR: &str = "task-stderr";
 pub const HOST: &str = "task-host";
 /// When the task was dead-lettered.
 pub const FAILED_AT: &str = "task-failed-at";
-/// Tells the dead letters of equal tasks from copies of one letter.
+/// A unique ID for each failure. It distinguishes the dead letters of identical tasks from copies of one dead letter.
 pub const FAILURE_ID: &str = "task-failure-id";
 /// The start of the last attempt, in milliseconds since 1970. Only results have it.
 pub const STARTED_AT: &str = "task-started-at";
@@ -35,7 +35,8 @@ pub const LOG: &str = "task-log";
 pub const KEY: &str = "task-key";
 /// Marks the body as terminated lines or NUL-terminated records. The value is the N of `new_task -n`.
 pub const GROUP: &str = "task-group";
-/// Marks an input of `worker run`. The value says how the run passes it: [`AS_ARGUMENT`] or [`ON_STDIN`].
+/// Marks a task as an input of `worker run`. The value says how the run passes the input to its
+/// command: [`AS_ARGUMENT`] or [`ON_STDIN`].
 pub const RUN: &str = "task-run";
 pub const AS_ARGUMENT: &str = "argument";
 pub const ON_STDIN: &str = "stdin";
@@ -57,13 +58,14 @@ pub fn is_ours(name: &str) -> bool {
     name.starts_with("task-") || name.starts_with("x-")
 }
 
-/// A count from a header, 0 where there is none.
+/// Returns the count in the task's `header`, or 0 if the header is missing or is not a number.
 pub fn count(task: &Task, header: &str) -> u64 {
     let text = task.properties.header(header);
     text.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// When the task was sent or last replayed, in seconds since 1970; 0 if it has a unique ID and was never replayed.
+/// Returns when the task was sent or last replayed, in seconds since 1970. Returns 0 if the task has a
+/// generated ID and was never replayed.
 pub fn sent_since(task: &Task) -> u64 {
     let sent = task
         .properties
@@ -77,17 +79,17 @@ pub fn sent_since(task: &Task) -> u64 {
     sent.unwrap_or(0).max(replayed)
 }
 
-/// The number of the task's current attempt, from 1.
+/// Returns the number of the task's current attempt, from 1.
 pub fn attempt(task: &Task) -> u64 {
     count(task, ATTEMPTS).saturating_add(1)
 }
 
-/// How often `task` was redelivered, including this delivery.
+/// Returns how often `task` was redelivered, including this delivery.
 pub fn redeliveries(task: &Task, redelivered: bool) -> u64 {
     count(task, REDELIVERIES).saturating_add(uncounted(task, redelivered))
 }
 
-/// The redeliveries that the header [`REDELIVERIES`] does not include yet.
+/// Returns the redeliveries that the header [`REDELIVERIES`] does not include yet.
 pub fn uncounted(task: &Task, redelivered: bool) -> u64 {
     // A quorum queue counts redeliveries itself; elsewhere the flag means at least one.
     let is_counted = task.properties.header(ACQUIRED_COUNT).is_some();
@@ -103,7 +105,7 @@ pub enum Place<'a> {
 }
 
 impl Place<'_> {
-    /// The word in [`FAILED_ON`]: the random end of a worker's ID, or `@` and a host name.
+    /// Returns the word in [`FAILED_ON`]: the random end of a worker's ID, or `@` and a host name.
     fn word(self) -> String {
         match self {
             Self::Worker(id) => id.rsplit('-').next().unwrap_or(id).to_owned(),
@@ -149,8 +151,8 @@ pub fn without_placement(mut task: Task) -> Task {
 /// The headers that describe a dead letter's failure, in display order.
 pub const FAILURE_HEADERS: [&str; 7] = [ERROR, ATTEMPTS, HOST, FAILED_AT, QUEUE, STDERR, LOG];
 
-/// The task to publish when a dead letter is replayed. The replay count keeps workers from mistaking
-/// it for a redelivery of the attempt that they have finished.
+/// Builds the task to publish when the dead letter `task` is replayed. The higher replay count keeps
+/// workers from mistaking the new task for a redelivery of an attempt that they have finished.
 pub fn replayed(task: &Task, now: SystemTime) -> Task {
     let replays = count(task, REPLAYS).saturating_add(1);
     let mut properties = task.properties.for_republish();

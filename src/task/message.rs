@@ -12,7 +12,6 @@ use uuid::Uuid;
 pub struct Task {
     /// Arbitrary bytes, shared with the task's retries and dead letter.
     pub body: Bytes,
-    /// Properties and headers.
     pub properties: Properties,
 }
 
@@ -26,20 +25,20 @@ impl From<Delivery> for Task {
 }
 
 impl Task {
-    /// The task ID; empty if the publisher set none.
+    /// Returns the task ID; empty if the publisher set none.
     pub fn id(&self) -> &str {
         self.properties.id().unwrap_or_default()
     }
 
-    /// The task's position in the list that `new_task` sent, from 1. The position is the last part
-    /// of the `correlation_id`, whose first part identifies the list.
+    /// Returns the task's position in the list that `new_task` sent, from 1. The position is the last
+    /// part of the `correlation_id`, whose first part identifies the list.
     pub fn number(&self) -> Option<u64> {
         let id = self.properties.correlation_id()?;
         id.rsplit('/').next()?.parse().ok()
     }
 
-    /// The position among the tasks that were sent as `batch`, from 1. Unlike [`Self::number`], it leaves no
-    /// gap for a record that was too large to send.
+    /// Returns the task's position among the tasks that were sent as `batch`, from 1. Unlike
+    /// [`Self::number`], the position leaves no gap for a record that was too large to send.
     pub fn position_in(&self, batch: &str) -> Option<u64> {
         let position = position_of_id(self.id(), batch).filter(|_| self.has_generated_id())?;
         let laps = self.number()?.checked_sub(position)? / MAX_POSITION_OF_ID;
@@ -52,8 +51,8 @@ impl Task {
         id.is_ok_and(|id| id.get_version_num() == 7) && self.id_time().is_some()
     }
 
-    /// The time embedded in a generated ID, since 1970. An ID whose time differs from the task's
-    /// timestamp was given by the user.
+    /// Returns the time embedded in a generated ID, since 1970. An ID whose time differs from the
+    /// task's timestamp was given by the user.
     fn id_time(&self) -> Option<Duration> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
         let id = Uuid::try_parse(self.id()).ok()?;
@@ -62,25 +61,25 @@ impl Task {
         (id_time.abs_diff(timestamp) <= Duration::from_secs(2)).then_some(id_time)
     }
 
-    /// The batch ID, if `new_task` generated the task's ID.
+    /// Returns the batch ID, if `new_task` generated the task's ID.
     pub fn batch(&self) -> Option<&str> {
         let id = self.id();
         self.has_generated_id().then(|| id.rsplit('-').next())?
     }
 
-    /// When the task was sent: to the millisecond with a generated ID, otherwise to the second.
+    /// Returns when the task was sent: to the millisecond with a generated ID, otherwise to the second.
     pub fn sent_at(&self) -> Option<SystemTime> {
         let timestamp = Duration::from_secs(self.properties.timestamp()?);
         UNIX_EPOCH.checked_add(self.id_time().unwrap_or(timestamp))
     }
 
-    /// A copy with these properties.
+    /// Returns a copy of the task that has the given `properties`.
     pub fn with(&self, properties: Properties) -> Self {
         let body = self.body.clone();
         Self { body, properties }
     }
 
-    /// The body as one escaped, truncated line.
+    /// Formats the body as one escaped, truncated line.
     pub fn line(&self) -> String {
         line(&self.body)
     }

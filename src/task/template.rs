@@ -10,7 +10,7 @@ use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use uuid::{Builder, Uuid};
 
-/// A batch ID has 48 bits.
+/// The largest batch ID, which has 48 bits.
 pub const MAX_BATCH: u64 = 0xffff_ffff_ffff;
 
 /// The user's settings for new tasks.
@@ -28,7 +28,6 @@ pub struct TaskOptions {
     pub has_key: bool,
     /// The most records in one body, if the bodies are groups.
     pub group: Option<NonZeroU32>,
-    /// The content type.
     pub content_type: Option<ShortString>,
     /// The batch ID; `None` generates one.
     pub batch: Option<u64>,
@@ -36,7 +35,7 @@ pub struct TaskOptions {
     pub run: Option<&'static str>,
 }
 
-/// A random batch ID.
+/// Generates a random batch ID.
 pub fn new_batch() -> u64 {
     // The low 48 bits of a UUID v7 are random.
     Uuid::now_v7().as_u64_pair().1 & MAX_BATCH
@@ -101,12 +100,12 @@ impl Template {
         id.into_uuid().to_string()
     }
 
-    /// The batch ID, as `worker cancel --batch` takes it.
+    /// Returns the batch ID, as `worker cancel --batch` takes it.
     pub fn batch(&self) -> String {
         format!("{:012x}", self.batch)
     }
 
-    /// Makes the next ID name this position, from 1.
+    /// Sets the sequence number so that the next generated ID contains `position`, which counts from 1.
     pub fn skip_to(&self, position: u64) {
         let count = position.saturating_sub(1) % MAX_POSITION_OF_ID;
         self.count.set(u32::try_from(count).unwrap_or_default());

@@ -17,8 +17,8 @@ pub fn is_valid_trace_value(value: &str) -> bool {
     (1..=VALUE_MAX).contains(&value.len()) && !value.contains(char::is_control)
 }
 
-/// Builds trace headers from the environment, read through `variable`, except those already
-/// `given`.
+/// Builds trace headers from the environment, which is read through `variable`. Headers that are
+/// already in `given` are left out.
 pub fn trace_headers(given: &[Header], variable: impl Fn(&str) -> Option<String>) -> Vec<Header> {
     let is_given = |name: &str| {
         given

@@ -1,9 +1,9 @@
 //! The body of a task that has a value from each of several lists.
 //!
-//! Stored data: later releases must still read it. The values are written like the words of a shell,
-//! as in `a.mov 'b c'`, so they may hold any byte and stay readable in messages.
+//! This format is stored in the broker, so later releases must still read it. The values are written like the words of
+//! a shell, as in `a.mov 'b c'`, so they may hold any byte and stay readable in messages.
 
-/// The body that holds these `values`.
+/// Joins `values` into one body, quoting them where necessary.
 pub fn join_values<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     let mut body = Vec::new();
     for value in values {
@@ -23,7 +23,7 @@ pub fn join_values<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
     body
 }
 
-/// The values in `body`, unless it does not hold exactly `count` of them.
+/// Splits `body` into its values. Returns `None` if it is malformed or does not hold exactly `count` values.
 pub fn split_values(body: &[u8], count: usize) -> Option<Vec<Vec<u8>>> {
     let (mut values, mut value) = (Vec::new(), Vec::new());
     let mut is_quoted = false;

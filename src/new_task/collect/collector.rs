@@ -18,8 +18,8 @@ use std::collections::HashSet;
 use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
-/// The initial prefetch, which keeps results in the broker when stdout is slow. It doubles whenever
-/// held results fill it.
+/// The initial prefetch. The limit keeps results in the broker when stdout is slow. It doubles whenever
+/// it is used up by results that `--keep-order` holds back.
 const PREFETCH: NonZeroU16 = NonZeroU16::new(64).unwrap();
 
 /// How often an idle collector reads the journal, which other senders and collectors may update.
@@ -42,7 +42,7 @@ pub struct Collector<'a, 'r> {
     state: State,
     /// The number of successful results received here.
     done: u64,
-    /// The failed results received here, each of which a later success may replace.
+    /// The failed results that this collector has received. A later success of the same task replaces its failure.
     failed: HashSet<ResultKey>,
     printer: Printer,
     reporter: &'a mut Reporter<'r>,
@@ -76,7 +76,7 @@ impl<'a, 'r> Collector<'a, 'r> {
         }
     }
 
-    /// The number of results that nobody has collected yet.
+    /// Returns the number of results that nobody has collected yet.
     pub fn remaining(&self) -> u64 {
         self.state.progress().waiting
     }
@@ -107,7 +107,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         Ok(())
     }
 
-    /// Collects over one connection. Returns the cause if a working connection was lost.
+    /// Collects results over one connection. Returns `None` when the set is complete, or the fault if a
+    /// connection that had been working was lost.
     fn run_connection(
         &mut self,
         mut connection: Connection,
@@ -184,7 +185,7 @@ impl<'a, 'r> Collector<'a, 'r> {
             }
             let capacity = usize::from(prefetch.get());
             if delivered >= capacity && self.printer.held() >= capacity {
-                // Held results fill the prefetch. They do not count against a new consumer.
+                // Held results have used up the prefetch. Start a new consumer, whose prefetch does not count them.
                 for delivery in consuming.cancel()? {
                     self.receive(delivery)?;
                 }
@@ -291,7 +292,8 @@ impl<'a, 'r> Collector<'a, 'r> {
         self.print_due()
     }
 
-    /// Drops held results that another collector printed after a lost connection requeued them.
+    /// Discards the held results that another collector has printed. That can happen after a lost
+    /// connection has requeued them.
     fn drop_collected(&mut self) {
         for key in self.printer.discard_collected(&self.state) {
             if !self.failed.remove(&key) {

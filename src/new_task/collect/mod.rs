@@ -24,7 +24,7 @@ pub fn run(
     let queue = config.results.queue(&config.send.queue, name)?;
     let index = IndexWriter::new(&connector, &config.send.queue);
     let (_, state) = read_journal(&connector, &queue, report).inspect_err(|fault| {
-        // The results may have expired, and have been the last.
+        // The results may have expired. If no other results remain, their index can be deleted too.
         if fault.kind == Kind::Queue {
             index.prune_results();
         }

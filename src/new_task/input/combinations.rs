@@ -2,15 +2,15 @@
 
 use crate::task::join_values;
 
-/// The most combinations of one job. A slip in the lists could otherwise fill the broker's disk.
+/// The maximum number of combinations in one job. A mistake in the lists could otherwise fill the broker's disk.
 pub(super) const MAX_COMBINATIONS: u64 = 100_000_000;
 
 pub(super) type Values = Vec<Vec<u8>>;
 
-/// How a list relates to the one before it.
+/// How a list is combined with the list before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
-    /// `:::`: each of its values meets each earlier one.
+    /// `:::`: each value of this list is combined with each value of the earlier lists.
     Product,
     /// `:::+`: the values are paired, until the shorter list ends.
     Shortest,
@@ -32,7 +32,7 @@ struct Factor {
 }
 
 impl Combinations {
-    /// `None` if there would be more than [`MAX_COMBINATIONS`].
+    /// Creates the iterator. Returns `None` if there would be more than [`MAX_COMBINATIONS`] combinations.
     pub fn new(lists: Vec<(Link, Values)>) -> Option<Self> {
         let is_empty = lists.iter().any(|(_, values)| values.is_empty());
         let mut factors: Vec<Factor> = Vec::new();
@@ -79,7 +79,7 @@ impl Iterator for Combinations {
         if self.next == self.total {
             return None;
         }
-        // The position is a number with a digit for each factor.
+        // The position is read as a mixed-radix number, in which each digit is an index into one factor.
         let mut position = usize::try_from(self.next).ok()?;
         self.next += 1;
         let mut values = Vec::new();

@@ -9,7 +9,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::{io, iter};
 
-/// The most lines and bytes of a file. It is held in memory, and might be an endless pipe.
+/// The maximum number of lines in a file of values; the next constant limits its bytes. The file is
+/// held in memory, and might be an endless pipe.
 const MAX_LINES: usize = 10_000_000;
 const MAX_BYTES: u64 = 256 << 20;
 
@@ -35,11 +36,11 @@ pub(super) fn open(
     separator: u8,
     empty: EmptyRecords,
 ) -> Result<(Reader, u64), Fault> {
-    // The first chunk has only what the readers of the files have to say.
+    // The first chunk has no records. It carries the warnings and the count of empty lines from reading the files.
     let mut remarks = Chunk::default();
     let mut loaded = Vec::new();
     for (index, list) in lists.iter().enumerate() {
-        // Skipping a line of a paired list would give all later ones the wrong partner.
+        // Skipping a line of a paired list would give all later lines the wrong partner.
         let mut links = lists.iter().skip(index).take(2).map(|it| it.link);
         let is_paired = links.any(|link| link != Link::Product);
         let empty = if is_paired { EmptyRecords::Keep } else { empty };

@@ -11,7 +11,7 @@ pub fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Opens a file. For a named pipe, this blocks until it has a writer.
+/// Opens a file, or stdin for `-`. For a named pipe, the call blocks until the pipe has a writer.
 pub fn open(path: &Path) -> io::Result<File> {
     if is_stdin(path) {
         return Ok(File::from(rustix::io::dup(io::stdin())?));
@@ -38,7 +38,7 @@ pub fn read_body(path: &Path) -> Result<Vec<u8>, Fault> {
     Ok(body)
 }
 
-/// The fault for a failed read. A [`Fault`] wrapped in `error` is returned unchanged.
+/// Converts the `error` of a failed read to a fault. A [`Fault`] wrapped in `error` is returned unchanged.
 pub fn read_error(path: &Path, error: io::Error) -> Fault {
     error.downcast().unwrap_or_else(|error| {
         let text = format!("cannot read {}: {error}", display_name(path));

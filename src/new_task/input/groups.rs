@@ -14,14 +14,15 @@ const MAX_GROUP_BYTES: usize = 8 << 20;
 /// How long a pipe may be silent before an incomplete group is sent.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
-/// Once all its clones are dropped, the lines of a pipe no longer wait for their group to fill.
+/// A guard that is held while tasks are being sent. Once all its clones are dropped, an incomplete
+/// group from a pipe is yielded at once instead of waiting for more lines.
 #[derive(Clone)]
 pub struct GroupGuard {
     _sender: Sender<()>,
 }
 
 impl GroupGuard {
-    /// Returns the guard, and a channel that disconnects with it.
+    /// Returns the guard, and a channel that disconnects when the guard and all its clones are dropped.
     pub fn new() -> (Self, Receiver<()>) {
         let (sender, stop) = bounded(0);
         (Self { _sender: sender }, stop)
@@ -40,7 +41,7 @@ pub struct Groups {
     records: u32,
     /// The number of the last task.
     number: u64,
-    /// A read error, which follows the group before it.
+    /// A read error, which is yielded after the incomplete group that was read before it.
     error: Option<io::Error>,
 }
 

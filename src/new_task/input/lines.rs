@@ -13,7 +13,7 @@ use std::io::{self, BufRead as _, BufReader, Read};
 /// endless.
 const MAX_SKIPPED: u64 = 4 << 30;
 
-/// More consecutive NUL bytes than this are not a list, but an input such as `/dev/zero`.
+/// The maximum number of consecutive NUL bytes. An input with more, such as `/dev/zero`, is not a list.
 const MAX_CONSECUTIVE_NULS: u32 = 1_000_000;
 
 const BOM_IGNORED: &str =
@@ -54,7 +54,7 @@ impl<R: Read> LineReader<R> {
         }
     }
 
-    /// Reads the next record and all that are already buffered. Returns `None` at the end.
+    /// Reads the next record, and any further records that are already buffered. Returns `None` at the end.
     pub fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
         let mut chunk = Chunk::default();
         if std::mem::take(&mut self.is_skipping) {
@@ -72,7 +72,7 @@ impl<R: Read> LineReader<R> {
                 }
                 LineEnd::EndOfInput => {
                     let (body, end) = self.clean(&mut chunk, body)?;
-                    // Only a terminator makes an empty record.
+                    // An empty record counts only if it has a terminator.
                     if !body.is_empty() {
                         self.push(&mut chunk, body, end)?;
                     }

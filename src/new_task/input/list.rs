@@ -56,7 +56,7 @@ impl ListSource {
         }
     }
 
-    /// The name of the input for the history, if it is a pipe.
+    /// Returns the name of the input for the history, if it is a pipe.
     pub fn pipe_name(&self) -> Option<String> {
         let metadata = match self {
             Self::Words { .. } | Self::Combined { .. } => return None,
@@ -66,7 +66,7 @@ impl ListSource {
         pipe_name(&metadata.ok()?)
     }
 
-    /// The instructions to show if the user has to type the list.
+    /// Returns the instructions to show if the user has to type the list.
     pub fn terminal_prompt(&self) -> Option<String> {
         let format = match self {
             Self::Lines { separator: 0, .. } => "each terminated by NUL",
@@ -103,7 +103,7 @@ pub struct TaskList {
     size: u64,
     /// The number of records read so far, whether selected or not.
     records_read: u64,
-    /// Keeps the groups whole until they have been compared with the job log.
+    /// Keeps incomplete groups from being yielded early until the list has been compared with the job log.
     group_guard: Option<GroupGuard>,
 }
 
@@ -134,7 +134,7 @@ impl TaskList {
         (self.size > 0).then_some(self.size)
     }
 
-    /// The guard to hold while tasks are being sent.
+    /// Returns the guard to hold while tasks are being sent.
     pub fn group_guard(&self) -> Option<GroupGuard> {
         self.group_guard.clone()
     }
@@ -145,7 +145,7 @@ impl TaskList {
         chunk.map_err(|error| read_error(&self.path, error))
     }
 
-    /// Makes `chunk` the next one.
+    /// Puts `chunk` back, so that the next read returns it.
     pub fn unread(mut self, chunk: Chunk) -> Self {
         self.reader = Box::new(iter::once(Ok(chunk)).chain(self.reader));
         self
@@ -265,7 +265,7 @@ fn line_reader(input: impl Read + Send + 'static, separator: u8, empty: EmptyRec
     Box::new(iter::from_fn(move || reader.next_chunk().transpose()))
 }
 
-/// Creates a reader of CSV rows. Reading the header may block, so it waits for the first chunk.
+/// Creates a reader of CSV rows. Reading the header may block, so it is put off until the first chunk is requested.
 fn csv_reader(file: File, options: CsvOptions, empty: EmptyRecords) -> Reader {
     let opened = iter::once_with(move || CsvReader::open(file, &options));
     Box::new(opened.flat_map(move |opened| -> Reader {

@@ -35,7 +35,8 @@ pub struct Pending {
     pipe: Option<String>,
     template: Template,
     generates_ids: bool,
-    /// The owner of the batch has numbered the records, and finds those numbers in the IDs.
+    /// Whether each task's ID contains its record's number. A caller that chooses the batch ID also
+    /// numbers the records, and later reads those numbers from the IDs.
     keeps_numbers: bool,
     is_halted: bool,
     read_error: Option<Fault>,
@@ -79,14 +80,14 @@ impl Pending {
         }
     }
 
-    /// The channel to wait on, if the buffer is empty and the input has not ended.
+    /// Returns the channel to wait on, if the buffer is empty and the input has not ended.
     pub fn chunks(&self) -> Option<&Chunks> {
         self.chunks
             .as_ref()
             .filter(|_| self.received.records.is_empty())
     }
 
-    /// Takes an item from [`Pending::chunks`]. `None` means the input has ended.
+    /// Handles an item that was received from [`Pending::chunks`]. `None` means that the input has ended.
     pub fn accept(&mut self, item: Option<Result<Chunk, Fault>>) {
         match item {
             Some(Ok(chunk)) => self.received.absorb(chunk),
@@ -138,7 +139,7 @@ impl Pending {
         Some(PendingTask { number, task, end })
     }
 
-    /// Stops offering tasks. The remaining records can still be copied.
+    /// Stops offering tasks. The remaining records can still be copied to the `--unsent` file.
     pub fn halt(&mut self) {
         self.is_halted = true;
     }
@@ -179,32 +180,32 @@ impl Pending {
         self.chunks.is_none()
     }
 
-    /// The number of empty records that were skipped since the last call.
+    /// Returns the number of empty records that were skipped since the last call.
     pub fn take_empty(&mut self) -> u64 {
         std::mem::take(&mut self.received.empty)
     }
 
-    /// The batch ID, unless the user chose the task's ID.
+    /// Returns the batch ID, unless the user chose the task's ID.
     pub fn batch(&self) -> Option<String> {
         self.generates_ids.then(|| self.template.batch())
     }
 
-    /// The batch ID in the history, which a task has even if the user chose its ID.
+    /// Returns the batch ID in the history, which a task has even if the user chose its ID.
     pub fn recorded_batch(&self) -> String {
         self.template.batch()
     }
 
-    /// The bytes read and the input's size, if that is known.
+    /// Returns the bytes read and the input's size, if that is known.
     pub fn position(&self) -> Option<(u64, u64)> {
         self.size.map(|size| (self.received.bytes, size))
     }
 
-    /// The number of tasks to send, if they were counted in advance.
+    /// Returns the number of tasks to send, if they were counted in advance.
     pub fn total(&self) -> Option<u64> {
         self.received.total
     }
 
-    /// The number of lines that were read, but wait in an incomplete group.
+    /// Returns the number of lines that were read, but wait in an incomplete group.
     pub fn held(&self) -> u32 {
         self.received.held
     }

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::num::NonZeroU64;
 
-/// Bytes per read: enough for few system calls, while the records read ahead stay within a megabyte.
+/// The number of bytes per read. It is large enough to need few system calls, and small enough that the
+/// records read ahead stay within a megabyte.
 pub const READ_SIZE: usize = 32 * 1024;
 
 pub(super) type Reader = Box<dyn Iterator<Item = io::Result<Chunk>> + Send>;
@@ -57,9 +58,9 @@ pub struct Chunk {
     pub empty: u64,
     /// The number of lines that wait in an incomplete group after this chunk.
     pub held: u32,
-    /// Signs that wrong tasks are sent, or some not at all. They are printed even with `--quiet`.
+    /// Warnings that wrong tasks may be sent, or that some tasks are left out. They are printed even with `--quiet`.
     pub warnings: Vec<String>,
-    /// Oddities that the reader has corrected.
+    /// Messages about oddities in the input that the reader has corrected.
     pub corrections: Vec<&'static str>,
 }
 
@@ -78,7 +79,7 @@ impl Chunk {
     }
 }
 
-/// The error for a body that no broker accepts.
+/// Returns the error for a body that no broker accepts.
 pub fn too_large(subject: &str) -> Fault {
     let text = format!(
         "{subject} is larger than 512 MiB, the most that RabbitMQ can be configured to accept; send a \

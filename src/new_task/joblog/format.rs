@@ -34,7 +34,7 @@ pub struct Row<'a> {
     pub received: u64,
     /// The exit code and the signal, at least one of which is 0.
     pub exit_status: (u8, u8),
-    /// One line, without tabs.
+    /// The `Command` column, which must contain no newline or tab.
     pub command: &'a str,
 }
 
@@ -112,7 +112,7 @@ pub fn command(body: &TaskBody) -> String {
     command
 }
 
-/// The `Exitval` and `Signal` columns. At least one is 0, as in GNU parallel.
+/// Returns the `Exitval` and `Signal` columns. At least one is 0, as in GNU parallel.
 fn exit_status(result: &TaskResult) -> (u8, u8) {
     match (result.exit_code, result.signal) {
         (None, Some(signal @ 1..)) => (0, signal),
@@ -122,7 +122,7 @@ fn exit_status(result: &TaskResult) -> (u8, u8) {
     }
 }
 
-/// The `Host` column, without whitespace because readers split on it.
+/// Returns the `Host` column, without whitespace because readers split on it.
 fn host(name: Option<&str>) -> String {
     // GNU parallel calls its own host `:`.
     let name = name.filter(|name| !["", ":"].contains(name));

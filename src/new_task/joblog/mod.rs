@@ -23,7 +23,8 @@ pub enum LogMode {
     Overwrite,
     /// Keep the lines of earlier `--collect` runs.
     Append,
-    /// Keep the lines of a run's earlier sessions. Its ledger says what is done.
+    /// Keep the lines of earlier sessions of `worker run`. The run's ledger, not the log, records which
+    /// inputs are done.
     Continue,
     Resume(Resend),
 }
@@ -35,7 +36,7 @@ pub enum Resend {
     Nothing,
     /// The failed tasks (`--resume-failed`).
     Failed,
-    /// The log does not decide this, so its tasks are not compared or remembered.
+    /// The log does not decide which tasks are sent again, so its tasks are neither compared nor remembered.
     Undecided,
 }
 
@@ -49,13 +50,13 @@ pub struct LoggedTasks {
 
 #[derive(Debug)]
 struct LoggedTask {
-    /// A hash of the `Command` column, since a log may have millions of lines.
+    /// A hash of the `Command` column. The text is not kept, because a log may have millions of lines.
     command_hash: u64,
     is_skipped: bool,
 }
 
 impl LoggedTasks {
-    /// The highest sequence number, or 0 for an empty log.
+    /// Returns the highest sequence number, or 0 for an empty log.
     pub fn last(&self) -> u64 {
         self.tasks.keys().max().copied().unwrap_or(0)
     }
@@ -85,19 +86,20 @@ impl LoggedTasks {
         })
     }
 
-    /// Hashes a `Command` column. Up to release 0.3.0, a line in mid-list kept its byte order mark.
+    /// Hashes a `Command` column without its leading byte order marks. Up to release 0.3.0, a line in
+    /// the middle of a list kept its mark.
     fn hash(&self, command: &[u8]) -> u64 {
         self.hasher.hash_one(without_boms(command))
     }
 }
 
-/// Whether `path` is a file with more in it than the first line of a job log.
+/// Whether `path` is a regular file that contains anything other than the header line of a job log.
 pub fn has_content(path: &Path) -> bool {
     let is_blank = || read_bounded(path, 1).is_ok_and(|text| HEADER.as_bytes().starts_with(&text));
     path.is_file() && !is_blank()
 }
 
-/// The error for a log that belongs to another list.
+/// Returns the error for a log that belongs to another list.
 pub fn list_mismatch(why: &str) -> io::Error {
     let text =
         format!("the job log belongs to another list of tasks: {why} (--joblog); nothing was sent");

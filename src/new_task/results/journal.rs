@@ -34,8 +34,8 @@ pub enum Found {
     Leftovers,
 }
 
-/// Returns the number of ready results and the merged state. The journal is locked meanwhile, and
-/// is consumed in one go so that latency does not multiply.
+/// Returns the number of ready results and the merged state. The journal is locked while it is read.
+/// Its messages are consumed together, so that they do not cost a round trip each.
 ///
 /// Fails with [`Kind::Queue`] if the result set does not exist.
 pub fn read(connection: &mut Connection, queue: &ResultsQueue) -> Result<(u32, State), Fault> {
@@ -93,7 +93,7 @@ fn messages(
     Ok((state, tokens))
 }
 
-/// Appends an update and waits for its confirm. A deleted journal needs no updates.
+/// Appends `update` to the journal and waits for its confirm. If the journal was deleted, that is not an error.
 pub fn append(
     connection: &mut Connection,
     queue: &ResultsQueue,
@@ -178,7 +178,7 @@ pub fn record(
     Ok(found)
 }
 
-/// A connector that ignores Ctrl+C, for the final update.
+/// Returns a copy of `connector` for the final journal update. The copy ignores Ctrl+C, and retries only briefly.
 pub fn for_cleanup(connector: &Connector) -> Connector {
     let mut connector = connector.clone();
     let is_interrupted = is_interrupted(&connector.options.when_interrupted);

@@ -23,17 +23,17 @@ impl NumberSet {
         self.0.extend(other.0.iter().cloned());
     }
 
-    /// The size of the set.
+    /// Returns how many numbers are in the set.
     pub fn len(&self) -> u64 {
         self.len_without(&Self::default())
     }
 
-    /// The highest number, or 0 for an empty set.
+    /// Returns the highest number, or 0 for an empty set.
     pub fn last(&self) -> u64 {
         self.0.last().map_or(0, |range| *range.end())
     }
 
-    /// The set difference, as ranges.
+    /// Returns the set difference, as ranges.
     fn ranges_without<'a>(&'a self, others: &'a Self) -> impl Iterator<Item = RangeInclusive<u64>> {
         self.0.iter().flat_map(move |range| others.0.gaps(range))
     }
@@ -42,14 +42,14 @@ impl NumberSet {
         Self(self.ranges_without(others).collect())
     }
 
-    /// The smallest member that is not in `others`.
+    /// Returns the smallest member that is not in `others`.
     pub fn first_without(&self, others: &Self) -> Option<u64> {
         self.ranges_without(others)
             .next()
             .map(|range| *range.start())
     }
 
-    /// The number of members that are not in `others`.
+    /// Returns the number of members that are not in `others`.
     pub fn len_without(&self, others: &Self) -> u64 {
         let len = |range: RangeInclusive<u64>| (range.end() - range.start()).saturating_add(1);
         self.ranges_without(others)
@@ -57,7 +57,7 @@ impl NumberSet {
             .fold(0, u64::saturating_add)
     }
 
-    /// The smallest positive number outside the set.
+    /// Returns the smallest positive number outside the set.
     pub fn first_missing(&self) -> u64 {
         let gap = self.0.gaps(&(1..=u64::MAX)).next();
         gap.map_or(u64::MAX, |gap| *gap.start())

@@ -46,10 +46,10 @@ impl ReorderBuffer {
         self.held.len()
     }
 
-    /// Keeps a result until its turn comes.
+    /// Stores `result` until the results before it have been printed.
     ///
     /// # Errors
-    /// [`Kind::InputOutput`]: the temporary file cannot be used.
+    /// Fails with [`Kind::InputOutput`] if the temporary file cannot be used.
     pub fn hold(&mut self, mut result: TaskResult) -> Result<(), Fault> {
         let size = result.stdout.len();
         let output = if self.held.is_empty() || self.in_memory + size <= MEMORY_LIMIT {

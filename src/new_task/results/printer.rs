@@ -22,7 +22,7 @@ pub struct PrinterConfig {
     pub log_mode: LogMode,
 }
 
-/// Takes each result from its arrival to its acknowledgement.
+/// Handles each result from its arrival until it can be acknowledged.
 pub struct Printer {
     format: ResultFormat,
     keep_order: bool,
@@ -69,7 +69,7 @@ impl Printer {
         self.keep_order
     }
 
-    /// The number of results that wait for an earlier one.
+    /// Returns the number of results that wait for an earlier one.
     pub fn held(&self) -> usize {
         self.buffer.len()
     }
@@ -127,12 +127,13 @@ impl Printer {
         self.log.as_mut().map_or(Ok(()), |log| log.add(result))
     }
 
-    /// Has a message acknowledged without printing it.
+    /// Marks the message of `token` for acknowledgement without printing it.
     pub fn discard(&mut self, token: AckToken) {
         self.acks.push(token);
     }
 
-    /// If the result `key` is held, keeps its newer message, discards the older and returns `true`.
+    /// Handles a duplicate of the result `key`. If that result is held, keeps the new `token`, marks
+    /// the older message for acknowledgement, and returns `true`.
     pub fn merge_duplicate(&mut self, key: ResultKey, token: AckToken) -> bool {
         let older = self.buffer.replace_token(key, token);
         self.acks.extend(older);
@@ -154,7 +155,7 @@ impl Printer {
         dropped.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// The results printed since [`Printer::clear_printed`], as a journal update.
+    /// Returns the results printed since [`Printer::clear_printed`], as a journal update.
     pub fn printed(&self) -> &State {
         &self.printed
     }

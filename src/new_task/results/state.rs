@@ -41,8 +41,8 @@ impl ResultKey {
 /// The tasks of one `new_task` run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Run {
-    /// Whether the sender recorded this run. Otherwise only a result names it, which anyone may
-    /// have published.
+    /// Whether the sender recorded this run in the journal. Otherwise the run is known only from a
+    /// result, which anyone may have published.
     is_registered: bool,
     /// Whether the sender has finished, so that no tasks will be added.
     is_closed: bool,
@@ -80,7 +80,8 @@ impl Run {
         self.collected.merge(&other.collected);
     }
 
-    /// The first task with an uncollected result. In an open run, any number may turn out to exist.
+    /// Returns the number of the first task whose result has not been collected. While the run is open,
+    /// its tasks are not known, so every number is assumed to be a task.
     fn next(&self) -> Option<u64> {
         if self.is_closed {
             self.sent.first_without(&self.collected)
@@ -91,7 +92,7 @@ impl Run {
 }
 
 impl State {
-    /// The update that registers a run or, with its `sent` tasks, closes it.
+    /// Builds the update that registers `run`. If its `sent` tasks are given, the update also closes the run.
     pub fn of(run: Uuid, sent: Option<NumberSet>) -> Self {
         let entry = Run {
             is_registered: true,
@@ -123,7 +124,7 @@ impl State {
         }
     }
 
-    /// Whether a result was collected. A collected failure does not cover a later success.
+    /// Whether the result `key` was collected. For a success (`is_done`), an earlier collected failure does not count.
     pub fn has(&self, key: ResultKey, is_done: bool) -> bool {
         let run = self.runs.get(&key.run);
         let collected = run.map(|run| if is_done { &run.done } else { &run.collected });
@@ -135,7 +136,7 @@ impl State {
         self.next().is_none() && self.runs.values().any(|run| run.is_registered)
     }
 
-    /// The first uncollected result, in task order.
+    /// Returns the first uncollected result, in task order.
     pub fn next(&self) -> Option<ResultKey> {
         let mut registered = self.runs.iter().filter(|(_, entry)| entry.is_registered);
         registered.find_map(|(run, entry)| {
@@ -146,7 +147,7 @@ impl State {
         })
     }
 
-    /// The task's sequence number in the job log, counted across runs. While an earlier run is
+    /// Returns the task's sequence number in the job log, counted across runs. While an earlier run is
     /// open, its size is unknown and an arbitrary unique number is used.
     pub fn number(&self, key: ResultKey) -> u64 {
         let before = self.runs.range(..key.run).map(|(_, run)| run);

@@ -73,8 +73,8 @@ impl TaskResult {
         self.outcome == "done" && self.status() == 0
     }
 
-    /// The status as a shell reports it: the exit code, or 128 plus the signal. Truncated output
-    /// counts as a failure.
+    /// Returns the status as a shell reports it: the exit code, or 128 plus the signal. Truncated
+    /// output counts as a failure.
     pub fn status(&self) -> u8 {
         match (self.exit_code, self.signal) {
             (Some(0) | None, None) if self.is_truncated => 1,

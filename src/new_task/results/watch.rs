@@ -9,20 +9,20 @@ use crate::queues::QueueName;
 use humantime::format_duration;
 use std::time::{Duration, Instant};
 
-/// The silence before the first poll, which gives a worker time to start.
+/// How long no result must arrive before the first poll. The delay gives a worker time to start.
 const FIRST_POLL_DELAY: Duration = Duration::from_secs(2);
 
 /// The interval between polls, each of which costs two round trips.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The silence after which an empty queue is reported although it has workers. AMQP does not show
-/// whether they are busy.
+/// How long no result must arrive before an empty queue is reported even though it has workers. AMQP
+/// does not show whether the workers are busy.
 const LONG_SILENCE: Duration = Duration::from_secs(60);
 
-/// How long reading the pause may keep results waiting.
+/// The timeout for checking whether the queue is paused. No results are handled during the check.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The round trips of reading the pause, which a distant broker adds to that.
+/// The round trips that the check for a pause needs. Their time is added to `PAUSE_TIMEOUT`.
 const PAUSE_ROUND_TRIPS: u32 = 12;
 
 /// Returns when `--wait-timeout` expires, counted from `last`. Fails if it has expired.
@@ -56,7 +56,7 @@ pub enum Stall {
 }
 
 impl Stall {
-    /// Finds out whether a pause is why the queue has no consumer.
+    /// Checks whether a pause explains why the queue has no consumer, and returns the corrected stall.
     pub fn check_for_pause(self, connector: &Connector, queue: &QueueName) -> Self {
         if self == (Self::QueueEmpty { has_workers: true }) {
             return self;
@@ -86,7 +86,7 @@ pub struct StallWatch {
 }
 
 impl StallWatch {
-    /// When to poll, if nothing has arrived since `last_progress`.
+    /// Returns when the next poll is due if nothing arrives after `last_progress`, or `None` if polling is disabled.
     pub fn next_poll(&self, last_progress: Instant) -> Option<Instant> {
         if self.is_disabled {
             return None;
@@ -111,7 +111,8 @@ impl StallWatch {
             // A deleted queue has lost its tasks, like a purged one.
             Err(fault) if fault.kind == Kind::Queue => Declared::default(),
             Err(fault) => {
-                // Polling is optional, and at a channel limit each poll costs the connection.
+                // Polling is optional, so it stops after a refusal. At a channel limit, each poll would
+                // close the connection.
                 self.is_disabled = fault.reply().is_some_and(|reply| reply.code != 404);
                 return None;
             }

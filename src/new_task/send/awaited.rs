@@ -18,7 +18,7 @@ enum Id {
 impl Id {
     fn new(text: &str) -> Self {
         match Uuid::try_parse(text) {
-            // Only the canonical spelling survives the round trip.
+            // Only an ID in canonical spelling can be restored exactly from a `Uuid`.
             Ok(uuid) if uuid.to_string() == text => Self::Uuid(uuid),
             _ => Self::Text(text.into()),
         }
@@ -32,7 +32,7 @@ impl Id {
     }
 }
 
-/// A result that no task awaits: a duplicate, or a foreign message with the default key.
+/// A result that no task awaits: a duplicate, or a message that is not from this run. The latter has the default key.
 pub struct Unexpected {
     pub key: ResultKey,
     pub token: AckToken,
@@ -54,7 +54,7 @@ struct AwaitedTask {
 #[derive(Debug, Default)]
 pub struct AwaitedResults {
     awaited: BTreeMap<u64, AwaitedTask>,
-    /// The results queue. Without one, a result can only reach the channel that published its task.
+    /// The results queue. Without a results queue, a result can only reach the channel that published its task.
     queue: Option<ResultsQueue>,
     /// Distinguishes this run from other senders to the same result set.
     run: Uuid,
@@ -92,17 +92,17 @@ impl AwaitedResults {
         self.awaited.remove(&number);
     }
 
-    /// The journal update that registers this run.
+    /// Returns the journal update that registers this run.
     pub fn opening_update(&self) -> State {
         State::of(self.run, None)
     }
 
-    /// The journal update that closes this run.
+    /// Returns the journal update that closes this run.
     pub fn closing_update(&self) -> State {
         State::of(self.run, Some(self.sent()))
     }
 
-    /// The number of confirmed tasks that are still awaited.
+    /// Returns the number of confirmed tasks that are still awaited.
     pub fn unanswered(&self) -> u64 {
         self.sent().len_without(&self.not_awaited)
     }
@@ -165,7 +165,7 @@ impl AwaitedResults {
             .map(|awaited| awaited.id.into_string())
     }
 
-    /// The first awaited task. All earlier results have arrived or never will.
+    /// Returns the key of the first awaited task. All earlier results have arrived or never will.
     pub fn first(&self) -> ResultKey {
         let first = self.awaited.keys().next();
         first.map_or(ResultKey::LAST, |number| self.key(*number))
@@ -203,7 +203,7 @@ impl AwaitedResults {
         gone
     }
 
-    /// All tasks that reached the queue, with or without a result.
+    /// Returns the numbers of all tasks that reached the queue, with or without a result.
     fn sent(&self) -> NumberSet {
         let mut sent = self.not_awaited.clone();
         let confirmed = self.awaited.iter().filter(|(_, task)| task.is_confirmed);

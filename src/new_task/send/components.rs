@@ -9,14 +9,14 @@ use crate::new_task::results::Printer;
 pub struct Components<'r> {
     pub pending: Pending,
     pub recorder: Recorder,
-    /// Present during the run, with `--history`.
+    /// The history's writer. It is present only with `--history`, and only while tasks are being sent.
     pub history: Option<BatchHistory>,
     pub printer: Printer,
     pub reporter: Reporter<'r>,
 }
 
 impl Components<'_> {
-    /// Prints what the reader has noticed since the last call.
+    /// Prints the warnings about the input that have accumulated since the last call.
     pub fn warn_about_input(&mut self) {
         for text in self.pending.take_corrections() {
             self.reporter.warn(text);

@@ -82,7 +82,7 @@ pub fn publish(
     let flushed = parts.recorder.flush();
     let connector = journal::for_cleanup(connector);
     let closed = match awaited.queue() {
-        // Without a queue, held results exist nowhere else.
+        // Without a results queue, the held results exist nowhere else, so they are printed now.
         None => parts
             .printer
             .print_until(ResultKey::LAST, &mut parts.reporter),
@@ -147,8 +147,8 @@ fn prepare_results(
     }
 }
 
-/// Journals the results that `--wait` has not printed, held ones included, and says how to collect
-/// them. `connector` is `None` if the broker is unreachable.
+/// Records in the journal which results `--wait` has not printed, including held results, and prints
+/// the command that collects them. `connector` is `None` if the broker is unreachable.
 fn leave_for_collect(
     config: &SendConfig,
     awaited: &AwaitedResults,

@@ -4,7 +4,8 @@ use crate::amqp::connector::RetryFor;
 use crate::base::Fault;
 use std::time::{Duration, Instant};
 
-/// The sender counts as idle for at least this long, so that `--retry-for 0s` tolerates outages too.
+/// The minimum time for which an outage is tolerated after the sender was last idle. It lets an idle
+/// sender survive an outage even with `--retry-for 0s`.
 const MIN_GRACE: Duration = Duration::from_millis(100);
 
 /// Decides which connection errors are reported and which are fatal.
@@ -39,8 +40,7 @@ impl Outage {
         self.last_idle = now;
     }
 
-    /// Whether `fault` differs from the previous one. Retries can go on indefinitely, so repeats
-    /// are not reported.
+    /// Whether `fault` differs from the previous fault. Retries can go on indefinitely, so repeats are not reported.
     pub fn should_report(&mut self, fault: &Fault) -> bool {
         let previous = self.last_reported.replace(fault.to_string());
         previous != self.last_reported

@@ -1,4 +1,4 @@
-//! The queues that give way when `max-queues` leaves no room for one that the work needs.
+//! The queues that are deleted when the broker's `max-queues` leaves no room for a queue that tasks need.
 
 use super::{GUESSED_DELAYS, Index};
 use crate::amqp::Connection;
@@ -7,7 +7,7 @@ use crate::queues::auxiliary::Auxiliary;
 use crate::queues::name::QueueName;
 use std::time::Duration;
 
-/// A queue that only helps the subcommands to see the job.
+/// A queue that tasks do not need. It only helps the subcommands of `worker` to find other queues and workers.
 #[derive(Clone, Copy, Debug)]
 pub enum OptionalQueue {
     Index(Index),
@@ -16,8 +16,8 @@ pub enum OptionalQueue {
 }
 
 impl OptionalQueue {
-    /// The least missed come first. Results that are not listed still expire, and the usual delays are
-    /// found without an index.
+    /// The order in which the queues are deleted, from the least important to the most. Results that
+    /// are not listed still expire, and the usual delays are found without an index.
     pub const DELETION_ORDER: [Self; 3] = [
         Self::Index(Index::Results),
         Self::Index(Index::Delays),
@@ -31,7 +31,7 @@ impl OptionalQueue {
         }
     }
 
-    /// Whether the existing queue with this name is ours.
+    /// Whether the existing queue with this name has the arguments that this program gives it.
     pub(super) fn is_own(
         self,
         connection: &mut Connection,
@@ -49,7 +49,7 @@ impl OptionalQueue {
         }
     }
 
-    /// The warning to print after the deletion, if that hides tasks.
+    /// Returns the warning to print after this queue is deleted, if the deletion may hide tasks or workers.
     pub(super) fn warning(self, connection: &mut Connection, work: &QueueName) -> Option<String> {
         let hidden = match self {
             Self::Index(Index::Delays) if may_list_unusual_delays(connection, work) => {
@@ -66,7 +66,7 @@ impl OptionalQueue {
     }
 }
 
-/// Whether the index of delays has an entry that nobody would guess, or cannot be read.
+/// Whether the index of delays lists a delay that is not in `GUESSED_DELAYS`, or cannot be read.
 fn may_list_unusual_delays(connection: &mut Connection, work: &QueueName) -> bool {
     let Ok(entries) = Index::Delays.read(connection, work) else {
         return true;

@@ -37,19 +37,20 @@ impl IndexWriter {
         }
     }
 
-    /// Lists new results, if the broker allows it. Results that are not listed still expire.
+    /// Adds `name` to the index of results, if the broker allows it. Results that are not listed still expire.
     pub fn record_results(&self, name: &ResultsName) {
         let name = name.as_str().to_owned();
         let appended = self
             .try_briefly(move |connection, work| append(connection, work, Index::Results, &name));
         if matches!(appended, Ok(Some(Lifetime::Expiring))) {
-            // The index has just responded. A replacement that is abandoned halfway loses entries.
+            // No overall timeout applies here, because a replacement that is abandoned halfway loses
+            // entries. The index has just responded, so its node is up.
             let _ = self.with_connection(|connection| remove_expiry(connection, &self.work.name));
         }
     }
 
-    /// Leaves `entry` for `worker wait` among the delays, if the broker allows it. A signal does not
-    /// prevent that. Notices expire, so that they do not displace the delays.
+    /// Appends the notice `entry` for `worker wait` to the index of delays, if the broker allows it. A
+    /// signal does not interrupt the write. Notices expire, so that they do not displace the delays.
     pub fn record_notice(&self, entry: String) {
         let mut writer = self.clone();
         writer.connector.options.when_interrupted = never();
@@ -59,7 +60,8 @@ impl IndexWriter {
         });
     }
 
-    /// Lists a new delay queue. Returns a warning if nobody will find it.
+    /// Adds `delay` to the index of delays. Returns a warning if that fails and the queue cannot be
+    /// found without the index.
     fn record_delay(&self, delay: Duration) -> Option<String> {
         let work = &self.work.name;
         let entry = delay.as_millis().to_string();
@@ -80,7 +82,8 @@ impl IndexWriter {
         ))
     }
 
-    /// Removes the oldest entries whose results are gone, and with the last one the index.
+    /// Removes the oldest entries of the index of results, as long as their queues no longer exist.
+    /// Deletes the index if no entry remains.
     pub fn prune_results(&self) {
         let _ = self.try_briefly(prune);
     }
@@ -88,7 +91,8 @@ impl IndexWriter {
     /// Sends `request` like [`DeclareRequest::put`], and maintains the indexes.
     ///
     /// A delay queue is recorded when it is found missing, before it is created, so that no crash
-    /// leaves it unlisted. A request that `max-queues` refuses is repeated without the optional queues.
+    /// leaves it unlisted. If `max-queues` refuses the request, the optional queues are deleted one at
+    /// a time, and the request is repeated after each deletion.
     pub fn put(
         &self,
         request: &DeclareRequest,
@@ -107,7 +111,8 @@ impl IndexWriter {
                 .as_ref()
                 .is_err_and(|fault| fault.limit() == Some(Limit::Queues))
             {
-                // The request follows the deletion directly, or a worker could take the place again.
+                // The request follows the deletion directly. Otherwise a worker could create a queue in
+                // the freed place.
                 self.delete_with(optional, &mut warn, |channel, queue| {
                     channel.delete_nowait(queue)?;
                     (result, _) = request.put(channel, version);
@@ -118,7 +123,7 @@ impl IndexWriter {
         (result, channel)
     }
 
-    /// The delay in the queue's name, if `request` has found a delay queue missing.
+    /// Returns the delay in the queue's name, if `request` has found a delay queue missing.
     fn missing_delay(&self, request: &DeclareRequest, fault: &Fault) -> Option<Duration> {
         let is_missing =
             request.what == DeclareMode::Passive && is_missing(fault.reply()?, &request.queue);
@@ -132,7 +137,8 @@ impl IndexWriter {
         })
     }
 
-    /// Calls `delete` if `optional` exists, and warns about what that hides. Returns whether it succeeded.
+    /// Calls `delete` if the queue `optional` exists, and warns if the deletion may hide tasks or
+    /// workers. Returns whether the queue was deleted.
     fn delete_with(
         &self,
         optional: OptionalQueue,
@@ -159,7 +165,7 @@ impl IndexWriter {
         has_deleted
     }
 
-    /// Waits only briefly for `change`, as the index's node may be down.
+    /// Runs `change` on a new connection with a short timeout, because the index's node may be down.
     fn try_briefly<T: Send + 'static>(
         &self,
         change: impl FnOnce(&mut Connection, &QueueName) -> Result<T, Fault> + Send + 'static,
@@ -173,7 +179,7 @@ impl IndexWriter {
         changed.unwrap_or_else(|| Err(Fault::new(Kind::Unavailable, "its node may be down")))
     }
 
-    /// Returns `None` under `--no-declare`, which leaves the indexes alone.
+    /// Runs `change` on a new connection. With `--no-declare`, leaves the indexes unchanged and returns `None`.
     fn with_connection<T>(
         &self,
         change: impl FnOnce(&mut Connection) -> Result<T, Fault>,
@@ -188,7 +194,8 @@ impl IndexWriter {
     }
 }
 
-/// Appends `entry`, and creates the index if it is missing. Returns whether the index expires.
+/// Appends `entry`, and creates the index if it is missing. Returns the index's lifetime, which shows
+/// whether the index expires.
 fn append(
     connection: &mut Connection,
     work: &QueueName,
@@ -236,7 +243,7 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     let Some(mut entries) = Index::Results.hold(&channel, connection, work)? else {
         return Ok(());
     };
-    // While the entries are held, a new one stays ready and prevents the deletion.
+    // While the entries are held, a newly appended entry stays ready and prevents the deletion.
     channel.delete_empty(&queue)?;
     channel.declare(&queue, &object.arguments(work))?;
     let last = entries.pop_last();
@@ -246,7 +253,7 @@ fn remove_expiry(connection: &mut Connection, work: &QueueName) -> Result<(), Fa
     }
     drop(burst);
     drop(channel);
-    // Its confirm shows that the queue has written the others too.
+    // The confirm of the last entry shows that the queue has written the other entries too.
     last.map_or(Ok(()), |last| {
         append(connection, work, Index::Results, &last).map(drop)
     })
@@ -264,7 +271,7 @@ fn prune(connection: &mut Connection, work: &QueueName) -> Result<(), Fault> {
         if results_exist(connection, work, &entry.body)? {
             break;
         }
-        // While this entry is held, a new one stays ready and prevents the deletion.
+        // While this entry is held, a newly appended entry stays ready and prevents the deletion.
         if channel.inspect(&queue)?.ready == 0 {
             return channel.delete_empty(&queue);
         }

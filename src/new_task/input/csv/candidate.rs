@@ -1,10 +1,10 @@
-//! One reading of the sample: where its header is, and how plausible that is.
+//! One way to parse the sample of a CSV file: which row is the header, and how plausible that choice is.
 
 use super::rows::malformed;
 use super::sample::{Cell, SampleRow};
 use std::io;
 
-/// The most rows that may be a title although they are as wide as the table.
+/// The maximum number of rows that can be taken for a title if they are as wide as the table.
 const MAX_WIDE_TITLE_ROWS: usize = 5;
 
 /// The sample as parsed with one separator.
@@ -17,7 +17,7 @@ pub struct Candidate {
 }
 
 impl Candidate {
-    /// A table that starts with the first of `rows`.
+    /// Creates a candidate whose header is the first of `rows`.
     pub fn new(separator: u8, rows: Vec<SampleRow>) -> Self {
         Self {
             separator,
@@ -39,7 +39,7 @@ impl Candidate {
         self.table.first().map(|header| header.line)
     }
 
-    /// The number of fields in the header.
+    /// Returns the number of fields in the header.
     fn width(&self) -> usize {
         self.table.first().map_or(0, |header| header.cells.len())
     }
@@ -51,7 +51,7 @@ impl Candidate {
             .is_some_and(|header| header.has_open_parenthesis)
     }
 
-    /// The number of rows as wide as the header, or 0 if the separator does not split the header.
+    /// Returns the number of rows as wide as the header, or 0 if the separator does not split the header.
     pub fn score(&self) -> usize {
         let fits = |row: &&SampleRow| row.cells.len() == self.width() && self.width() > 1;
         self.table.iter().filter(fits).count()
@@ -82,7 +82,8 @@ impl Candidate {
         Ok(())
     }
 
-    /// Why the header may be the wrong row, as the end of a sentence that names it.
+    /// Returns the reason why the chosen header may be the wrong row, if there is one. The text
+    /// continues a warning that begins with `using line N as the header`.
     pub fn header_doubt(&self) -> Option<String> {
         let (header, below) = self.table.split_first()?;
         let after_comments = below.iter().find(|row| !row.is_comment);
@@ -118,7 +119,7 @@ impl Candidate {
         }
     }
 
-    /// The line of the first data row, if it has only words and all later rows have numbers.
+    /// Returns the line number of the first data row, if that row has only words and all later rows have numbers.
     pub fn names_above_numbers(&self) -> Option<u64> {
         let [header, first, rest @ ..] = &self.table[..] else {
             return None;
@@ -129,7 +130,7 @@ impl Candidate {
         (has_names && has_numbers).then_some(first.line)
     }
 
-    /// Whether the first row has only words, one of them above a column of numbers or paths.
+    /// Whether the first row has only words, and at least one word stands above a column of numbers or paths.
     pub fn starts_with_words(&self) -> bool {
         let [first, rest @ ..] = &self.table[..] else {
             return false;
@@ -146,7 +147,7 @@ impl Candidate {
             && (0..first.cells.len()).any(is_above_data)
     }
 
-    /// For each column, whether its values from the third row on are numbers.
+    /// Returns, for each column, whether its values from the third row on are numbers.
     pub fn number_columns(&self) -> Vec<bool> {
         let rows = self.table.get(2..).unwrap_or_default();
         let has_numbers = |column: usize| {
@@ -159,8 +160,8 @@ impl Candidate {
         (0..self.width()).map(has_numbers).collect()
     }
 
-    /// Whether the rows above the header are a title. They could also be the start of a
-    /// single-column table in which a value contains the separator, or has a remark beside it.
+    /// Whether the rows above the header are clearly a title. The alternative is that they start a single-column table,
+    /// and the supposed header is a value that contains the separator or has a remark beside it.
     fn has_evident_title(&self) -> bool {
         let (Some(title), Some(above), [header, below @ ..]) =
             (self.title.first(), self.title.last(), &self.table[..])
@@ -174,7 +175,8 @@ impl Candidate {
             .all(|row| row.has_phrase || row.has_number());
         let is_sentence = title.has_phrase && is_prose && !header.is_spaced && !header.has_number();
         let is_table = 2 * self.score() > self.table.len() && (!below.is_empty() || is_padded);
-        // A path or a number among its like is a value. Plain words leave only a suspicion.
+        // If the header starts with a path or a number, and so does its neighbour, the header is
+        // probably a value. Plain words allow no such conclusion.
         let neighbour = below.first().unwrap_or(above);
         let is_value = matches!(header.cells[..], [Cell::Path | Cell::Number, ..])
             && header.cells.first() == neighbour.cells.first();
@@ -189,7 +191,7 @@ fn is_sparse(rows: &[SampleRow]) -> bool {
     2 * filled <= rows.len()
 }
 
-/// The index of the likeliest header: a row of names that follows a blank row and is wider than
+/// Returns the index of the likeliest header: a row of names that follows a blank row and is wider than
 /// everything above it, or else the first row with several columns.
 fn find_header(rows: &[SampleRow]) -> usize {
     let mut widest = 0;
@@ -210,7 +212,8 @@ fn find_header(rows: &[SampleRow]) -> usize {
         .unwrap_or(0)
 }
 
-/// A row after an early blank row that could be the header, below a title of the same width.
+/// Looks for another possible header: a row that follows a blank row near the top of the table.
+/// `header` would then be part of a title that is as wide as the table.
 fn later_header<'a>(header: &SampleRow, below: &'a [SampleRow]) -> Option<&'a SampleRow> {
     let gap = below
         .iter()

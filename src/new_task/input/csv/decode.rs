@@ -3,7 +3,7 @@
 use crate::base::BOM;
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 
-/// Stands in for invalid UTF-16. It is invalid in UTF-8 too, so the parser reports its line.
+/// The byte that replaces invalid UTF-16. The byte is invalid in UTF-8 too, so the parser reports its line.
 const INVALID: u8 = 0xff;
 
 /// Returns `input` as UTF-8 without a byte order mark. The result is not validated.

@@ -11,7 +11,7 @@ use std::io::{self, Read};
 /// The column names, from the file's header or from `--csv-columns`.
 pub struct Header {
     names: StringRecord,
-    /// The key of each column. One without a name has a generated key, or none if it must stay empty.
+    /// The JSON key of each column. An unnamed column has a generated key, or `None` if the column must stay empty.
     keys: Vec<Option<String>>,
     /// The header's line in the file, if it has one.
     line: Option<u64>,
@@ -45,7 +45,7 @@ impl Header {
             );
             return Err(malformed(row.line, cause));
         }
-        // pandas and R leave the first column unnamed. Elsewhere, a gap suggests a misplaced header.
+        // pandas and R leave the first column unnamed. Any other unnamed column suggests a misplaced header.
         let key = |(index, name): (usize, &str)| match name {
             "" if index > 0 && options.header_line.is_none() => None,
             "" => Some(generated_key(index, &seen)),
@@ -58,14 +58,14 @@ impl Header {
         })
     }
 
-    /// Says which line is the header and what it holds, unless the file has none.
+    /// Describes the header's line number and names for a warning. Returns `None` if the file has no header.
     pub fn describe(&self) -> Option<String> {
         let names: Vec<&str> = self.names.iter().filter(|name| !name.is_empty()).collect();
         let names = task::line(names.join(", ").as_bytes());
         Some(format!("using line {} as the header ({names})", self.line?))
     }
 
-    /// A warning if `--csv-columns` replaces a later line than the blank one that the user chose.
+    /// Returns a warning if the line of `--csv-header` is blank, so that `--csv-columns` replaces a later line.
     pub fn replacement_warning(&self, options: &CsvOptions) -> Option<String> {
         let (chosen, line) = options.header_line.zip(self.line)?;
         (options.columns.is_some() && line != chosen).then(|| {
@@ -119,13 +119,14 @@ impl Header {
         row.fields.iter().take(self.names.len()).eq(&self.names)
     }
 
-    /// Whether `row` has the names, in any letter case.
+    /// Whether `row` repeats the column names, in any letter case.
     pub fn is_echoed_by(&self, row: &Row) -> bool {
         let mut pairs = self.names.iter().zip(&row.fields);
         !self.is_longer_than(row) && pairs.all(|(name, value)| name.eq_ignore_ascii_case(value))
     }
 
-    /// Whether the names come from `--csv-columns`, and most are in `row`, in any order or spelling.
+    /// Whether the column names come from `--csv-columns` and most of them occur in `row`. Order,
+    /// letter case and punctuation are ignored.
     pub fn is_found_in(&self, row: &Row) -> bool {
         let letters = |text: &str| {
             text.to_lowercase()
@@ -139,7 +140,7 @@ impl Header {
         self.line.is_none() && 2 * found.count() > self.names.len()
     }
 
-    /// What to check if the rows have a surplus field, as the end of a warning.
+    /// Returns the advice that ends the warning about rows with more fields than there are names.
     pub fn surplus_advice(&self) -> String {
         let names = task::line(Vec::from_iter(&self.names).join(", ").as_bytes());
         let header = self.line.map(|line| format!("--csv-header {line} "));
@@ -156,7 +157,7 @@ impl Header {
         missing.any(|name| !name.is_empty())
     }
 
-    /// The number of fields in `row` after the last column.
+    /// Returns the number of fields in `row` after the last column.
     pub fn surplus(&self, row: &Row) -> usize {
         row.fields.len().saturating_sub(self.names.len())
     }
@@ -180,7 +181,7 @@ impl Header {
     }
 }
 
-/// The key for the unnamed column at `index`: `column1` for the first, unless that name is taken.
+/// Returns the key for the unnamed column at `index`: `column1` for the first, unless that name is taken.
 fn generated_key(index: usize, names: &HashSet<&str>) -> String {
     let mut key = format!("column{}", index + 1);
     while names.contains(key.as_str()) {

@@ -1,5 +1,5 @@
-//! Detects the separator and the header line from the start of a file. Where two readings are
-//! plausible, detection fails and names the option that decides. A mere suspicion causes a warning.
+//! Detects the separator and the header line from the start of a file. If two interpretations are plausible, detection
+//! fails and names the option that chooses between them. A weaker doubt causes only a warning.
 
 use super::candidate::Candidate;
 use super::rows::{Quotes, malformed};
@@ -27,7 +27,7 @@ pub struct Layout {
     pub separator: u8,
     /// The table starts with the first non-blank row from this line on.
     pub first_line: u64,
-    /// What speaks against the header, as the end of a sentence that names it.
+    /// Why the chosen header may be the wrong row. The text continues a warning that names the header.
     pub header_doubt: Option<String>,
     /// Whether a file that should have no header starts with words above a column of numbers.
     pub starts_with_words: bool,
@@ -106,7 +106,7 @@ pub fn detect(
     Ok(layout)
 }
 
-/// How to send the input instead, if it starts like JSON.
+/// Returns advice on how to send the input without `--csv`, if `sample` starts like JSON.
 fn json_advice(sample: &[u8]) -> Option<&'static str> {
     let mut tokens = sample.iter().filter(|byte| !byte.is_ascii_whitespace());
     match (tokens.next()?, tokens.next()?) {
@@ -119,7 +119,7 @@ fn json_advice(sample: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// The separator in Excel's optional first line, such as `sep=;`.
+/// Returns the separator in Excel's optional first line, such as `sep=;`.
 fn declared_separator(sample: &[u8]) -> Option<u8> {
     let line = sample.split(|byte| b"\r\n".contains(byte)).next()?;
     let unquoted = line
@@ -132,7 +132,7 @@ fn declared_separator(sample: &[u8]) -> Option<u8> {
     (prefix.eq_ignore_ascii_case(b"sep=") && is_valid && is_alone).then_some(separator)
 }
 
-/// Chooses the separator that yields the most consistent table. A single column gets the first one.
+/// Chooses the separator that yields the most consistent table. A table with a single column gets the comma.
 fn best_candidate(
     parse: impl Fn(u8) -> Candidate,
     warnings: &mut Vec<String>,
@@ -160,8 +160,8 @@ fn best_candidate(
     if let Some(rival) = others.iter().find(is_rival).filter(|_| best.score() > 0) {
         return Err(ambiguity(rival));
     }
-    // Pipes are common within values, so they are never chosen. They cause a refusal only where
-    // the other separator fails on the header.
+    // The character `|` is common within values, so it is never chosen as the separator. It causes an
+    // error only if the chosen separator does not split the header properly, and otherwise a warning.
     let pipe = parse(b'|');
     if splits_header(&pipe) && pipe.score() >= best.score() {
         let is_only_split = best.score() == 0 || pipe.header_line() < Some(line);

@@ -1,7 +1,7 @@
 //! Reads `--csv`, where each row becomes a JSON object keyed by the header.
 //!
-//! The input passes through `decode`, `rows` and `header`. Beforehand, `layout` chooses the best
-//! `candidate` reading of a `sample` from its start, and lists the separators that are tried.
+//! The input passes through `decode`, `rows` and `header`. Before that, `layout` parses a `sample` from
+//! the start of the input with each possible separator, and chooses the best `candidate`.
 
 mod candidate;
 mod decode;
@@ -131,8 +131,8 @@ impl CsvReader {
         Ok(())
     }
 
-    /// Whether a value spans lines and contains the separator. That is ordinary for the punctuation
-    /// of prose, but suggests a stray quote in a file with tabs or pipes.
+    /// Whether a stray quote may have merged several rows, because a value spans lines and contains the
+    /// separator. Commas and semicolons are exempt, since they are ordinary in prose.
     fn may_have_merged_rows(&self) -> bool {
         let is_merged =
             |value: &str| value.contains('\n') && value.contains(char::from(self.separator));

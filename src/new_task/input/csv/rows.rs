@@ -22,7 +22,7 @@ pub const QUOTES_ADVICE: &str = "if quotes are ordinary text in this file, use -
 const BACKSLASH_ESCAPE: &str = "a quote is escaped with a backslash (\\\"), but CSV needs it doubled (\"\"); \
     export the table with doubled quotes";
 
-/// The error for a problem on `line`.
+/// Returns the error for a problem on `line`.
 pub fn malformed(line: u64, cause: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("line {line}: {cause}"))
 }
@@ -45,7 +45,7 @@ pub struct Row {
     pub fields: StringRecord,
     /// Whether a space follows a separator, as it does in prose.
     pub is_spaced: bool,
-    /// Whether a byte order mark was removed from its start, where `cat` has joined two files.
+    /// Whether the row started with a byte order mark, which shows that `cat` has joined two files there.
     pub starts_file: bool,
 }
 
@@ -54,7 +54,7 @@ impl Row {
         self.fields.as_slice().is_empty()
     }
 
-    /// The non-empty fields.
+    /// Returns the non-empty fields.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.fields.iter().filter(|field| !field.is_empty())
     }
@@ -108,7 +108,7 @@ impl<R: Read> Rows<R> {
         memchr2(b'\n', b'\r', buffer).is_some()
     }
 
-    /// The number of input bytes consumed so far.
+    /// Returns the number of input bytes consumed so far.
     pub fn position(&self) -> u64 {
         self.0.get_ref().consumed
     }
@@ -293,7 +293,8 @@ impl RowScanner {
         Ok(())
     }
 
-    /// Whether the row has a `\"` that does not end a field, as that of `"C:\dir\"` does.
+    /// Whether the row has a `\"` that seems to escape a quote. A `\"` that ends a field, as in
+    /// `"C:\dir\"`, does not count.
     fn has_backslash_escape(&self) -> bool {
         let mut escapes = memmem::find_iter(&self.text, b"\\\"");
         escapes.any(|at| self.text.get(at + 2) != Some(&self.separator))

@@ -75,7 +75,7 @@ impl Cell {
     }
 }
 
-/// The outline of a non-blank row. It omits the text, which may take megabytes.
+/// A summary of a non-blank row. It omits the row's text, which may take megabytes.
 pub struct SampleRow {
     pub line: u64,
     pub cells: Vec<Cell>,
@@ -106,7 +106,7 @@ impl SampleRow {
         }
     }
 
-    /// The cells that are not empty.
+    /// Returns the cells that are not empty.
     pub fn values(&self) -> impl Iterator<Item = Cell> {
         let cells = self.cells.iter().copied();
         cells.filter(|cell| *cell != Cell::Empty)

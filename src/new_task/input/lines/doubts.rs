@@ -23,7 +23,7 @@ pub struct Doubts {
 }
 
 impl Doubts {
-    /// The warning, if one is due, for the line of task `number`.
+    /// Returns a warning if `line`, the body of task `number`, is suspicious in a way that has not been reported yet.
     pub fn check(&mut self, number: u64, line: &[u8]) -> Option<String> {
         if number == 1 {
             if let Some(warning) = pretty_json_warning(line) {
@@ -39,7 +39,7 @@ impl Doubts {
     }
 }
 
-/// Finds a sign that `line` is several tasks.
+/// Returns a warning if `line` contains a sign that it was meant to be several tasks.
 fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
     memchr3_iter(b'\0', b'\r', BOM[0], line).find_map(|at| match line[at] {
         b'\0' => Some(NUL),
@@ -48,7 +48,8 @@ fn hidden_line_end(line: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// Finds whitespace that an editor does not show. A trailing tab is an empty last column.
+/// Returns a warning if `line` has whitespace that an editor does not show. A tab after text is
+/// accepted, because it marks an empty last column.
 fn hidden_space(line: &[u8]) -> Option<&'static str> {
     if !line.is_empty() && line.trim_ascii_end().is_empty() {
         return Some(BLANK);
@@ -56,7 +57,7 @@ fn hidden_space(line: &[u8]) -> Option<&'static str> {
     (line.ends_with(b" ") || line.ends_with(NO_BREAK_SPACE)).then_some(TRAILING_SPACE)
 }
 
-/// The warning for a first line that opens a JSON document of several lines.
+/// Returns a warning if `first_line` opens a JSON document of several lines.
 fn pretty_json_warning(first_line: &[u8]) -> Option<String> {
     let filter = match first_line.trim_ascii() {
         b"[" | b"[{" => "'.[]'",

@@ -55,7 +55,7 @@ impl ConfirmHandler<PendingTask> for Sender<'_, '_> {
                     Some(text) if self.config.destination == Destination::Work => {
                         reporter.warn(&text);
                     }
-                    // This task has a delay.
+                    // The task has a delay, which may fail on this broker, so the warning ignores `--quiet`.
                     Some(text) => reporter.warn_always(&text),
                     None => {}
                 }

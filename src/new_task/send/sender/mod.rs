@@ -1,6 +1,7 @@
 //! The publisher's client in `new_task`: routes the driver's calls to the components.
 //!
-//! This file feeds the tasks. Each other trait of the client has a file of its own.
+//! This file feeds tasks to the publisher. The client's other traits are implemented in `confirms`,
+//! `polls` and `results`.
 
 mod confirms;
 mod polls;
@@ -26,8 +27,9 @@ use std::time::Instant;
 /// The default for `--ahead` with `--halt`: enough for a few dozen slots.
 const HALT_AHEAD: usize = 100;
 
-/// How far `--keep-order` sends ahead of its output. The broker scans all held results for each
-/// out-of-order ack. At a thousand short tasks a second, this covers a slow task of ten seconds.
+/// The maximum number of unprinted tasks with `--keep-order`. A limit is needed because the broker
+/// scans all held results for each out-of-order ack. At a thousand short tasks a second, sending
+/// continues for ten seconds while a slow task holds up the output.
 const ORDERED_AHEAD: usize = 10_000;
 
 /// Feeds tasks to the publisher and handles their confirms and results.
@@ -41,7 +43,7 @@ pub struct Sender<'a, 'r> {
     has_noted_backlog: bool,
     stall_watch: StallWatch,
     outage: Outage,
-    /// The core's latest confirm or result, as of the last tick.
+    /// The time of the publisher's latest progress, such as a confirm, as of the last tick.
     last_progress: Instant,
     /// The work queue has yet to be checked for the tasks of an earlier list.
     looks_for_leftovers: bool,
@@ -91,8 +93,9 @@ impl<'a, 'r> Sender<'a, 'r> {
         is_full && self.parts.pending.has_task()
     }
 
-    /// Whether too many results are outstanding. Sent tasks still run after a halt, and results
-    /// that wait for an earlier one pile up in the broker.
+    /// Whether too many results are outstanding to send another task. With `--halt`, the limit exists
+    /// because tasks that were sent still run after a halt. With `--keep-order`, it exists because held
+    /// results pile up in the broker.
     fn is_too_far_ahead(&self) -> bool {
         let may_halt = self.results.halt.mode != HaltMode::Never;
         let limit = self.results.ahead.map(|limit| limit.get() as usize);
@@ -103,7 +106,7 @@ impl<'a, 'r> Sender<'a, 'r> {
                 && unprinted >= ORDERED_AHEAD.max(limit.unwrap_or(0))
     }
 
-    /// Whether only a result can bring progress.
+    /// Whether the sender has nothing to do until a result arrives.
     fn waits_for_results(&self, core: &mut Core<PendingTask>) -> bool {
         let may_send = !self.parts.pending.is_finished() && !self.is_too_far_ahead();
         self.results.waits() && !may_send && core.is_idle()
@@ -223,7 +226,7 @@ impl MessageSource for Sender<'_, '_> {
         Ok(redraw.into_iter().chain(deadline).min())
     }
 
-    /// Even `--halt now` waits for outstanding confirms, because those tasks will run.
+    /// Whether the run is over. Even `--halt now` waits for outstanding confirms, because those tasks will run.
     fn is_done(&self, core: &mut Core<PendingTask>) -> bool {
         let pending = &self.parts.pending;
         let skips_results = pending.is_halted() && self.results.halt.mode == HaltMode::Now;

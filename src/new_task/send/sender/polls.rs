@@ -13,11 +13,11 @@ use std::time::Instant;
 impl QueuePoller<PendingTask> for Sender<'_, '_> {
     fn next_poll(&self, core: &mut Core<PendingTask>) -> Option<Instant> {
         if core.is_blocked() {
-            // An unanswered request would cost the connection, and any direct replies with it.
+            // A blocked broker would not reply to a poll. The connection would be lost, and any direct replies with it.
             return None;
         }
         if self.waits_for_backlog() {
-            // The queue's length does not include unconfirmed tasks.
+            // The queue's length does not include unconfirmed tasks, so the poll waits until all are confirmed.
             let backlog = self.backlog.as_ref().filter(|_| core.unfinished() == 0);
             return backlog.map(Backlog::next_poll);
         }
