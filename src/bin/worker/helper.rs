@@ -11,7 +11,7 @@ use std::process::Command;
 use std::{env, fs, io};
 use strum::{AsRefStr, EnumString};
 
-/// What a helper does. The first argument selects it.
+/// The purpose of a helper process. The first command-line argument selects the role.
 #[derive(AsRefStr, Clone, Copy, EnumString)]
 pub enum Role {
     /// Runs a worker for `worker -S`.
@@ -29,14 +29,14 @@ pub enum Role {
 }
 
 impl Role {
-    /// The role of this process, and its other arguments.
+    /// Returns the role of this process and its remaining arguments, or `None` if the process is not a helper.
     pub fn of_this_process() -> Option<(Self, Vec<OsString>)> {
         let mut arguments = env::args_os().skip(1);
         let role = arguments.next()?.to_str()?.parse().ok()?;
         Some((role, arguments.collect()))
     }
 
-    /// The command that starts a helper with this role.
+    /// Builds the command that starts a helper with this role.
     pub fn command(self) -> io::Result<Command> {
         let mut command = Command::new(env::current_exe()?);
         command.arg(self.as_ref());
@@ -63,7 +63,7 @@ pub fn exec_as_dependent(command: &[OsString]) -> Result<()> {
     exec(command)
 }
 
-/// Returns only on failure.
+/// Replaces this process with `command`. Returns only on failure.
 fn exec(command: &[OsString]) -> Result<()> {
     let (program, arguments) = command.split_first().context("no program is given")?;
     let error = Command::new(program).args(arguments).exec();

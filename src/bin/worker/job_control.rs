@@ -1,7 +1,7 @@
 //! Handles Ctrl+Z in a process whose children the terminal does not reach.
 //!
-//! The process stops exactly where one without a handler would: not if the signal is ignored, not if no shell could
-//! continue it, and not if it was continued meanwhile.
+//! The process stops in the same cases as a process without a handler. It keeps running if the signal is ignored,
+//! if no shell could continue the process, or if SIGCONT has arrived in the meantime.
 
 use rustix::process::{Pid, WaitOptions, waitpid};
 use signal_hook::consts::{SIGCONT, SIGSTOP, SIGTSTP};
@@ -15,18 +15,20 @@ use std::{env, io};
 use work_queue::base::{Fault, Kind, is_ignored, spawn};
 use work_queue::output::progress::JobBar;
 
-/// Suspends the children, calls its argument, and continues them.
+/// A function that suspends the child processes, calls its argument to stop this process, and then continues the
+/// children.
 type Handler = Box<dyn Fn(&dyn Fn()) + Send>;
 
 /// A signal's handler cannot be removed, so one thread serves all calls of [`on_suspend`].
 static HANDLER: Mutex<Option<Handler>> = Mutex::new(None);
 
-/// The latest of the two signals.
+/// The values that record whether SIGTSTP or SIGCONT arrived last.
 const STOPPING: usize = 1;
 const CONTINUED: usize = 0;
 
-/// Calls `handler` for each Ctrl+Z, instead of any earlier one. Its argument stops this process without the `bar`,
-/// and returns when that is continued.
+/// Calls `handler` for each Ctrl+Z, and replaces any earlier handler.
+///
+/// The handler receives a function that hides `bar`, stops this process, and returns when the process is continued.
 pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) -> Result<(), Fault> {
     let current = || HANDLER.lock().unwrap_or_else(PoisonError::into_inner);
     if current().replace(Box::new(handler)).is_some() || is_ignored(SIGTSTP) {
@@ -53,9 +55,10 @@ pub fn on_suspend(bar: &JobBar, handler: impl Fn(&dyn Fn()) + Send + 'static) ->
     })
 }
 
-/// Whether somebody can continue this process. Inside a task, which has no terminal, that is the worker which has sent the signal.
+/// Whether this process may stop, because another process can continue it.
 ///
-/// Otherwise the kernel knows: it discards the signal in an orphaned process group. A child in this group shows that.
+/// Inside a task, which has no terminal, the worker that sent the signal continues the process. Otherwise a child
+/// process sends SIGTSTP to itself as a test: the kernel discards that signal in an orphaned process group.
 fn may_stop() -> bool {
     if env::var_os("WORKER_SLOT").is_some() && File::open("/dev/tty").is_err() {
         return true;

@@ -12,7 +12,7 @@
 //! - [`ssh`]: runs workers on other hosts, for `-S`.
 //! - [`broker`]: starts a private RabbitMQ, for `worker broker` and `worker run`.
 //! - [`helper`]: runs this executable in another role, for `ssh` and `broker`.
-//! - [`login`]: checks whether a broker accepts a login, for the same two.
+//! - [`login`]: checks whether a broker accepts a login, for `ssh` and `broker`.
 //! - [`admin`]: the subcommands, such as `status`, `wait`, `pause` and `dead`.
 //! - [`completion`]: finds out whether a job is finished, for `wait` and `--until-done`.
 //!   `completion::core` makes the decisions, without I/O; `completion::driver` carries them out.
@@ -21,8 +21,8 @@
 //! - [`sink`]: the interface through which workers hand their outcomes to `worker run`.
 //! - [`stderr`]: finds the line of a command's stderr that explains a failure.
 //! - [`job_control`]: handles Ctrl+Z.
-//! - [`terms`]: the words of a queue and those of a job.
-//! - [`table`]: a small value for each of many numbers.
+//! - [`terms`]: the words that differ between messages about a queue and messages about a job.
+//! - [`table`]: a compact map from numbers to small values.
 
 mod admin;
 mod broker;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use work_queue::output::SpillBuffer;
 use work_queue::task::{MAX_BATCH, Task};
 
-/// So many positions or ranges fit in one message between a run and a host.
+/// The maximum number of positions or ranges in one message between `worker run` and a host.
 pub const MAX_RANGES: usize = 1000;
 
 /// Wakes the thread that reads [`Notice`]s. It must not block.
@@ -25,16 +25,17 @@ pub type Waker = Box<dyn Fn() + Send>;
 pub trait OutcomeSink {
     fn settings(&self) -> &JobSettings;
 
-    /// The positions of the inputs that must not run again.
+    /// Returns the positions of the inputs that must not run again.
     fn finished(&self) -> Vec<Range<u64>>;
 
-    /// Replaces any earlier subscriber. `wake` is called for a notice that comes from another thread.
+    /// Returns a receiver for the sink's notices, and replaces any earlier subscriber. The sink calls `wake` when a
+    /// notice comes from another thread.
     fn subscribe(&self, wake: Waker) -> Receiver<Notice>;
 
     /// Delivers or stores the output of a task's last attempt, and records its outcome.
     fn record(&self, outcome: &TaskOutcome, output: &Output) -> Receipt;
 
-    /// Takes news other than an outcome.
+    /// Receives an event that is not a final outcome, with the `output` that belongs to the event.
     fn report(&self, progress: &Progress, output: &Output);
 }
 
@@ -62,7 +63,8 @@ pub struct JobSettings {
     pub batches: Batches,
     pub tag: Option<Tag>,
     pub live: Live,
-    /// Such an outcome may halt the job, so no task starts until it is recorded.
+    /// Whether a success (or, in the next field, a failure) may halt the job. If so, no task starts until the
+    /// outcome is recorded.
     pub halts_on_success: bool,
     pub halts_on_failure: bool,
     /// Each outcome must have its [`Attempt`].
@@ -79,7 +81,8 @@ impl JobSettings {
     }
 }
 
-/// The batch IDs of a job's lists. They count up from that of the first, and only the latest list is valid.
+/// The batch IDs of a job's input lists. Each list has the ID of the previous list plus one, and only the latest
+/// list is valid.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct Batches {
     latest: String,
@@ -87,7 +90,7 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// `later` lists have followed the one with the ID `first`.
+    /// Creates the IDs for a job whose first list has the ID `first`, and which has had `later` more lists since.
     pub fn new(first: &str, later: u64) -> Self {
         let latest = batch_number(first).unwrap_or_default().wrapping_add(later);
         Self {
@@ -104,13 +107,13 @@ impl Batches {
         batch_number(&self.latest).unwrap_or_default()
     }
 
-    /// Whether a later list has replaced the one with this ID.
+    /// Whether the list with the ID `batch` has been replaced by a later list.
     pub fn is_replaced(&self, batch: &str) -> bool {
         let age = |number| self.latest_number().wrapping_sub(number) & MAX_BATCH;
         batch_number(batch).is_some_and(|number| (1..=self.earlier).contains(&age(number)))
     }
 
-    /// Whether `task` is of a list that a later one has replaced.
+    /// Whether `task` belongs to a list that has been replaced by a later list.
     pub fn is_stale(&self, task: &Task) -> bool {
         self.earlier > 0 && task.batch().is_some_and(|batch| self.is_replaced(batch))
     }
@@ -136,7 +139,8 @@ pub enum Live {
     Always,
 }
 
-/// What happens apart from an outcome. The number is the position in the job's list, as in [`TaskOutcome`].
+/// An event other than a final outcome. Each number is the position of an input in the job's list, as in
+/// [`TaskOutcome`].
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub enum Progress {
     /// The worker has started its first task that is not from the job's list.
@@ -147,7 +151,7 @@ pub enum Progress {
     Hosts(HostFates),
     /// An attempt has printed whole lines.
     Lines(Option<u64>),
-    /// An attempt has ended, and another one follows. Without a failure it was interrupted.
+    /// An attempt has ended, and the task will run again. The failure is `None` if the attempt was interrupted.
     Retry(Option<u64>, Option<Box<Failure>>),
     /// These inputs have succeeded with a reply that may be wrong.
     Suspect(Vec<u64>),
@@ -166,7 +170,7 @@ pub struct Failure {
 /// The end of a task's last attempt.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub struct TaskOutcome {
-    /// The position in the job's list, from 1, unless somebody has added the task.
+    /// The position in the job's list, counted from 1, or `None` if the task was added to the queue in another way.
     pub position: Option<u64>,
     pub ending: Ending,
     /// No command has run, because of `--output`.
@@ -187,10 +191,10 @@ pub struct Attempt {
     /// The time since 1970, by the worker's clock.
     pub started: Duration,
     pub elapsed: Duration,
-    /// Both are 0 only after a success.
+    /// The exit code and the signal are both 0 only after a success.
     pub exit_code: u8,
     pub signal: u8,
-    /// The body or its start, and its whole size in bytes.
+    /// The task's body, which may be truncated. `body_size` is its full size in bytes.
     pub body: Vec<u8>,
     pub body_size: usize,
 }

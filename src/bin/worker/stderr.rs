@@ -7,14 +7,17 @@ mod tests;
 
 use std::borrow::Cow;
 
-/// How many lines from the end are searched for the error, which bounds the work for a foreign letter.
+/// How many lines from the end are searched for the error. This bounds the work for a dead letter that another
+/// program has written.
 const MAX_LINES: usize = 1000;
 
-/// Starts a shortened stderr, followed by the error line that is no longer among its last bytes.
+/// The prefix of a shortened stderr whose error line was cut off. The error line follows the prefix.
 const KEPT_ERROR: &[u8] = b"[earlier error] ";
 
-/// The line of `stderr` that explains a failure: the last that is not indented, as a stack frame is,
-/// and is no closing remark. Without such a line, the first of the remarks or the last line.
+/// Returns the line of `stderr` that explains a failure.
+///
+/// This is the last line that is neither indented (like a stack frame) nor a closing remark (see `remarks`). If
+/// there is no such line, the result is the first closing remark, or else the last line.
 pub fn error_line(stderr: &[u8]) -> Option<Cow<'_, [u8]>> {
     if let Some(kept) = stderr.strip_prefix(KEPT_ERROR) {
         return kept.split(|byte| *byte == b'\n').next().map(Cow::from);
@@ -47,7 +50,7 @@ fn is_indented(line: &[u8]) -> bool {
     matches!(line, [b' ' | b'\t', ..])
 }
 
-/// The last `limit` bytes of `text`, after `mark` if there are more.
+/// Returns the last `limit` bytes of `text`, preceded by `mark` if anything was cut off.
 pub fn last_bytes(text: &[u8], limit: usize, mark: &str) -> Vec<u8> {
     match text.len().saturating_sub(limit) {
         0 => text.to_vec(),
@@ -55,8 +58,8 @@ pub fn last_bytes(text: &[u8], limit: usize, mark: &str) -> Vec<u8> {
     }
 }
 
-/// The [`last_bytes`] of a failed command's stderr. If they lack the [`error_line`], as after a long
-/// stack trace, it takes the place of some.
+/// Shortens a failed command's stderr to its [`last_bytes`]. If those bytes lack the [`error_line`], as after a
+/// long stack trace, the error line is put first and fewer bytes of the end are kept.
 pub fn shorten(stderr: &[u8], limit: usize, mark: &str) -> Vec<u8> {
     let end = last_bytes(stderr, limit, mark);
     if stderr.len() <= limit {
@@ -71,7 +74,7 @@ pub fn shorten(stderr: &[u8], limit: usize, mark: &str) -> Vec<u8> {
     [head, end].concat()
 }
 
-/// The lines of `stderr` as a terminal leaves them: of a progress bar, only its last state.
+/// Returns the lines of `stderr` as a terminal would show them, so a progress bar appears only in its last state.
 pub fn visible_lines(stderr: &str) -> impl DoubleEndedIterator<Item = &str> {
     stderr.lines().map(|line| {
         let mut states = line.rsplit('\r');
@@ -79,7 +82,8 @@ pub fn visible_lines(stderr: &str) -> impl DoubleEndedIterator<Item = &str> {
     })
 }
 
-/// `status`, such as `exit code 1`, followed by the error message in `stderr` if that adds anything.
+/// Returns `status`, such as `exit code 1`, followed by the error line of `stderr` unless `status` already contains
+/// that line.
 pub fn describe_failure(status: &str, stderr: &[u8]) -> String {
     let line = error_line(stderr).unwrap_or_default();
     match String::from_utf8_lossy(&line) {

@@ -1,12 +1,12 @@
-//! A small value for each of many numbers.
+//! A compact map from numbers to small values.
 
 use std::collections::BTreeMap;
 
 /// How many values are allocated at once.
 const PAGE: u64 = 1024;
 
-/// Maps every number to a value, at first the default. Dense numbers cost the size of their value, whatever
-/// the pattern, and a stray number costs one page.
+/// Maps every number to a value, which is initially the default. Values are stored in pages, so consecutive numbers
+/// cost only the size of their values, and an isolated number costs one page.
 #[derive(Clone, Debug, Default)]
 pub struct Table<T>(BTreeMap<u64, Vec<T>>);
 
@@ -16,14 +16,14 @@ impl<T: Copy + Default + PartialEq> Table<T> {
         page.map_or_else(T::default, |page| page[index(number)])
     }
 
-    /// Returns the previous value.
+    /// Sets the value of `number`, and returns the previous value.
     pub fn set(&mut self, number: u64, value: T) -> T {
         let new = || vec![T::default(); index(PAGE - 1) + 1];
         let page = self.0.entry(number / PAGE).or_insert_with(new);
         std::mem::replace(&mut page[index(number)], value)
     }
 
-    /// The numbers from `first` on whose value is not the default, in order.
+    /// Returns, in order, the numbers from `first` on whose value is not the default, each with its value.
     pub fn iter_from(&self, first: u64) -> impl Iterator<Item = (u64, T)> {
         let pages = self.0.range(first / PAGE..);
         pages.flat_map(move |(page, values)| {

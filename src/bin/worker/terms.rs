@@ -11,13 +11,13 @@ pub const A_TASK: Term = Term("a task", "an input");
 pub const WORKER: Term = Term("worker", "host");
 pub const TERMINATES: Term = Term("terminates and requeues", "terminates");
 
-/// A process works on one queue or job.
+/// Whether messages use the words of a job. This is global because a process works on only one queue or job.
 static IS_JOB: AtomicBool = AtomicBool::new(false);
 
-/// A word for a queue, and the one for a job.
+/// A pair of words: the first is for messages about a queue, and the second for messages about a job.
 pub struct Term(pub &'static str, pub &'static str);
 
-/// Makes all later messages speak of a job.
+/// Makes all later messages use the words of a job, unless `report` prints JSON.
 pub fn use_for_job(report: &Report) {
     // Some JSON events quote a message.
     IS_JOB.store(!report.is_json(), Ordering::Relaxed);

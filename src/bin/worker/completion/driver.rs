@@ -30,7 +30,7 @@ pub trait Caller {
     /// Reports a lost connection or a failed attempt to connect.
     fn warn_of_connection(&self, text: &str);
 
-    /// The counts of the management API, if it is used and replies.
+    /// Returns the counts of the management API, or `None` if the API is not used or does not reply.
     fn stats(&self) -> Result<Option<QueueStats>, Fault>;
 
     /// Sleeps until `deadline` at most. Returns whether the caller has tasks of its own, or fails with
@@ -41,7 +41,8 @@ pub trait Caller {
 /// Observes the job until it is finished, and returns the last snapshot.
 ///
 /// # Errors
-/// Those of the caller, and what waiting would not fix.
+///
+/// Fails if a method of `caller` fails, or on a fault that waiting would not fix.
 pub fn await_verdict<C: Caller>(
     mut core: Completion,
     queues: &JobQueues,
@@ -92,8 +93,8 @@ pub fn await_verdict<C: Caller>(
     }
 }
 
-/// A snapshot for a command that only shows the job. It doubts the delayed tasks whenever a `worker
-/// wait` does, or would.
+/// Takes a snapshot for a command that only displays the job. The snapshot marks the count of delayed tasks as
+/// uncertain whenever `worker wait` would wait for tasks that the broker may hold back.
 pub fn display_snapshot(
     observer: &mut Observer,
     outages: &mut Outages,
@@ -140,7 +141,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Opens the two connections of a distant watcher at the same time. A failure recurs when they are used.
+    /// Opens both connections concurrently if the broker is far away. Errors are ignored here, because they occur
+    /// again when the connections are used.
     fn connect_together(&mut self) {
         if std::mem::take(&mut self.connects_together) {
             concurrently(
@@ -203,7 +205,8 @@ impl Driver<'_> {
         Ok(matches!(exists, Some(Ok(false))))
     }
 
-    /// Adds an entry that is not persistent. Without it, a wait only takes longer or is less visible.
+    /// Adds a non-persistent `entry` to the delay index. A failure is ignored: without the entry, a wait only takes
+    /// longer or is not shown by `worker status`.
     fn add_to_index(&mut self, entry: &str, properties: Properties) {
         if self.may_write_index {
             let index = Auxiliary::DelayIndex.name(self.work);

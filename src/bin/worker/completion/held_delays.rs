@@ -7,7 +7,7 @@ use crate::requests::{ConnectionReport, InterruptionReport};
 use std::time::{Duration, Instant};
 use work_queue::base::milliseconds;
 
-/// A time without a connection, or several that began with an outage.
+/// A period without a connection. An outage and further outages within its hold time are merged into one period.
 #[derive(Clone, Copy, Debug)]
 struct Interruption {
     number: u64,
@@ -96,7 +96,7 @@ impl ConnectionLog {
         self.marker = marker.or(self.marker);
     }
 
-    /// For how much longer tasks may be held back, by this process's outages alone.
+    /// Returns for how much longer tasks may be held back, judging only by the outages that this process has seen.
     pub fn held_for(&self, now: Instant) -> Duration {
         match self.recent_outage(now) {
             // A worker can reply to a status request before its main connection is back.
@@ -106,7 +106,7 @@ impl ConnectionLog {
         }
     }
 
-    /// The facts for others, or `None` without a connection.
+    /// Returns the report about this process's connection, or `None` while it is disconnected.
     pub fn report(&self, now: Instant) -> Option<ConnectionReport> {
         let age = |time| milliseconds(now.saturating_duration_since(time));
         Some(ConnectionReport {

@@ -1,16 +1,17 @@
-//! Is the job finished? The one answer for `worker wait` and `--until-done`.
+//! Decides whether a job is finished, for both `worker wait` and `--until-done`.
 //!
-//! [`core`] decides what to ask next and what follows, without I/O, and `driver` puts its questions.
-//! [`held_delays`] records a process's outages, and `permissions` checks that a worker may watch.
+//! [`core`] decides, without I/O, what to ask next and what follows from the answers. `driver` sends the questions
+//! to the broker and the workers. [`held_delays`] records a process's outages, and `permissions` checks that a
+//! worker may act as the *watcher*: the worker that is elected to observe the job for all others.
 //!
 //! # Why the verdict is right
 //!
 //! A task is with a sender, in the work queue, in a worker, in a delay queue, or moving between them.
 //!
-//! **The healthy case** is termination detection in two waves. The first surveys the workers, and then
-//! reads the senders and counts all queues. If it finds nothing, the second does the same after the
-//! *settle time*. The job is finished if that finds nothing either, and the same delivery counters,
-//! delay queues and number of dead letters. No moving task escapes both:
+//! **The healthy case** is termination detection in two waves. The first wave surveys the workers, and then reads
+//! the senders and counts all queues. If it finds no task, the second wave does the same after the *settle time*.
+//! The job is finished if the second wave finds no task either, and if the delivery counters, the delay queues and
+//! the number of dead letters are unchanged. No moving task escapes both waves:
 //!
 //! | a task that moves | shows because |
 //! | --- | --- |

@@ -1,4 +1,4 @@
-//! Counts the work queue and its auxiliary queues. Nothing is published, so no alarm blocks that.
+//! Counts the work queue and its auxiliary queues. Counting publishes nothing, so a broker alarm cannot block it.
 
 use super::count::Count;
 use super::delays::DelayFinder;
@@ -61,7 +61,7 @@ impl Counter {
         }
     }
 
-    /// The number of queues that the command line and the workers have named.
+    /// Returns the number of queues that the command line and the workers have named.
     pub fn named_queues(&self) -> usize {
         self.dead_letter_queues.len() + self.delays.hinted()
     }
@@ -69,8 +69,8 @@ impl Counter {
     /// Counts the workers, then the delay queues, then the work queue and its dead letters: the order in
     /// which a failed task passes through them. The snapshot has no replies.
     ///
-    /// Far from the broker, the tasks are counted while the index is read again. That is repeated if the
-    /// index has changed.
+    /// If the broker is far away, the tasks are counted while the index is read again. They are counted a second
+    /// time if the index lists a new delay.
     pub fn count(&mut self, connection: &Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let scope = plan.scope;
         let knows_index =
@@ -114,7 +114,8 @@ impl Counter {
         let (counts, counted) = connection.overlap(
             |connection| match plan.workers {
                 Workers::Surveyed(_) => work_queue(connection, work),
-                // No verdict rests on these zeros: a survey follows them, and checks its own.
+                // No verdict depends on these counts. If they are zero, a survey follows and verifies its own
+                // counts.
                 Workers::Omitted => unverified_work_queue(connection, work),
             },
             |connection| count_dead(connection, dead, &mut self.dead, scope, &mut snapshot),
@@ -147,7 +148,7 @@ fn count_workers(
     let roster = Auxiliary::Roster.name(work);
     if scope == Scope::Known && presence.is_due(&roster, scope) {
         snapshot.roster = consumers(presence.count(connection, &roster, Scope::Listed))?;
-        // Without a roster, only the marks tell paused workers from none.
+        // Without a roster, only the queues of paused and unlisted workers show whether any worker exists.
         if snapshot.roster.is_none_or(|workers| workers == 0) {
             scope = Scope::Listed;
         }
@@ -189,7 +190,7 @@ fn count_dead(
     Ok(())
 }
 
-/// The counts of the work queue, which must exist.
+/// Returns the counts of the work queue. Fails if the queue does not exist.
 pub fn work_queue(connection: &Connection, name: &QueueName) -> Result<Declared, Fault> {
     verify_zeros(connection, name, unverified_work_queue(connection, name)?)
 }
@@ -201,7 +202,8 @@ fn unverified_work_queue(connection: &Connection, name: &QueueName) -> Result<De
     })
 }
 
-/// The number of workers that have registered as paused, as far as permissions and nodes allow.
+/// Returns the number of workers that have registered as paused, or 0 if the broker refuses or cannot provide the
+/// count.
 pub fn paused_workers(connection: &Connection, work: &QueueName) -> Result<u32, Fault> {
     match inspect_briefly(connection, &Auxiliary::Paused.name(work)) {
         Ok(found) => Ok(found.unwrap_or_default().consumers),

@@ -11,14 +11,14 @@ use work_queue::queues::{Auxiliary, Index, QueueName};
 /// which may be held back. It expires within seconds.
 pub const HOLD_NOTICE: &str = "held";
 
-/// Starts the entry of the index that is not persistent, so that a restart of the broker removes it. A
-/// random number follows.
+/// The prefix of a marker, which is followed by a random number. A marker is a non-persistent entry of the index,
+/// so a marker that is still present proves that the broker has not restarted.
 pub const MARKER_PREFIX: &str = "up ";
 
 #[derive(Clone)]
 pub(super) struct DelayIndex {
     work: QueueName,
-    /// What the index has said last, without counts.
+    /// The content of the index when it was last read, without task counts.
     pub content: DelayQueues,
     /// The number of messages in the index at that time.
     entries: Option<u32>,
@@ -41,13 +41,14 @@ impl DelayIndex {
             .expect(&Auxiliary::DelayIndex.name(&self.work));
     }
 
-    /// Makes the next update read the index, because it may use another connection.
+    /// Makes the next update read the index again, because that update may use another connection.
     pub fn forget(&mut self) {
         self.entries = None;
         self.presence = Presence::default();
     }
 
-    /// Whether counts that were made with the `earlier` content have covered all delays of this one.
+    /// Whether the index lists no delay that its `earlier` content lacked. If so, counts based on `earlier` are
+    /// complete.
     pub fn adds_nothing_to(&self, earlier: &DelayQueues) -> bool {
         let both = self.content.indexed().zip(earlier.indexed());
         both.is_some_and(|(now, earlier)| now.is_subset(earlier))
@@ -88,7 +89,8 @@ impl DelayIndex {
             cut_short: texts.filter_map(|it| CutShort::from_entry(it)).collect(),
             ..DelayQueues::default()
         };
-        // A notice that expires would make room for an entry that nobody sees.
+        // If a hold notice expired while an entry was added, the length would not change and the new entry would be
+        // missed.
         let is_stable = counts.consumers == 0 && !self.content.has_hold_notice;
         self.entries = is_stable.then_some(counts.ready);
         Ok(())

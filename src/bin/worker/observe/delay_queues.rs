@@ -29,12 +29,12 @@ pub struct DelayQueues {
 }
 
 impl DelayQueues {
-    /// Why queues may be missing from the result.
+    /// Returns the fault that may have left queues out of the result.
     pub fn fault(&self) -> Option<&Fault> {
         self.count_fault.as_ref().or(self.index_fault.as_ref())
     }
 
-    /// These counts, with the entries of a later reading of the `index`.
+    /// Returns these counts combined with the entries of `index`, which was read later.
     pub(super) fn with_index(self, index: &Self) -> Self {
         Self {
             found: self.found,
@@ -44,7 +44,7 @@ impl DelayQueues {
         }
     }
 
-    /// The delays in the index, if that could be read or is missing.
+    /// Returns the delays in the index, or `None` if reading failed. A missing index counts as empty.
     pub fn indexed(&self) -> Option<&BTreeSet<u64>> {
         self.index_fault.is_none().then_some(&self.listed)
     }

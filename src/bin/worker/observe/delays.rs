@@ -17,7 +17,8 @@ const GUESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The most delays that workers can suggest.
 const MAX_HINTS: usize = 1000;
 
-/// Combines the index, the command line, the workers' hints and guesses. All are in milliseconds.
+/// Finds delay queues from the index, the command line, the workers' reports and guesses. All delays are in
+/// milliseconds.
 pub struct DelayFinder {
     work: QueueName,
     /// Delays whose queues are indexed or have been seen.
@@ -70,7 +71,8 @@ impl DelayFinder {
         self.hints.len()
     }
 
-    /// The scope for a command that shows the counts repeatedly.
+    /// Returns the scope for a command that shows the counts repeatedly. It includes guesses once per
+    /// `GUESS_INTERVAL`.
     pub fn usual_scope(&self) -> Scope {
         match self.guessed_at {
             Some(at) if at.elapsed() < GUESS_INTERVAL => Scope::Listed,
@@ -83,8 +85,8 @@ impl DelayFinder {
         self.search_in(connection, self.usual_scope())
     }
 
-    /// Makes the next search that guesses try round delays too, if the index is unavailable. That
-    /// takes too long for display, but a verdict depends on it.
+    /// Allows a search that guesses delays to try all of `round_delays` as well, if the index is unavailable. This
+    /// sweep is too slow for a status display, but a verdict depends on it.
     pub fn allow_sweep(&mut self) {
         self.may_sweep = true;
     }
@@ -163,12 +165,14 @@ impl DelayFinder {
     }
 }
 
-/// Backoff doubles a delay, and a publisher adds 1 ms to avoid an unusable queue.
+/// Returns the delays that may follow the delay `ms`: backoff doubles a delay, and a publisher adds 1 ms to avoid
+/// an unusable queue.
 fn successors(ms: u64) -> impl Iterator<Item = u64> {
     [ms.checked_mul(2), ms.checked_add(1)].into_iter().flatten()
 }
 
-/// Whole seconds up to a minute, minutes up to an hour, hours up to a day, and days up to a week.
+/// Returns common delays in milliseconds: whole seconds up to a minute, minutes up to an hour, hours up to a day,
+/// and days up to a week.
 fn round_delays() -> impl Iterator<Item = u64> {
     let units = [(1000, 60), (60_000, 60), (3_600_000, 24), (86_400_000, 7)];
     units

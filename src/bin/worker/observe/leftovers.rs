@@ -10,7 +10,7 @@ use work_queue::queues::{QueueName, inspect_briefly, inspect_work_queue};
 pub struct Leftovers {
     /// The waiting tasks, and those in the delay queues of the index.
     pub tasks: u64,
-    /// These are among the tasks.
+    /// The delayed tasks, which are included in `tasks`.
     pub delayed: u64,
     pub dead: u64,
     /// The consumers, which may hold further tasks.
@@ -18,9 +18,9 @@ pub struct Leftovers {
 }
 
 impl Leftovers {
-    /// Returns `None` if the queue does not exist.
+    /// Counts the leftovers of the queue `work`. Returns `None` if the queue does not exist.
     pub fn count(connection: &mut Connection, work: &QueueName) -> Result<Option<Self>, Fault> {
-        // In the order in which a retry moves, so that it is never missed.
+        // The queues are counted in the order in which a retry moves through them, so that no retry is missed.
         let delays = DelayFinder::new(work, &[]).search_in(connection, Scope::Listed)?;
         let Some(counts) = inspect_work_queue(connection, work)? else {
             return Ok(None);

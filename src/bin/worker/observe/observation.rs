@@ -3,7 +3,8 @@
 use crate::requests::{LostNode, WorkerStatus};
 use std::time::Instant;
 
-/// What was seen of a queue. The fields are read in their order, which is that of a failing task.
+/// The observed state of a queue. The fields are read in the order listed, which is the order in which a failing
+/// task moves.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Observation<'a> {
     /// The workers that replied.
@@ -22,7 +23,8 @@ pub struct Observation<'a> {
     pub ready: u64,
     /// The work queue has reported no consumers, as it also does while it has no leader.
     pub has_no_consumers: bool,
-    /// So it has although a worker had one just before. That worker may have left meanwhile.
+    /// The work queue reported no consumers, although a worker had a consumer just before. That worker may also
+    /// have exited in the meantime.
     pub may_lack_leader: bool,
     /// A consumer has come or gone during the observation, and its tasks may be in no count.
     pub has_unsurveyed_consumers: bool,

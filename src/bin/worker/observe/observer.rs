@@ -13,7 +13,7 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Fault, Kind, concurrently};
 use work_queue::queues::QueueName;
 
-/// A consumer near the broker counts as silent this long after the last reply of any other.
+/// How long after the last reply from any worker a consumer counts as silent, if the broker is nearby.
 pub const REPLY_TIMEOUT: Duration = Duration::from_millis(600);
 
 pub struct Observer {
@@ -21,7 +21,7 @@ pub struct Observer {
     client: Client,
     counter: Counter,
     pause: PauseReader,
-    /// False once the user is known to lack the permission.
+    /// False once the broker has refused the user access to the history.
     may_read_history: bool,
     /// When the senders were last read, and which were still sending.
     active_senders: Option<(Instant, Vec<String>)>,
@@ -51,7 +51,7 @@ impl Observer {
         self.counter.delays.allow_sweep();
     }
 
-    /// The client that queries the workers.
+    /// Returns the client that queries the workers.
     pub fn client(&mut self) -> &mut Client {
         &mut self.client
     }
@@ -61,7 +61,7 @@ impl Observer {
         self.counter.remember_queues(worker);
     }
 
-    /// A snapshot for display, with the pause.
+    /// Takes a snapshot for display, which includes the pause state.
     pub fn snapshot(&mut self, connection: &mut Connection) -> Result<Snapshot, Fault> {
         let plan = Plan {
             workers: Workers::Surveyed(REPLY_TIMEOUT),
@@ -73,8 +73,8 @@ impl Observer {
         Ok(snapshot)
     }
 
-    /// Reads senders, workers and queues. Near the broker it does so in this order, and with one channel
-    /// at a time. Far from it, the three overlap.
+    /// Reads the senders, surveys the workers and counts the queues, as far as `plan` asks. If the broker is
+    /// nearby, the steps run in this order and use one channel at a time. Otherwise they run concurrently.
     pub fn observe(&mut self, connection: &mut Connection, plan: Plan) -> Result<Snapshot, Fault> {
         let overlaps = connection.hide_latency();
         let reads_senders = plan.reads_senders && self.may_read_history;
@@ -127,7 +127,7 @@ impl Observer {
         Ok(snapshot)
     }
 
-    /// The senders that are still sending.
+    /// Returns the senders that are still sending.
     pub fn senders(&mut self) -> Senders {
         let connection = self.client.connection();
         let read =

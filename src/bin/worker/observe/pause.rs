@@ -42,7 +42,8 @@ impl PauseReader {
     }
 }
 
-/// Reads the stream. That may take long, so it is cut short only while a node does not respond.
+/// Reads the pause state from the control stream. Reading may take long, so a short timeout applies only while a
+/// cluster node does not respond.
 fn read_pause(connection: &mut Connection, work: &QueueName) -> PauseState {
     let stream = Auxiliary::Stream.name(work);
     let work = work.clone();

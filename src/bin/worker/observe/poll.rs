@@ -28,7 +28,7 @@ impl<'a> Poller<'a> {
         }
     }
 
-    /// What has happened since the last call.
+    /// Returns what has happened to the connection since the last call.
     pub fn take_disruption(&mut self) -> Disruption {
         std::mem::take(&mut self.disruption)
     }
@@ -40,7 +40,8 @@ impl<'a> Poller<'a> {
         mut observe: impl FnMut(&mut Connection) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let route = &self.connector.options.route;
-        // Any connection of this process may have met the limit, and left a blind spot.
+        // Any connection of this process may have hit the broker's channel limit, which would leave the observation
+        // incomplete.
         let mut observe = |connection: &mut Connection| {
             connection.hide_latency();
             route.within_channel_limit(|| observe(connection))

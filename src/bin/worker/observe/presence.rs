@@ -1,4 +1,4 @@
-//! Remembers which auxiliary queues exist, since each look for a missing one leaves an error in the
+//! Remembers which auxiliary queues exist, since each passive declare of a missing queue leaves an error in the
 //! broker's log.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +13,9 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// Which auxiliary queues are looked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
-    /// Those that were found before, and now and then the roster and the index.
+    /// The queues that were found before, and occasionally the roster and the index.
     Known,
-    /// Also those that the command line, the index or a worker names.
+    /// Also the queues that the command line, the index or a worker names.
     Listed,
     /// Also delay queues with common delays.
     Guessed,
@@ -30,7 +30,7 @@ pub(super) struct Presence {
 }
 
 impl Presence {
-    /// Counts `queue`. With [`Scope::Known`], one that was not found before is taken for missing.
+    /// Counts `queue`. With [`Scope::Known`], a queue that was not found before is assumed to be missing.
     pub fn count(
         &mut self,
         connection: &Connection,
@@ -78,13 +78,13 @@ impl Presence {
         counted
     }
 
-    /// Whether a queue that is expected to appear is worth a look now.
+    /// Whether it is time to check again for `queue`, which is expected to appear.
     pub fn is_due(&self, queue: &str, scope: Scope) -> bool {
         let next_look = self.next_look.get(queue);
         scope > Scope::Known || next_look.is_none_or(|(at, _)| *at <= Instant::now())
     }
 
-    /// Makes a queue due, because it is likely to exist by now.
+    /// Cancels the backoff for `queue`, because the queue is likely to exist by now.
     pub fn expect(&mut self, queue: &str) {
         self.next_look.remove(queue);
     }

@@ -6,8 +6,8 @@
 use work_queue::amqp::{Connection, Declared};
 use work_queue::queues::{Auxiliary, inspect_briefly};
 
-/// How many of the consumers in `counts`, those of the dead-letter queue `queue`, may be holding
-/// letters. Workers whose work queue this is do not count: they take the letters for good.
+/// Returns how many consumers of the dead-letter queue `queue` may be holding dead letters, given its `counts`.
+/// Workers that use `queue` as their work queue are excluded, because they remove the letters permanently.
 pub fn readers(connection: &Connection, queue: &str, counts: Declared) -> u32 {
     if counts.consumers == 0 {
         return 0;

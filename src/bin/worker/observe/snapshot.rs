@@ -49,7 +49,7 @@ impl Senders {
         !matches!(self, Self::Active(names) if names.is_empty())
     }
 
-    /// Who is awaited, in one sentence.
+    /// Returns a sentence about the senders that are awaited, or `None` if there are none.
     pub fn describe(&self) -> Option<String> {
         Some(match self {
             Self::Unknown(fault) => {
@@ -69,15 +69,16 @@ impl Senders {
     }
 }
 
-/// The counts are read one after another, so a task that moves may be missed or counted twice.
-/// No text is escaped.
+/// The state of a queue and its workers. The counts are read one after another, so a task that moves may be missed
+/// or counted twice. No text is escaped.
 #[derive(Debug, Default)]
 pub struct Snapshot {
     /// The counts of the work queue; zero if they are unknown.
     pub work: Declared,
     /// Why the work queue could not be counted.
     pub work_fault: Option<Fault>,
-    /// That is only because its zeros contradict a worker that has a consumer.
+    /// `work_fault` is set only because the queue reported no tasks and no consumers while a worker reported a
+    /// consumer.
     pub may_lack_leader: bool,
     pub delays: DelayQueues,
     /// The broker may have restarted recently, and be holding back delayed tasks.
@@ -97,7 +98,7 @@ pub struct Snapshot {
     pub unlisted: u64,
     /// Consumers that did not reply.
     pub silent: u64,
-    /// Further consumers that did not reply, and probably belonged to this node.
+    /// A cluster node that is down, with the further silent consumers that were probably connected to it.
     pub lost_node: Option<LostNode>,
     /// The number of consumers was unknown when the workers were asked.
     pub has_uncounted_consumers: bool,
@@ -149,7 +150,7 @@ impl Snapshot {
         }
     }
 
-    /// The sum of a counter over the workers that replied.
+    /// Returns the sum of `counter` over the workers that replied.
     pub fn total(&self, counter: impl Fn(&WorkerStatus) -> u64) -> u64 {
         self.workers
             .iter()
@@ -167,7 +168,7 @@ impl Snapshot {
         self.silent > 0 || self.survey_fault.is_some()
     }
 
-    /// Tasks that are ready or prefetched.
+    /// Returns the number of tasks that are ready or prefetched.
     pub fn waiting(&self) -> Count {
         let prefetched = self.total(|worker| worker.prefetched);
         let waiting = prefetched.saturating_add(self.work.ready.into());
@@ -198,7 +199,7 @@ impl Snapshot {
         self.may_hold_delays && !self.delays.found.is_empty() && self.stats.is_none()
     }
 
-    /// The delayed tasks that the broker counts.
+    /// Returns the number of delayed tasks that the broker counts.
     fn in_delay_queues(&self) -> Count {
         let found = self.delays.tasks();
         // Silent consumers may be workers that do not maintain the index.
@@ -211,7 +212,7 @@ impl Snapshot {
         }
     }
 
-    /// The tasks that are known to be waiting, running or delayed.
+    /// Returns the number of tasks that are known to be waiting, running or delayed.
     pub fn remaining(&self) -> u64 {
         self.waiting()
             .minimum()
@@ -219,7 +220,7 @@ impl Snapshot {
             .saturating_add(self.delayed().minimum())
     }
 
-    /// The facts in this snapshot that decide whether the job is finished.
+    /// Returns the facts in this snapshot that decide whether the job is finished.
     pub fn observation(&self) -> Observation<'_> {
         // A queue on a lost node may never return, so it is waited for only as long as that node.
         let delayed = self.in_delay_queues();
@@ -268,22 +269,22 @@ impl Snapshot {
         }
     }
 
-    /// The most tasks per second that `--rate` allows. A short measurement can show more, since a
-    /// worker's first start needs no wait.
+    /// Returns the most tasks per second that `--rate` allows. A short measurement can show more, since a worker
+    /// starts its first task without waiting.
     pub fn max_throughput(&self) -> f64 {
         let intervals = self.workers.iter().map(|worker| worker.start_interval);
-        // A worker without `--rate` is the minimum, and lifts the limit.
+        // A worker without `--rate` has `None`, which sorts first and so removes the limit.
         let shortest = intervals.min().flatten();
         shortest.map_or(f64::INFINITY, |interval| interval.as_secs_f64().recip())
     }
 
-    /// Why a worker cannot take turns under `--rate`, if one cannot.
+    /// Returns the reason why a worker cannot take turns under `--rate`, if any worker reports such a reason.
     pub fn rate_outage(&self) -> Option<&str> {
         let mut outages = self.workers.iter().map(|worker| &*worker.rate_outage);
         outages.find(|outage| !outage.is_empty())
     }
 
-    /// What keeps tasks from running, one sentence each.
+    /// Returns a sentence for each condition that keeps tasks from running.
     pub fn obstacles(&self, queue: &QueueName) -> Vec<String> {
         let mut obstacles = Vec::new();
         if let Some(alarm) = &self.alarm {
@@ -322,7 +323,7 @@ impl Snapshot {
             && states.all(|state| state == WorkerState::BackingOff)
     }
 
-    /// Why all workers are backing off, and for how long.
+    /// Returns a message with the cause and the end of the backoff, if all workers are backing off.
     pub fn describe_backoff(&self) -> Option<String> {
         let waiting = self.workers.iter().filter(|_| self.is_backing_off());
         let worker = waiting.max_by_key(|worker| (worker.outage_left_ms, &worker.id))?;
@@ -341,13 +342,13 @@ impl Snapshot {
         ))
     }
 
-    /// What could not be observed, one sentence each.
+    /// Returns a sentence for each blind spot, which is a part of the job that could not be observed.
     pub fn blind_spots(&self) -> Vec<String> {
         let silent = self.describe_silent_consumers().into_iter();
         silent.chain(self.other_blind_spots()).collect()
     }
 
-    /// The blind spot of consumers that were asked and did not reply.
+    /// Returns a sentence about the consumers that were asked and did not reply, if there are any.
     pub fn describe_silent_consumers(&self) -> Option<String> {
         let consumers = counted(self.silent, "consumer");
         let causes = match self.alarm {
@@ -358,7 +359,7 @@ impl Snapshot {
             .then(|| format!("no reply from {consumers}{causes}"))
     }
 
-    /// All blind spots but that of silent consumers.
+    /// Returns a sentence for each part of the job that could not be observed, except for silent consumers.
     pub fn other_blind_spots(&self) -> Vec<String> {
         let mut spots: Vec<_> = self.work_fault.iter().map(Fault::to_string).collect();
         if let Some(fault) = &self.survey_fault {
@@ -379,7 +380,7 @@ impl Snapshot {
         spots
     }
 
-    /// Why the number of dead letters is only a lower bound, if a reader is the cause.
+    /// Returns a warning if another client is reading the dead letters, which makes their number a lower bound.
     pub fn hidden_dead_letters(&self) -> Option<String> {
         self.has_dead_reader
             .then(|| "another client is reading the dead letters, and may hide some".to_owned())

@@ -158,7 +158,7 @@ impl<'a> Broadcast<'a> {
         outcome
     }
 
-    /// Repeats the request until all have replied to `consumer`, or their time is up.
+    /// Repeats the request until all workers have replied to `consumer`, or the timeout expires.
     fn ask(
         &mut self,
         connection: &Connection,
@@ -201,9 +201,9 @@ impl<'a> Broadcast<'a> {
 
     /// Counts again, since workers may have exited or stopped consuming.
     ///
-    /// A worker that left after its reply would cancel out a silent one, even if that reply is still
-    /// in transit. If the counts have fallen, all workers must therefore reply again. Every request
-    /// is idempotent.
+    /// A worker that exited after replying would hide a silent worker in the counts, even if its reply is still in
+    /// transit. If the counts have fallen, all workers must therefore reply again. This is safe because every
+    /// request is idempotent.
     fn recount(&mut self, connection: &Connection) -> Result<(), Fault> {
         if self.round.number == MAX_ROUNDS {
             return Ok(());
@@ -319,7 +319,8 @@ impl<'a> Broadcast<'a> {
             && self.headcount.is_complete(self.round.replied)
     }
 
-    /// A distant worker that has to connect first is not hurried by a repeated request.
+    /// Returns how long to wait before repeating the request. The interval grows with the distance to the broker,
+    /// because a distant worker may have to connect before it replies.
     fn repeat_interval(&self) -> Duration {
         let Distance {
             round_trip,

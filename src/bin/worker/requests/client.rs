@@ -22,11 +22,12 @@ pub struct Survey {
     pub replies: Vec<Reply>,
     /// Consumers and workers that did not reply: frozen, older, foreign or without permission.
     pub silent: u64,
-    /// Further consumers that did not reply, and probably belonged to this node.
+    /// A cluster node that is down, with the further silent consumers that were probably connected to it.
     pub lost_node: Option<LostNode>,
     /// The work queue could not be counted, so further consumers may exist.
     pub is_uncounted: bool,
-    /// A task was waiting, or a worker or consumer left. A task may then be in no reply and no later count.
+    /// A task was waiting, or a worker or consumer left, during the survey. A task may then be missing from both
+    /// the replies and the later counts.
     pub saw_movement: bool,
     /// The broker's memory or disk alarm, escaped. No request gets through during an alarm.
     pub alarm: Option<String>,
@@ -38,7 +39,7 @@ impl Survey {
         self.replies.iter().map(|reply| &reply.status)
     }
 
-    /// The consumers that did not reply, and may be alive.
+    /// Returns the number of consumers that did not reply and may still be alive.
     pub fn unreached(&self) -> u64 {
         let doubtful = self.lost_node.filter(|node| !node.is_certain);
         self.silent + doubtful.map_or(0, |node| node.consumers)
@@ -75,7 +76,7 @@ impl Client {
         self
     }
 
-    /// Prefers a prompt survey to one that reaches the workers despite a frozen node.
+    /// Makes surveys return sooner, at the risk of missing workers while a cluster node is frozen.
     pub fn hurry(&mut self) {
         self.is_hurried = true;
     }
@@ -86,7 +87,7 @@ impl Client {
         self.skips_unlisted = true;
     }
 
-    /// The client's connection, for other requests between broadcasts.
+    /// Returns the client's connection, for other requests between broadcasts.
     pub fn connection(&mut self) -> Result<&mut Connection, Fault> {
         let connection = self.connection.get(&self.connector)?;
         connection.hide_latency();
@@ -113,8 +114,8 @@ impl Client {
         sent.map(drop).inspect_err(|_| self.connection.discard())
     }
 
-    /// Sends `request`. Returns when all workers have replied, or none has for a while: `timeout` for
-    /// a consumer near the broker, and longer as [`Distance::reply_timeout`] says.
+    /// Sends `request` to all workers. Returns when all have replied, or when no reply has arrived for some time.
+    /// That time is `timeout` for a consumer near the broker, extended by [`Distance::reply_timeout`].
     pub fn broadcast(&mut self, request: &Request, timeout: Duration) -> Result<Survey, Fault> {
         let route = self.connector.options.route.clone();
         let sent = route.within_channel_limit(|| self.send(request, Replies::All, timeout));
@@ -150,7 +151,7 @@ impl Client {
         let mut broadcast = Broadcast::new(&queue, request, timing, headcount, &interrupt);
         self.alarm
             .take_if(|(_, seen)| seen.elapsed() > ALARM_RECHECK);
-        // No worker listens on a queue whose name leaves no room for the exchange's.
+        // If the queue's name is too long to derive a valid exchange name, no worker can be listening.
         if self.alarm.is_none() && check_name(&Auxiliary::ControlExchange.name(&queue)).is_ok() {
             let connection = self.connection()?;
             match broadcast.run(connection) {

@@ -6,7 +6,7 @@ use work_queue::amqp::{Confirm, Connection, Declared};
 use work_queue::base::{Fault, counted};
 use work_queue::queues::{Auxiliary, QueueName, inspect_all};
 
-/// What the broker has said, during one broadcast, about those who should reply.
+/// The broker's counts, during one broadcast, of the workers and consumers that should reply.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Headcount {
     /// Consumers of the work queue; `None` if it cannot be counted.
@@ -17,7 +17,7 @@ pub(super) struct Headcount {
     peak_listeners: u64,
     /// Workers that neither consume nor listen.
     unlisted: u64,
-    /// The caller counts those itself.
+    /// The caller counts the unlisted workers itself.
     skips_unlisted: bool,
     routing: Routing,
     /// The roster's node is down.
@@ -112,7 +112,8 @@ impl Headcount {
         self.routing = routing;
     }
 
-    /// An unroutable request is returned first, and then confirmed.
+    /// Records the broker's `confirm`. An ack does not prove delivery, because an unroutable request is first
+    /// returned and then acked.
     pub fn on_confirm(&mut self, confirm: Confirm) {
         self.routing = match confirm {
             Confirm::Nack => Routing::Nacked,
@@ -121,25 +122,27 @@ impl Headcount {
         };
     }
 
-    /// The workers that did not reply although they are certainly connected.
+    /// Returns the number of workers that did not reply although they are certainly connected.
     fn silent_workers(&self, replied: Replied) -> u64 {
         let reached = u64::from(self.routing == Routing::Delivered);
         let listeners = self.listeners.unwrap_or(0).max(reached);
         listeners.saturating_sub(replied.workers) + self.unlisted
     }
 
-    /// The consumers that did not reply, beyond those of [`Self::silent_workers`].
+    /// Returns the number of consumers that did not reply, in addition to [`Self::silent_workers`].
     fn unexplained(&self, replied: Replied) -> u64 {
         let consumers = self.consumers.unwrap_or(0);
         consumers.saturating_sub(replied.consumers + self.silent_workers(replied))
     }
 
-    /// A lower bound: a silent worker may be on the roster, consume from the work queue, or both.
+    /// Returns the number of missing replies. This is a lower bound, because a silent worker may be on the roster,
+    /// consume from the work queue, or both.
     pub fn missing(&self, replied: Replied) -> u64 {
         self.silent_workers(replied) + self.unexplained(replied)
     }
 
-    /// Whose reply is missing. Behind a node that is down, a worker on the roster may be gone too.
+    /// Returns which kind of client has not replied yet. While a node is down, even a worker on the roster may be
+    /// gone, so it is awaited only like a consumer.
     pub fn awaited(&self, replied: Replied) -> Awaited {
         // A worker receives requests a few round trips before it is on the roster.
         let is_listed = self
@@ -152,7 +155,7 @@ impl Headcount {
         }
     }
 
-    /// The lost node that explains missing replies, if there are signs of one.
+    /// Returns the lost node that explains the missing replies, if there are signs that a node is down.
     pub fn lost_node(&self, replied: Replied) -> Option<LostNode> {
         let consumers = self.unexplained(replied);
         let is_certain = self.routing != Routing::Unconfirmed;

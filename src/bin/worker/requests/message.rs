@@ -42,8 +42,8 @@ pub enum Request {
     Stop { targets: Vec<Target> },
     /// `worker -S` has given up this worker. It stops, and never continues suspended commands.
     Dismiss { target: Target },
-    /// This worker is watching for the end of the job, so that the other `workers` need not. Only those
-    /// with tasks reply.
+    /// The worker `watcher` is watching for the end of the job, so the other `workers` need not watch. Only workers
+    /// that have tasks reply.
     Watch {
         watcher: u64,
         workers: u16,
@@ -75,7 +75,7 @@ impl Request {
     }
 }
 
-/// The workers on one host, or one of them: `HOST[:PID]`.
+/// All workers on one host, or a single worker there: `HOST[:PID]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     host: String,
@@ -87,7 +87,8 @@ impl Target {
         self.pid.is_some()
     }
 
-    /// `alias` is a destination of ssh, which also matches without its user and port.
+    /// Whether this target names the worker with this `host`, `alias` and `pid`. `alias` is an ssh destination,
+    /// which also matches without its user and port.
     pub fn matches(&self, host: &str, alias: &str, pid: u32) -> bool {
         let address = alias.rsplit(['@', '/']).next().unwrap_or_default();
         let without_port = address

@@ -31,8 +31,8 @@ pub struct WorkerStatus {
     pub rate_outage: String,
     /// The delays of the delay queues that the worker uses or may use.
     pub delays_ms: Vec<u64>,
-    /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw.
-    /// Only release 0.2.0 goes by this alone.
+    /// For how much longer the broker may hold back delayed tasks, after an outage that this worker saw. Release
+    /// 0.2.0 relies on this field alone; later releases prefer `connection`.
     pub delays_held_ms: u64,
     /// `None` while the worker is disconnected, and from earlier releases.
     pub connection: Option<ConnectionReport>,
@@ -61,7 +61,7 @@ pub struct WorkerStatus {
     pub settling: u64,
     /// The running tasks, oldest first. A reply may list fewer than `running`.
     pub tasks: Vec<RunningTask>,
-    /// The latest failures, each of another task, latest first.
+    /// The latest failures, at most one per task, latest first.
     pub failures: Vec<FailedAttempt>,
 }
 
@@ -78,7 +78,7 @@ impl WorkerStatus {
 pub struct ConnectionReport {
     /// How long the consuming connection has been open.
     pub age_ms: u64,
-    /// The delays that the index listed when it was opened. They are read only after an outage.
+    /// The delays that the index listed when the connection was opened. They are read only after an outage.
     pub indexed_delays: Option<Vec<u64>>,
     /// The latest time without a connection.
     pub interruption: Option<InterruptionReport>,
@@ -91,12 +91,12 @@ pub struct InterruptionReport {
     pub number: u64,
     pub began_ms_ago: u64,
     pub ended_ms_ago: u64,
-    /// No node has accepted a connection.
+    /// No node accepted a connection at some point during the interruption.
     pub was_outage: bool,
-    /// When the last retry was due that this worker had published by then, and had not seen again.
-    /// Zero if it is not due yet.
+    /// How long ago the last pending retry was due, or zero if it is not due yet. A retry is pending if this worker
+    /// had published it before reconnecting and had not received it again.
     pub retry_due_ms_ago: Option<u64>,
-    /// A marker that was in the broker before.
+    /// A marker that was in the delay index before the connection broke.
     pub marker: Option<u64>,
 }
 

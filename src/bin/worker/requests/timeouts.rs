@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
-/// How long a worker on the roster is awaited at least. It is certainly connected, but may be far
-/// from the broker although the client is near: at 300 ms, it needs 3.3 s to finish its current
+/// The minimum time to wait for a worker on the roster. The worker is certainly connected, but may be far from the
+/// broker although the client is near. With a round trip of 300 ms, the worker needs 3.3 s to finish its current
 /// request, connect with TLS and reply.
 const WORKER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// How long a worker that must read a record before it replies is awaited at least. For a queue's
-/// first record, it also has to open a connection to the new stream.
+/// The minimum time to wait for a worker that must read a record before it replies. For a queue's first record, the
+/// worker also has to open a connection to the new stream.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The round trips of that work, for a worker that is as distant as the client.
+/// The round trips that are allowed for a reply, assuming that the worker is as far from the broker as the client.
 const ROUND_TRIPS: u32 = 8;
 
-/// The client's own way to the broker.
+/// The latency between this client and the broker.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Distance {
     pub round_trip: Duration,
-    /// With TLS and the login.
+    /// The time to open a connection, including TLS and the login.
     pub connect_time: Duration,
 }
 
@@ -34,7 +34,8 @@ pub enum Awaited {
 }
 
 impl Distance {
-    /// How long to wait after the last reply, if `nearby` is enough for a worker near the broker.
+    /// Returns how long to wait after the last reply. `nearby` is the timeout that suffices for a worker near the
+    /// broker.
     pub fn reply_timeout(self, nearby: Duration, awaited: Awaited) -> Duration {
         let least = match awaited {
             Awaited::Worker => nearby.max(WORKER_TIMEOUT),

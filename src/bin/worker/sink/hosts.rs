@@ -31,7 +31,7 @@ impl HostFates {
         }
     }
 
-    /// A line for each kind of trouble, with the names of its hosts.
+    /// Returns a line for each kind of problem, with the names of the affected hosts.
     pub fn remarks(&self) -> Vec<String> {
         let remark = |(fate, label)| {
             let hosts = self.0.iter().filter(|(_, it)| **it == fate);

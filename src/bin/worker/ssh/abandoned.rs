@@ -1,5 +1,5 @@
-//! The tunnels of broken sessions. Each keeps its tasks from other workers until their commands have ended or
-//! are suspended.
+//! Holds the tunnels of broken sessions open. An open tunnel keeps the broker from requeuing the session's tasks
+//! until their commands have ended or are suspended.
 
 use super::keeper::Keeper;
 use super::session::Session;
@@ -14,7 +14,7 @@ struct Held {
     /// The host's position, and the process ID of its worker.
     worker: (usize, Option<u32>),
     until: Instant,
-    /// The process of a session that ends in order. Its exit shows that the commands have ended.
+    /// The process of a session that is being shut down cleanly. Its exit shows that the commands have ended.
     process: Option<Child>,
     _tunnel: Tunnel,
 }
@@ -30,7 +30,8 @@ impl Held {
 pub(super) struct Abandoned(Vec<Held>);
 
 impl Abandoned {
-    /// Closes `session`. Its host may learn of that just before the `lease` ends, and then terminates the commands.
+    /// Closes `session`, and holds its `tunnel` open until the `lease` has ended and the host has had time to
+    /// terminate the commands. The host may learn of the closed session just before the lease ends.
     pub fn hold(
         &mut self,
         worker: (usize, Option<u32>),
@@ -75,7 +76,8 @@ impl Abandoned {
         self.0.retain_mut(Held::is_needed);
     }
 
-    /// Goes on releasing the tunnels after the launcher has returned. If the process exits first, the keeper does.
+    /// Keeps releasing expired tunnels on a thread after the launcher has returned. If this process exits first,
+    /// the keeper process releases them.
     pub fn release_in_background(mut self) {
         let _ = spawn("tunnels", move || {
             while !self.0.is_empty() {

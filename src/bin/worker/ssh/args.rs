@@ -9,7 +9,7 @@ use work_queue::base::{Fault, Kind, read_bounded, strip_bom};
 /// The advice for hosts that the shell has split into several words.
 pub const HOST_LIST_TIP: &str = "-S takes one word; write -S node1,node2 or -S 'node[1-3]'";
 
-/// A scheduler's file has a line for each CPU.
+/// The size limit of `--sshloginfile`. It is large because a scheduler's host file has a line for each CPU.
 const MAX_FILE_KIB: u64 = 4096;
 
 #[derive(Args, Debug)]
@@ -54,7 +54,7 @@ impl RemoteArgs {
         last.is_some_and(|host| stem(&host.name) == stem(word) && stem(word) != word)
     }
 
-    /// Each host once. Reads the files.
+    /// Returns the hosts of `-S` and `--sshloginfile`, without duplicates.
     pub(super) fn hosts(&self) -> Result<Vec<Host>, Fault> {
         let mut hosts: Vec<Host> = self
             .sshlogin

@@ -16,7 +16,8 @@ pub(super) struct SshConfig {
 }
 
 impl SshConfig {
-    /// Asks `ssh`, which connects to nothing for this. Its errors recur when it does connect.
+    /// Reads the configuration of `host` with `ssh -G`, which does not connect. Errors are ignored, because `ssh`
+    /// reports them again when it connects.
     pub fn of(host: &str) -> Self {
         let mut command = Command::new("ssh");
         command.args(["-G", "-T", "--", host]).process_group(0);
@@ -39,9 +40,10 @@ impl SshConfig {
     }
 }
 
-/// The command that runs `sh` on `host`.
+/// Builds the `ssh` command that runs `sh` on `host`.
 pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
-    // Whether a silent host is lost is not for ssh to decide, unless its launcher was killed meanwhile.
+    // The launcher decides when a silent host is lost. The long keepalive only ends an ssh whose launcher was
+    // killed.
     let minutes = MAX_SUSPENSION.as_secs() / 60;
     let timeouts = format!(
         "ConnectTimeout={} ServerAliveInterval=60 ServerAliveCountMax={minutes}",
@@ -63,7 +65,7 @@ pub(super) fn command(host: &str, connect_timeout: Duration) -> Command {
     command
 }
 
-/// The failure if these `lines` on stderr say that the host has another key than before.
+/// Returns a permanent failure if the stderr `lines` of ssh say that the host key has changed.
 pub(super) fn changed_key(lines: &[String]) -> Option<Failure> {
     let text =
         "its host key has changed; if you expect that, remove the old one with `ssh-keygen -R`";
@@ -71,8 +73,8 @@ pub(super) fn changed_key(lines: &[String]) -> Option<Failure> {
     has_changed.then(|| Failure::permanent(text.to_owned()))
 }
 
-/// The failure if these `lines` on stderr say that a login was refused. Repeating it would not help, and might
-/// get this machine banned.
+/// Returns a permanent failure if the stderr `lines` of ssh say that the login was refused. Repeating the login
+/// would not help, and might get this machine banned.
 pub(super) fn refusal(lines: &[String], host: &str) -> Option<Failure> {
     let signs = [
         "Permission denied (",

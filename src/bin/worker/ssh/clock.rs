@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-/// Counts from the start of a session's worker.
+/// A clock that measures the time since the session's worker started.
 #[derive(Clone, Copy)]
 pub(super) struct SessionClock {
     started: Instant,
@@ -29,7 +29,7 @@ impl SessionClock {
         self.at(Instant::now())
     }
 
-    /// Catches up with a `time` of the other end.
+    /// Advances this clock to `time`, which the other end has sent, if this clock is behind.
     pub fn observe(&mut self, time: Duration) {
         self.advance = self.advance.saturating_add(time.saturating_sub(self.now()));
     }

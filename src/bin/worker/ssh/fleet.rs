@@ -16,8 +16,8 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    /// Reports how many workers have a slot and no task for it, or `None` if they cannot be asked. Workers
-    /// that `-S` has not started count too.
+    /// Calls `report` with the number of workers that have a free slot, or with `None` if the workers cannot be
+    /// asked. Workers that `-S` has not started count too.
     pub fn count_free(&self, report: impl FnOnce(Option<usize>) + Send + 'static) {
         let mut client = self.client();
         let _ = spawn("survey", move || {
@@ -44,7 +44,7 @@ fn free_workers(survey: &Survey) -> usize {
     let is_free = |worker: &&WorkerStatus| {
         worker.state == WorkerState::Active && worker.running + worker.prefetched < worker.slots
     };
-    // While tasks are waiting, a free slot is only a gap between two of them.
+    // While tasks are waiting, a free slot is only a short gap between two tasks.
     survey
         .workers()
         .filter(is_free)

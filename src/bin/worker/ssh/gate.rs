@@ -9,7 +9,7 @@ pub(super) struct Gate {
     leave: Receiver<()>,
 }
 
-/// A place behind a gate, until it is dropped.
+/// A permit from a `Gate`. Dropping the permit frees its place for another session.
 pub(super) struct Pass(Receiver<()>);
 
 impl Gate {
@@ -18,7 +18,7 @@ impl Gate {
         Self { enter, leave }
     }
 
-    /// Waits for a place, and meanwhile calls `on_wait` as often as a host pings.
+    /// Waits for a free place, and calls `on_wait` after each `PING_INTERVAL` of waiting.
     pub fn enter(&self, on_wait: impl Fn()) -> Pass {
         while self.enter.send_timeout((), PING_INTERVAL).is_err() {
             on_wait();

@@ -17,7 +17,7 @@ pub struct Host {
     pub(super) name: String,
     /// The sum of the numbers before `/`.
     pub(super) slots: u16,
-    /// The entries without such a number. Each adds `--concurrency`.
+    /// The number of entries without a slot count. Each such entry adds `--concurrency` slots.
     pub(super) shares: u16,
 }
 
@@ -26,7 +26,8 @@ impl Host {
         self.name == ":"
     }
 
-    /// What the user may have meant, if ssh cannot reach a host with such a name. It can also be an alias.
+    /// Returns advice for a name that looks like a mistyped slot count or port. The advice is shown only if ssh
+    /// cannot reach the host, because the name may be a valid alias.
     pub(super) fn advice(&self) -> Option<&'static str> {
         let is_number = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
         match self.name.split_once(':') {
@@ -38,7 +39,7 @@ impl Host {
         }
     }
 
-    /// The name in messages.
+    /// Returns the name of this host for messages.
     pub(super) fn label(&self) -> &str {
         if self.is_local() {
             "this machine"
@@ -90,8 +91,8 @@ impl HostList {
     }
 }
 
-/// One host for each name, in the order of first appearance. Two workers on a host would use the same slot
-/// numbers, and so the same GPUs.
+/// Merges the `entries` with the same name, and keeps the order of first appearance. Two workers on a host would
+/// use the same slot numbers, and so the same GPUs.
 pub(super) fn merged(entries: Vec<Host>) -> Vec<Host> {
     let mut hosts: Vec<Host> = Vec::new();
     let mut positions = HashMap::new();
@@ -159,7 +160,7 @@ fn expand(pattern: &str) -> Result<Vec<String>, String> {
     Ok(names.into_iter().map(|name| name + rest).collect())
 }
 
-/// The numbers of `01-03,07`, as wide as they are written.
+/// Expands `ranges`, such as `01-03,07`, into numbers, and keeps their leading zeros.
 fn numbers(ranges: &str) -> Option<Vec<String>> {
     let mut numbers = Vec::new();
     for range in ranges.split(',') {

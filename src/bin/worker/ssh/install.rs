@@ -32,14 +32,14 @@ pub(super) struct Installer {
     executable: Vec<u8>,
     /// The executable after `gzip`, unless that has failed. Only the first upload waits for it.
     compressed: OnceLock<Option<Vec<u8>>>,
-    /// The script with the start of its call.
+    /// The text of `bootstrap.sh`, followed by the call of its main function without the last argument.
     script: String,
-    /// Admits one upload at a time to each home.
+    /// A gate for each home directory, which admits one upload at a time. Several hosts may share a home directory.
     homes: Mutex<HashMap<String, Gate>>,
 }
 
 impl Installer {
-    /// `cache` replaces the hosts' own `XDG_CACHE_HOME`.
+    /// Reads this executable and prepares the script. `cache`, if given, replaces the hosts' own `XDG_CACHE_HOME`.
     pub fn new(cache: Option<&str>) -> Result<Self> {
         let executable = env::current_exe().and_then(fs::read);
         let executable = executable.context("cannot read this executable")?;
@@ -138,7 +138,8 @@ fn explain_unusable(cause: &str) -> String {
     format!("cannot run a copy of this worker ({cause}); {remedy}")
 }
 
-/// Compresses quickly, because on a fast network this takes longer than the copy.
+/// Compresses `bytes` with the fastest level of `gzip`, because on a fast network compression takes longer than the
+/// copy.
 fn gzip(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut command = Command::new("gzip");
     command.arg("-1").env_remove("GZIP").stderr(Stdio::null());

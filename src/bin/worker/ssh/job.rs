@@ -29,13 +29,14 @@ use work_queue::output::marked::MARK_VARIABLE;
 /// The options that do not reach a worker as they were given.
 const LAUNCHER_OPTIONS: &str = "sshlogin sshloginfile workdir env url password-file cacert color";
 
-/// The system's whole bundle has about 220 KiB.
+/// The size limit of `--cacert`. For comparison, a system's whole CA bundle has about 220 KiB.
 const MAX_CACERT_KIB: u64 = 4096;
 
-/// By default, the sshd of a jump host starts to drop connections beyond ten unfinished logins.
+/// The maximum number of simultaneous logins through a proxy. By default, the sshd of a jump host starts to drop
+/// connections beyond ten unfinished logins.
 const PROXY_LOGINS: usize = 8;
 
-/// RabbitMQ proposes this heartbeat by default, and the shorter one applies.
+/// RabbitMQ's default heartbeat. A connection uses the shorter of the broker's and the client's heartbeat.
 const BROKER_HEARTBEAT: Duration = Duration::from_secs(60);
 
 /// A shorter lease could expire on a link that works.
@@ -68,7 +69,9 @@ pub struct Hosted {
 }
 
 impl Hosted {
-    /// Whether an acknowledgement could overtake its outcome, or a start the halt that the outcome causes.
+    /// Whether a worker must wait for the launcher to confirm each outcome. Without a tunnel, a task's
+    /// acknowledgement could overtake its outcome. In a job that may halt, the next task could start before the
+    /// halt arrives.
     pub(super) fn needs_receipts(is_tunnelled: bool, run: &JobSettings) -> bool {
         !is_tunnelled || run.may_halt()
     }
@@ -87,7 +90,7 @@ pub(super) struct Job {
     /// `None` if no host needs ssh.
     pub installer: Option<Installer>,
     pub proxy_logins: Gate,
-    /// Tells the messages of workers from the output of their commands.
+    /// The unique text that distinguishes the workers' own messages from the output of their commands.
     pub mark: String,
     /// See [`Hosted::run`].
     pub run: Option<JobSettings>,
@@ -106,7 +109,7 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// The workers colour their lines on stdout if `report` would.
+    /// Builds the job from the launcher's command line. The workers colour their lines on stdout if `report` would.
     pub fn new(config: &Config, hosts: &[Host], report: &Report) -> Result<Self> {
         let common = config.common;
         let [_, (_, cacert), (_, cert), _] = common.files();
@@ -148,12 +151,14 @@ impl Job {
         })
     }
 
-    /// How long a host may be silent before another takes over. The broker allows a connection the same time.
+    /// Returns how long a host may be silent before another worker takes over. The broker allows a connection the
+    /// same time.
     pub fn silence_timeout(&self) -> Duration {
         self.heartbeat * 2
     }
 
-    /// How long a host runs its commands without being heard: until shortly before another could get its tasks.
+    /// Returns how long a host may run its commands while the launcher receives nothing from it. The lease ends
+    /// shortly before another worker could get the host's tasks.
     pub fn lease(&self) -> Duration {
         let takeover = if self.is_tunnelled() {
             self.silence_timeout().min(MAX_SUSPENSION)
@@ -164,13 +169,14 @@ impl Job {
         MIN_LEASE.max(takeover * 7 / 8)
     }
 
-    /// The timeout of ssh, for a host to which the user's configuration gives that of `configured`.
+    /// Returns the connect timeout for ssh. The host's `configured` timeout from the ssh configuration applies,
+    /// unless `--connect-timeout` was given.
     pub fn connect_timeout(&self, configured: Option<Duration>) -> Duration {
         let configured = configured.filter(|_| !self.has_option("connect-timeout"));
         configured.unwrap_or(self.connect_timeout)
     }
 
-    /// A connector for the launcher itself. The password file is not read again, as it may be a pipe.
+    /// Builds a connector for the launcher itself. The password file is not read again, as it may be a pipe.
     pub fn connector(
         &self,
         common: &Common,
@@ -200,21 +206,22 @@ impl Job {
         run.is_some_and(|run| Hosted::needs_receipts(self.is_tunnelled(), run))
     }
 
-    /// What connects to a tunnelled node.
+    /// Returns a function that connects to the tunnelled broker node with the index `node`.
     pub fn dialer(&self, node: usize) -> impl FnOnce() -> io::Result<TcpStream> + use<> {
         let node = self.nodes.get(node).filter(|(_, node)| node.is_loopback());
         let address = node.map(|(_, node)| (node.host.clone(), node.port));
         move || TcpStream::connect(address.ok_or(io::ErrorKind::InvalidInput)?)
     }
 
-    /// The error of a connection to the broker, if it is behind the tunnel and does not listen.
+    /// Returns the connection error if all broker nodes are reached through the tunnel and none of them is
+    /// listening.
     pub fn check_tunnel_targets(&self) -> Option<Fault> {
         let is_down = |(_, node): &(_, Endpoint)| !is_listening(node, self.connect_timeout);
         let (_, node) = self.nodes.first()?;
         (self.is_tunnelled() && self.nodes.iter().all(is_down)).then(|| try_login(node).err())?
     }
 
-    /// What `host` runs.
+    /// Builds the assignment that tells the agent on `host` how to run its worker.
     pub fn assignment(&self, host: &Host, predecessor: Option<Predecessor>) -> Assignment {
         let mark = (MARK_VARIABLE.into(), self.mark.clone().into());
         Assignment {
@@ -235,8 +242,9 @@ impl Job {
         }
     }
 
-    /// Whether the commands connect through the tunnel, where they must wait for a slow reader of our
-    /// stdout. A timeout still serves to try another node, and the user's is kept.
+    /// Whether the commands need a long connect timeout. That is so if they connect through the tunnel, which
+    /// stalls while the launcher's stdout is blocked. The timeout is left alone if the URL sets it, or if there is
+    /// another node to try.
     fn commands_must_wait(&self) -> bool {
         let needs_no_timeout =
             |node: &Endpoint| node.is_loopback() && node.options.connect_timeout.is_none();
@@ -256,7 +264,8 @@ impl Job {
         )
     }
 
-    /// The names of the working directory. Hosts may share the shell's, or the one without symbolic links.
+    /// Returns the paths that `host` tries as its working directory, in order. Without `--workdir`, these are the
+    /// shell's path and the path without symbolic links, since a host may share either.
     fn directories(&self, host: &Host) -> Vec<OsString> {
         let home = env::var_os("HOME").filter(|_| !host.is_local());
         let below_home = home.and_then(|home| self.directory.strip_prefix(home).ok());
@@ -306,7 +315,8 @@ pub(super) fn is_setting(name: &OsString) -> bool {
     name.as_encoded_bytes().starts_with(b"TASK_")
 }
 
-/// The job's variables, and those with these `names`. A name may be that of an exported bash function.
+/// Returns the environment for the hosts: all `TASK_` variables, and the variables in `names`. A name may also
+/// refer to an exported bash function.
 fn environment(names: &[String], report: &Report) -> Vec<(OsString, OsString)> {
     let mut variables: Vec<_> = env::vars_os()
         .filter(|(name, _)| is_setting(name))

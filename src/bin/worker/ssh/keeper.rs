@@ -58,7 +58,8 @@ impl Keeper {
         })
     }
 
-    /// Sends a duplicate of `socket`. From now on, only a shutdown closes its connection.
+    /// Sends a duplicate of `socket` to the keeper. From then on, dropping `socket` does not close the connection,
+    /// but a shutdown does.
     pub fn share(&self, socket: &TcpStream, session: Pid) {
         let (mut space, sockets) = ([MaybeUninit::uninit(); SPACE], [socket.as_fd()]);
         let mut control = SendAncillaryBuffer::new(&mut space);
@@ -66,7 +67,7 @@ impl Keeper {
         self.send(session, self.lease + REQUEUE_TIME, &mut control);
     }
 
-    /// Holds the connections of a session that the launcher has closed for this `time`, even if it exits.
+    /// Tells the keeper to hold the connections of a closed `session` for `time`, even if the launcher exits.
     pub fn hold(&self, session: Pid, time: Duration) {
         self.send(session, time, &mut SendAncillaryBuffer::default());
     }
@@ -78,12 +79,12 @@ impl Keeper {
             milliseconds.to_ne_bytes(),
         ];
         let parts = parts.each_ref().map(|part| IoSlice::new(part));
-        // The connection matters more than its protection.
+        // Never block or fail here: a working connection matters more than the keeper's copy of it.
         let _ = sendmsg(&self.socket, &parts, control, SendFlags::DONTWAIT);
     }
 }
 
-/// Acts as the keeper.
+/// Runs the keeper process: collects sockets until the launcher is gone, and then holds them while they are needed.
 pub fn keep_connections() {
     let (mut held, mut limit) = (Vec::<Held>::new(), Duration::ZERO);
     while let Some((session, time, socket)) = receive() {
@@ -110,13 +111,15 @@ pub fn keep_connections() {
     }
 }
 
-/// An orphan remains as a zombie in a container whose first process reaps nothing.
+/// Whether `process` exists and is not a zombie. An orphan remains a zombie in a container whose first process
+/// reaps nothing.
 fn is_alive(process: Pid) -> bool {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
     test_kill_process(process).is_ok() && !stat.is_ok_and(|stat| stat.contains(") Z "))
 }
 
-/// Returns `None` once the launcher is gone.
+/// Receives the launcher's next message: a session's process ID, a time and possibly a socket. Returns `None` once
+/// the launcher is gone.
 fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
     let (mut space, mut id, mut milliseconds) = ([MaybeUninit::uninit(); SPACE], [0; 4], [0; 4]);
     let mut control = RecvAncillaryBuffer::new(&mut space);
@@ -132,7 +135,8 @@ fn receive() -> Option<(Pid, Duration, Option<OwnedFd>)> {
     Some((session, time, socket))
 }
 
-/// `poll` reports a connection that both sides have shut down, even if no events are requested.
+/// Whether `socket` is still open. `poll` reports a connection that both sides have shut down, even if no events
+/// are requested.
 fn is_open(socket: &OwnedFd) -> bool {
     let mut polled = [PollFd::new(socket, PollFlags::empty())];
     poll(&mut polled, Some(&Timespec::default())) != Ok(1)

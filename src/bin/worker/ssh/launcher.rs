@@ -46,7 +46,7 @@ struct Connection {
     transcript: Transcript,
     /// How many outcomes of this session `worker run` has recorded.
     recorded: u64,
-    /// How many of these the worker has been told of.
+    /// How many of the recorded outcomes have been confirmed to the worker.
     receipted: u64,
 }
 
@@ -72,7 +72,7 @@ struct Launcher<'a> {
     outbox: Sender<Input>,
 }
 
-/// Runs a worker on each host until the job is over. `sink` is that of a `worker run`.
+/// Runs a worker on each host until the job is over. Under `worker run`, `sink` receives the outcomes.
 pub fn run(
     config: &Config,
     sink: Option<&dyn OutcomeSink>,
@@ -82,7 +82,7 @@ pub fn run(
     let mut job = Job::new(config, &hosts, report)?;
     job.run = sink.map(|sink| sink.settings().clone());
     let job = Arc::new(job);
-    // A worker would only see that its tunnel closes.
+    // Report an unreachable broker here, because a worker would only see its tunnel close.
     if let Some(fault) = job.check_tunnel_targets() {
         report.warn(&fault.to_string());
     }
@@ -163,7 +163,8 @@ pub fn run(
     }
 }
 
-/// Does not block on the inbox. In a signal's handler, that would keep the last signal from ending this process.
+/// Sends `input` to the main loop from a new thread. Blocking in a signal's handler would keep the final signal
+/// from terminating this process.
 fn send_soon(outbox: &Sender<Input>, input: Input) {
     let outbox = outbox.clone();
     let _ = spawn("input", move || drop(outbox.send(input)));
@@ -240,7 +241,8 @@ impl Launcher<'_> {
         }
     }
 
-    /// Tells all hosts what `worker run` has decided. Breaks if that can record nothing more.
+    /// Forwards the notices of `worker run` to all hosts. Returns `Break` if `worker run` can record no more
+    /// outcomes.
     fn pass_on_notices(&mut self) -> ControlFlow<()> {
         let notices = self.outcomes.as_mut().map(Outcomes::take_notices);
         for notice in notices.into_iter().flatten() {

@@ -16,11 +16,12 @@
 //! - `output` merges what the workers print, and adds up their totals.
 //! - Under `worker run`, each worker's `uplink` sends its outcomes, and `outcomes` passes them to the ledger.
 //!
-//! **A silent host keeps its work, and no task runs twice at once.** The agent suspends the commands when
-//! its lease has run out. A tunnelled worker's connections have no heartbeat, so its
-//! tasks stay its own until the launcher closes them. The launcher does that only for a worker that is
-//! free to take over, or after the session has broken, and never while the lease lasts, unless the
-//! host's next agent has seen the worker gone.
+//! **A silent host keeps its work, and no task runs twice at once.** A *lease* is the time for which a host may run
+//! commands without a renewal from the launcher. The agent suspends the commands when the lease has run out.
+//!
+//! A tunnelled worker's connections have no heartbeat, so the worker keeps its tasks until the launcher closes the
+//! connections. The launcher closes them only if another worker is free to take over, or after the session has
+//! broken. It also waits for the lease to end, unless the host's next agent has confirmed that the worker is gone.
 
 mod abandoned;
 mod agent;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// What a session reports.
 pub(super) enum Notice {
-    /// The session is busy or waits its turn, so its silence is not the host's.
+    /// The session is busy or waiting for its turn, so the host must not be considered silent.
     Waiting,
     /// The login may take this much longer than usual.
     Connecting(Duration),

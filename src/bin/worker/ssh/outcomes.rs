@@ -32,14 +32,16 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// The first requests of a session. The receipt ends the list of finished inputs.
+    /// Returns the first requests of a session: the finished inputs, `Notice::Recorded(0)` to end that list, and
+    /// all earlier notices.
     pub fn greeting(&self) -> impl Iterator<Item = Request> {
         let notices = finished(&self.sink.finished()).into_iter();
         let notices = notices.chain([Notice::Recorded(0)]);
         notices.chain(self.standing.clone()).map(Request::Notice)
     }
 
-    /// Returns whether the message was an outcome, and is recorded.
+    /// Passes `message` and its `output` to the sink. Returns whether the message was an outcome that is now
+    /// recorded.
     pub fn pass(&mut self, message: &Message, output: &Output) -> bool {
         let outcome = match message {
             Message::Outcome(outcome) => outcome,
@@ -64,12 +66,12 @@ impl<'a> Outcomes<'a> {
             .report(&Progress::Hosts(fates), &Output::default());
     }
 
-    /// When [`Self::take_notices`] has finished inputs to announce.
+    /// Returns when [`Self::take_notices`] will announce finished inputs, if any are waiting.
     pub fn wakes_at(&self) -> Option<Instant> {
         (!self.unannounced.is_empty()).then_some(self.next_announcement)
     }
 
-    /// What all hosts must be told now.
+    /// Removes and returns the notices that must be sent to all hosts now.
     pub fn take_notices(&mut self) -> Vec<Notice> {
         let (mut notices, now) = (Vec::new(), Instant::now());
         if self.wakes_at().is_some_and(|at| at <= now) {

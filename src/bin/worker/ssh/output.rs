@@ -1,6 +1,6 @@
 //! Merges the output of several workers, so that it looks like one worker's.
 //!
-//! Only whole lines are printed. The workers' own messages are marked: those get the host's name, and the
+//! Only whole lines are printed. The workers mark their own messages, which are printed with the host's name. The
 //! output of commands passes unchanged.
 
 use super::supervisor::{Change, Reason};
@@ -18,7 +18,7 @@ use work_queue::output::{Report, SpillBuffer, Totals};
 /// How many bytes of one stream wait in memory. The start of a longer line moves to a temporary file.
 const MEMORY_LIMIT: usize = 4 * 1024 * 1024;
 
-/// A stream of one worker, up to the bytes that cannot be printed yet.
+/// The bytes of one worker's stream that cannot be printed yet.
 #[derive(Default)]
 struct Pending {
     /// The start of a long line.
@@ -75,7 +75,8 @@ const STREAMS: [Stream; 2] = [Stream::Stdout, Stream::Stderr];
 pub(super) struct Transcript {
     splitters: [Splitter; 2],
     pending: [Pending; 2],
-    /// The task whose output is arriving, and the stream to which it had written that.
+    /// The message whose task output is arriving, the output so far, and the task's stream that the next bytes
+    /// belong to.
     task: Option<(Message, sink::Output, Stream)>,
     /// The messages for `worker run` whose output has arrived, until the launcher takes them.
     pub messages: Vec<(Message, sink::Output)>,
@@ -145,9 +146,9 @@ pub(super) struct Output<'a> {
     stderr: Sink,
     has_waited: bool,
     has_copied: bool,
-    /// The signals so far. The launcher explains them, instead of each worker.
+    /// The number of stop signals so far. The launcher explains each signal once, so that the workers need not.
     stops: u32,
-    /// The sum of the workers that have exited.
+    /// The sum of the totals of the workers that have exited.
     totals: Option<Totals>,
     has_lost_worker: bool,
 }
@@ -166,7 +167,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    /// The report, for a message of the launcher.
+    /// Returns the report for printing a launcher message, after completing any unterminated line on stderr.
     pub fn report(&mut self) -> &Report {
         self.close_line();
         self.report
@@ -220,7 +221,7 @@ impl<'a> Output<'a> {
         self.report.output_loss()
     }
 
-    /// Prints what `chunk` completes.
+    /// Processes a `chunk` of a worker's `stream`, and prints the lines and messages that the chunk completes.
     pub fn receive(&mut self, host: &str, from: &mut Transcript, stream: Stream, chunk: &[u8]) {
         for piece in from.splitters[stream as usize].push(chunk) {
             match piece {
@@ -285,7 +286,7 @@ impl<'a> Output<'a> {
         }
     }
 
-    /// Prints the rest of a worker that has exited, and returns its error message.
+    /// Prints the remaining output of a worker that has exited, and returns its error message.
     pub fn finish(&mut self, from: &mut Transcript) -> Option<String> {
         for stream in STREAMS {
             let mut rest = mem::take(&mut from.pending[stream as usize]);

@@ -23,7 +23,7 @@ pub(super) const MAX_SUSPENSION: Duration = Duration::from_secs(60 * 60);
 /// The most bytes of output, or of a connection, in one message. This is the capacity of a pipe on Linux.
 pub(super) const MAX_CHUNK: usize = 64 * 1024;
 
-/// The tags. Bytes travel as they are, and everything else as JSON.
+/// The tags that start a message. Output and tunnel data are sent as raw bytes, and everything else as JSON.
 const JSON: u8 = 0;
 const DATA: u8 = 1;
 const STDOUT: u8 = 2;
@@ -32,7 +32,8 @@ const STDERR: u8 = 3;
 /// How to run the worker.
 #[derive(Clone, Deserialize, Serialize)]
 pub(super) struct Assignment {
-    /// The names of the working directory, in order of preference. A relative one starts at the agent's.
+    /// The paths to try as the working directory, in order. A relative path starts at the agent's working
+    /// directory.
     pub directories: Vec<OsString>,
     /// The first directory is created if it is missing.
     pub creates_directory: bool,
@@ -59,7 +60,7 @@ pub(super) struct Predecessor {
     pub machine: String,
 }
 
-/// A part of a tunnelled connection, which has this number.
+/// An event of a tunnelled connection. The first field is the connection's ID.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Packet {
     /// The worker connects to the node with this position in [`Assignment::nodes`].
@@ -73,13 +74,14 @@ pub(super) enum Request {
     Ping,
     /// The launcher takes no frames, because its stdout is blocked.
     Stalled,
-    /// Sends TERM to the worker, which escalates with each one.
+    /// Sends TERM to the worker. Each further TERM makes the worker stop more forcefully.
     Stop,
     AddSlot,
     RemoveSlot,
     /// Passes a notice of `worker run` to the worker.
     Notice(Notice),
-    /// The launcher gives the tasks to nobody else for a lease from this time of the session's clock.
+    /// Starts a new lease at this time of the session's clock. The launcher gives the tasks to no other worker
+    /// until that lease ends.
     Renew(Duration),
     /// Ends the lease now, because the launcher is being suspended.
     Revoke,

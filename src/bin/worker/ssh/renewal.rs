@@ -1,5 +1,5 @@
-//! The launcher's side of a lease. It is renewed only while the host is heard, so the launcher knows when it
-//! ends at the latest, whatever is still on its way.
+//! The launcher's side of a lease. The launcher renews a lease only while frames arrive from the host. It therefore
+//! knows the latest time at which the lease can end, even if renewals are still in transit.
 
 use super::clock::SessionClock;
 use super::protocol::{Frame, PING_INTERVAL, Request};
@@ -28,7 +28,8 @@ pub(super) struct Renewals {
     /// `None` until the worker has started.
     clock: Option<SessionClock>,
     is_closed: bool,
-    /// `None` while a frame waits for the launcher, whose own delay is no silence of the host.
+    /// When the last frame was delivered. This is `None` while a frame waits for the launcher, because the
+    /// launcher's own delay must not count as silence of the host.
     heard_at: Option<Instant>,
     /// The start of the latest lease.
     renewed_at: Instant,
@@ -65,7 +66,8 @@ impl Renewals {
         self.clock.is_some() && self.heard_at.is_none()
     }
 
-    /// The next renewal. A host counts as heard until its next heartbeat is due.
+    /// Returns the next renewal, or a revocation during Ctrl+Z. A host counts as alive until its next heartbeat is
+    /// due.
     pub fn renew(&mut self) -> Option<Request> {
         let (clock, now) = (self.clock.filter(|_| !self.is_closed)?, Instant::now());
         if IS_SUSPENDING.load(Ordering::SeqCst) {

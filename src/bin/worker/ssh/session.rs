@@ -79,12 +79,12 @@ impl Session {
         })
     }
 
-    /// Never blocks.
+    /// Queues `request` for the agent without blocking.
     pub fn send(&self, request: Request) {
         let _ = self.requests.send(request);
     }
 
-    /// The ID of `ssh`, or of the local agent.
+    /// Returns the process ID of `ssh`, or of the local agent.
     pub fn pid(&self) -> Option<Pid> {
         match &*lock(&self.process) {
             Process::Running(child) => Some(Pid::from_child(child)),
@@ -92,7 +92,7 @@ impl Session {
         }
     }
 
-    /// Renews the host's lease no more, and returns when that was last done.
+    /// Stops renewing the host's lease, and returns the time of the last renewal.
     pub fn end_renewals(&self) -> Instant {
         lock(&self.renewals).close()
     }
@@ -105,7 +105,7 @@ impl Session {
         }
     }
 
-    /// The way to the agent's end of the tunnel.
+    /// Returns a function that sends packets to the agent's end of the tunnel.
     pub fn emitter(&self) -> Emit {
         let packets = self.packets.clone();
         Arc::new(move |packet| packets.send(packet).map_err(io::Error::other))
@@ -128,7 +128,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Returns when the session has ended.
+/// Writes requests, tunnel packets and lease renewals to the agent's `stdin` until the session ends.
 fn write_requests(
     stdin: &mut ChildStdin,
     requests: &Receiver<Request>,
@@ -168,7 +168,8 @@ struct Link {
 }
 
 impl Link {
-    /// Returns after the last frame. An error is a [`Failure`], or one for [`Self::explain`].
+    /// Starts the agent, and passes its frames to the listener until the last frame. The caller converts an error
+    /// into a [`Failure`] with [`Self::explain`].
     fn run(&mut self, requests: Receiver<Request>, packets: Receiver<Packet>) -> Result<()> {
         let (mut stdin, mut stdout) = self.start_agent()?;
         let messages: Vec<_> = self.messages.try_iter().collect();
@@ -260,7 +261,7 @@ impl Link {
         Ok((stdin, BufReader::new(stdout)))
     }
 
-    /// Explains a closed connection with the last line on stderr.
+    /// Converts `error` into a failure. If the connection was closed, the last line on stderr serves as the reason.
     fn explain(&self, error: anyhow::Error) -> Failure {
         let error = match error.downcast() {
             Ok(failure) => return failure,
@@ -288,7 +289,8 @@ impl Link {
         Failure::transient(text.to_owned())
     }
 
-    /// The exit code of a process that has exited. It is not reaped, so that its group can still be killed.
+    /// Returns the exit code of the session's process, if it has exited. The process is not reaped, so that its
+    /// group can still be killed.
     fn exit_code(&self) -> Option<i32> {
         let Process::Running(child) = &*lock(&self.process) else {
             return None;

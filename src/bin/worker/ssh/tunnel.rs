@@ -1,8 +1,8 @@
 //! One end of the connections that a session carries between a worker and the broker.
 //!
-//! The launcher holds the broker's end itself, rather than leaving it to `ssh -R`. So it decides when a
-//! silent host's tasks are requeued, it prints a task's output before the broker gets its acknowledgement,
-//! and a shared ssh connection is left as it was.
+//! The launcher holds the broker's end itself instead of using `ssh -R`. This lets the launcher decide when a
+//! silent host's tasks are requeued, and print a task's output before the broker gets the acknowledgement. It also
+//! leaves a shared ssh connection unchanged.
 
 use super::protocol::{MAX_CHUNK, Packet};
 use crossbeam_channel::{Receiver, Sender, unbounded};
@@ -12,13 +12,15 @@ use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 use work_queue::base::spawn;
 
-/// A worker needs fewer than ten, and each of its commands one or two.
+/// The maximum number of connections in a tunnel. A worker needs fewer than ten, and each of its commands one or
+/// two.
 const MAX_CONNECTIONS: usize = 2000;
 
 /// Sends a packet to the other end, and may block. Fails once the session has ended.
 pub(super) type Emit = Arc<dyn Fn(Packet) -> io::Result<()> + Send + Sync>;
 
-/// Dropping this closes all connections, after what has been received for them.
+/// One end of a session's tunnelled connections. Dropping it closes each connection after the bytes already
+/// received have been written.
 pub(super) struct Tunnel {
     emit: Emit,
     /// The bytes that wait for each socket. AMQP's own windows limit them.
@@ -33,7 +35,7 @@ impl Tunnel {
         }
     }
 
-    /// Carries the socket that `connect` returns. Never blocks.
+    /// Starts relaying the socket that `connect` returns, as the connection `id`. Never blocks.
     pub fn open(
         &mut self,
         id: u32,

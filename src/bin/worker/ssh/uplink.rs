@@ -17,7 +17,7 @@ use work_queue::base::{Fault, Kind, spawn};
 use work_queue::output::marked::{NOTICES_VARIABLE, Tag};
 use work_queue::output::{Report, Verbosity};
 
-/// What precedes a piece of a task's output.
+/// The header that a worker sends to the launcher before a piece of a task's output.
 #[derive(Deserialize, Serialize)]
 pub(super) enum Message {
     Progress(Progress),
@@ -35,7 +35,8 @@ pub struct Uplink {
 }
 
 impl Uplink {
-    /// Waits for the list of finished inputs. Returns `None` in the worker of a plain `worker -S`.
+    /// Opens the uplink, and waits for the list of finished inputs. Returns `None` if the launcher is a plain
+    /// `worker -S` and not a `worker run`.
     pub fn open(hosted: &Hosted, report: &Report) -> Result<Option<Self>, Fault> {
         let Some(mut settings) = hosted.run.clone() else {
             return Ok(None);

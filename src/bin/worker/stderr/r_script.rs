@@ -2,7 +2,7 @@
 
 use super::is_indented;
 
-/// The error, if `lines` end as a failed R script does.
+/// Returns the error message if `lines` end like the stderr of a failed R script.
 pub fn error(lines: &[&[u8]]) -> Option<Vec<u8>> {
     let [lines @ .., b"Execution halted"] = lines else {
         return None;

@@ -70,7 +70,7 @@ const PASSAGES: &[[&str; 2]] = &[
     ["Require stack:", "- {}"],
 ];
 
-/// If `lines` end with a remark, the index of its first line.
+/// Returns the index of the first line of the closing remark with which `lines` end, if there is such a remark.
 pub fn start_of_last(lines: &[&[u8]]) -> Option<usize> {
     let (line, before) = lines.split_last()?;
     let passage = PASSAGES

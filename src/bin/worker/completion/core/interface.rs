@@ -28,7 +28,7 @@ impl Role {
         }
     }
 
-    /// When the watcher's worker has last reconnected. The watcher itself may be newer than that.
+    /// Returns when the watcher's worker last reconnected, which may be before the watcher started.
     pub(super) fn reconnected_at(&self, seen: &Snapshot, now: Instant) -> Option<Instant> {
         let Self::Watcher { worker, .. } = self else {
             return None;
@@ -57,7 +57,8 @@ pub enum Step {
     Mark,
     /// Send this to all workers, and expect no reply.
     Notify(Request),
-    /// Show `worker status`, for this long, that delayed tasks may be held back.
+    /// Tell `worker status` that the broker may be holding back delayed tasks. The notice expires after this
+    /// duration.
     NoteHold(Duration),
     /// The snapshot that shows the job finished, or why the end cannot be seen.
     End(Result<Box<Snapshot>, Fault>),
@@ -66,8 +67,8 @@ pub enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Question {
     Observe(Plan),
-    /// Announces the watcher of this many workers. With a `timeout`, waits for the reply of a worker
-    /// that has tasks.
+    /// Announces the watcher to the workers, whose number is `workers`. With a `timeout`, waits for a reply from a
+    /// worker that has tasks.
     Announce {
         watcher: u64,
         workers: u16,

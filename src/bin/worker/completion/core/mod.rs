@@ -12,8 +12,8 @@
 //! }
 //! ```
 //!
-//! A job may wait for one task for hours, so a round goes through these stages only as far as it finds
-//! nothing. Until the third, it asks for no queue that is likely to be missing.
+//! A job may wait hours for one task, so each round stops at the first of these stages that finds a task. The first
+//! two stages avoid asking for queues that are likely to be missing.
 //!
 //! 1. *Count* the queues that are known to exist.
 //! 2. *Survey* the workers. In a large fleet, a watcher first asks only those that have tasks.
@@ -21,8 +21,8 @@
 //! 4. If there are delay queues, *recount* them towards the end of the settle time.
 //! 5. After the settle time, search again to *confirm* the end.
 //!
-//! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become
-//! idle. So the survey that follows is a search at once.
+//! A job is often finished when an observer starts, or when the workers that a watcher knew to be busy become idle.
+//! In those cases, the next survey is replaced by a search.
 //!
 //! `settling` judges the snapshots, with the evidence that `outages` has weighed. `visibility` gives up
 //! if the end cannot be seen, and `warnings` explains why the job is not finished. `pace` has the
@@ -61,7 +61,7 @@ use work_queue::queues::QueueName;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     Count,
-    /// An announcement that no reply follows, at the start of a round.
+    /// The watcher announces itself at the start of a round, and expects no reply.
     Announce,
     AskBusy,
     Look(Depth),
@@ -84,16 +84,16 @@ pub struct Completion {
     workers: u16,
     /// The watcher's own worker has tasks, or no connection.
     is_worker_busy: bool,
-    /// No survey has followed the start, or the last time that a worker said that it was busy.
+    /// No survey has been made since the observer started, or since a worker last reported that it was busy.
     expects_end: bool,
     /// The latest counts have shown no waiting or delayed task.
     was_queue_empty: bool,
-    /// The marker in the latest counts.
+    /// The marker that the delay index held at the latest count. A broker restart removes markers.
     marker: Option<u64>,
     /// A marker was written over this connection.
     has_marked: bool,
-    /// The next round reads or announces a new marker. It helps only the workers that know it before they
-    /// lose their link.
+    /// The next round reads or announces a new marker. That is urgent, because a marker helps only the workers that
+    /// receive it before they lose their connection.
     spreads_marker: bool,
     steps: VecDeque<Step>,
 }
@@ -123,7 +123,7 @@ impl Completion {
         }
     }
 
-    /// Removes the next step. When a round is over, that is the first question of the next.
+    /// Removes and returns the next step. If the current round has no steps left, starts the next round.
     pub fn next_step(&mut self, now: Instant) -> Step {
         loop {
             match self.steps.pop_front() {
@@ -133,14 +133,14 @@ impl Completion {
         }
     }
 
-    /// While its own worker is busy, a watcher only counts the queues. That is its evidence if the
-    /// broker restarts.
+    /// Records whether the watcher's own worker is busy. While it is, the watcher only counts the queues, so that
+    /// the counts can serve as evidence if the broker restarts.
     pub fn set_worker_busy(&mut self, is_busy: bool) {
         self.is_worker_busy = is_busy;
         self.expects_end |= is_busy;
     }
 
-    /// Applies the answer to the last question, which took the time `during`.
+    /// Applies the `answer` to the last question. `during` is the time from asking to receiving the answer.
     pub fn handle(
         &mut self,
         during: Range<Instant>,
@@ -181,7 +181,8 @@ impl Completion {
         }
     }
 
-    /// A survey counts too, so it comes at once if it would follow in any case.
+    /// Counts the known queues. If a survey would follow anyway, starts the survey instead, since it includes the
+    /// counts.
     fn count(&mut self) {
         if self.was_queue_empty && !self.is_worker_busy && !self.asks_busy_first() {
             return self.look(Depth::Survey);
@@ -354,7 +355,8 @@ impl Completion {
         Ok(())
     }
 
-    /// `worker wait` has retried for `--retry-for` already. A watcher tries again in the next round.
+    /// Handles a failed question. `worker wait` fails, because it has already retried for `--retry-for`. A watcher
+    /// tries again in the next round, unless waiting cannot fix the fault.
     fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         match self.role {
             Role::Wait(_) => return Err(fault),
@@ -377,8 +379,8 @@ impl Completion {
         Ok(())
     }
 
-    /// Sleeps until the next round. `settling` is the time now, and when the settle time ends. If that
-    /// is soon, no round comes between.
+    /// Schedules the sleep until the next round. While the job is settling, `settling` holds the current time and
+    /// the end of the settle time. If the settle time ends soon, the sleep lasts until then.
     fn end_round(&mut self, settling: Option<(Instant, Instant)>) {
         let spreads_marker = take(&mut self.spreads_marker);
         let interval = match self.role {

@@ -23,17 +23,17 @@ const MAX_COUNT_AGE: Duration = Duration::from_secs(5);
 /// A retry that was due this long before a count had left its delay queue for good.
 const TRANSIT_TIME: Duration = Duration::from_millis(500);
 
-/// The hold time of release 0.2.0, whose workers report only what remains of it.
+/// The hold time that release 0.2.0 assumes. Its workers report only how much of this time remains.
 const EARLIER_HOLD_TIME: Duration = Duration::from_secs(185);
 
 /// This observer's key among the witnesses. No worker has an empty ID.
 const OWN: &str = "";
 
-/// What one process has reported last, by this observer's clock.
+/// The latest report of one process (a worker or this observer), with times converted to this observer's clock.
 #[derive(Debug)]
 struct Witness {
     seen_at: Instant,
-    /// When the worker's process had started at the latest. `None` for this observer.
+    /// The latest time at which the worker's process can have started, or `None` for this observer.
     started_at: Option<Instant>,
     connected_at: Option<Instant>,
     indexed_delays: Option<Vec<u64>>,
@@ -43,14 +43,14 @@ struct Witness {
 
 #[derive(Clone, Copy, Debug)]
 struct Interruption {
-    /// `None` if the witness could not say.
+    /// The interruption's serial number, or `None` if the witness did not report a number.
     number: Option<u64>,
     began: Instant,
     ended: Instant,
-    /// An outage that rule 1 has not refuted.
+    /// The interruption was an outage, and no surviving connection has shown that the broker kept running (rule 1).
     may_be_restart: bool,
     retry_due: Option<Instant>,
-    /// A marker that was in the broker before.
+    /// A marker that was in the delay index before the connection broke.
     marker: Option<u64>,
 }
 
@@ -58,7 +58,7 @@ struct Interruption {
 #[derive(Clone, Debug)]
 struct Count {
     at: Instant,
-    /// When the connection that made it was opened.
+    /// When the connection that was used for this count was opened.
     connected_at: Instant,
     empty_delays: BTreeSet<Duration>,
     workers: usize,
@@ -134,7 +134,8 @@ impl Outages {
         }
     }
 
-    /// Until when the broker may hold back tasks of these delay queues.
+    /// Returns the time until which the broker may hold back tasks of the delay `queues`, or `None` if no outage
+    /// casts doubt on them.
     pub fn held_until(&mut self, queues: &DelayQueues, now: Instant) -> Option<Instant> {
         self.witnesses
             .retain(|_, witness| now < witness.seen_at + queues.hold_time());
@@ -161,7 +162,8 @@ impl Outages {
         let earlier = self.witnesses.get(id).and_then(|it| it.interruption);
         if let (Some(earlier), Some(latest)) = (earlier, &mut witness.interruption) {
             if latest.number.is_some() && earlier.number == latest.number {
-                // Both reports bound the times, and one that has waited for a reconnect does so loosely.
+                // Both reports describe the same interruption. A report that was delayed by a reconnect gives
+                // looser bounds, so the tighter times are kept.
                 *latest = Interruption {
                     began: earlier.began.max(latest.began),
                     ..earlier
@@ -171,7 +173,7 @@ impl Outages {
         self.witnesses.insert(id.to_owned(), witness);
     }
 
-    /// The outages that may have been restarts, and are recent enough to matter.
+    /// Returns the outages that may have been restarts, and whose hold time has not passed.
     fn restarts(&self, queues: &DelayQueues, now: Instant) -> impl Iterator<Item = Interruption> {
         let all = self.witnesses.values().filter_map(|it| it.interruption);
         let has_survived = |marker| queues.markers.contains(&marker);
@@ -179,12 +181,13 @@ impl Outages {
             .filter(move |it| now < it.ended + queues.hold_time())
     }
 
-    /// The witnesses whose connection was alive after `time`.
+    /// Returns the witnesses whose connection was alive at `time` or later.
     fn seen_after(&self, time: Instant) -> impl Iterator<Item = &Witness> {
         self.witnesses.values().filter(move |it| it.seen_at >= time)
     }
 
-    /// Rule 1, for outages that have `ended` by this time.
+    /// Applies rule 1: an outage was not a restart if a connection that was opened before the outage was still
+    /// alive at `ended`.
     fn refute_by_survivors(&mut self, ended: Instant) {
         let Some(oldest) = self
             .seen_after(ended)
@@ -199,7 +202,8 @@ impl Outages {
         }
     }
 
-    /// Rule 2. A delay queue is indexed before it is created, if at all.
+    /// Whether the queue for `delay` was created after the outage that `ended` (rule 2). A delay queue that is in
+    /// the index was added there before it was created.
     fn is_newer(&self, delay: Duration, queues: &DelayQueues, ended: Instant) -> bool {
         let ms = milliseconds(delay);
         let mut earlier = self.seen_after(ended).flat_map(|it| &it.indexed_delays);
@@ -207,7 +211,7 @@ impl Outages {
             && earlier.any(|delays| !delays.contains(&ms))
     }
 
-    /// Rule 3, for a restart at some time within `outage`.
+    /// Whether the queue for `delay` had no task that was due, if the broker restarted during `outage` (rule 3).
     fn was_empty(&self, delay: Duration, outage: &Range<Instant>) -> bool {
         let Some(count) = &self.count_before else {
             return false;
@@ -237,7 +241,8 @@ impl Outages {
                     return false;
                 }
                 Some(interruption) if is_just_after(interruption.began) => {
-                    // A worker that started after the count must not stand in for one that is not back.
+                    // A worker that started after the count must not be counted in place of a worker that has not
+                    // reconnected.
                     back += usize::from(worker.started_at.is_some_and(|at| at <= count.at));
                     is_for_retries |= worker.retry_delays.contains(&milliseconds(delay));
                 }
@@ -253,8 +258,8 @@ impl Outages {
 }
 
 impl Witness {
-    /// The report was written at some time `during` the survey. Each time is rounded to the side that
-    /// proves less.
+    /// Builds a witness from a `report` that was written at an unknown moment `during` the survey. Each time is
+    /// rounded in the direction that gives the weaker evidence.
     fn of(report: &ConnectionReport, retry_delays: Vec<u64>, during: &Range<Instant>) -> Self {
         Self {
             seen_at: during.start,
@@ -273,8 +278,8 @@ impl Witness {
         }
     }
 
-    /// A worker of an earlier release, or one that is disconnected, reports only that it has seen an
-    /// outage at some time since it started.
+    /// Builds a witness for a worker that is disconnected or runs an earlier release. Such a worker reports only
+    /// that it has seen an outage at some time since it started.
     fn without_report(worker: &WorkerStatus, during: &Range<Instant>) -> Self {
         let since_end = milliseconds(EARLIER_HOLD_TIME).saturating_sub(worker.delays_held_ms);
         Self {
@@ -295,7 +300,7 @@ impl Witness {
     }
 }
 
-/// The time `ms` milliseconds before `time`, if the clock can express that.
+/// Returns the time `ms` milliseconds before `time`, or `time` itself if the clock cannot represent the result.
 fn before(time: Instant, ms: u64) -> Instant {
     time.checked_sub(Duration::from_millis(ms)).unwrap_or(time)
 }

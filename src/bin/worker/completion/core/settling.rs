@@ -39,7 +39,7 @@ pub enum OnUnknown {
     Ignore,
 }
 
-/// How long the job must stay idle after `seen`.
+/// Returns how long the job must stay idle after the observation `seen`.
 fn settle_time(seen: &Observation) -> Duration {
     if seen.has_dead_reader {
         DEAD_READER_TIMEOUT
@@ -76,12 +76,12 @@ pub enum JobState {
     Finished,
 }
 
-/// The state machine.
+/// The state machine that decides whether the job has been idle for long enough to be finished.
 pub struct Settling {
     on_unknown: OnUnknown,
     idle: Option<Idle>,
-    /// For numbers of a lost node's consumers, since when every observation has shown at least that
-    /// many. A worker whose reply is late counts among them, but only for that observation.
+    /// Maps a number of consumers on a lost node to the time since which every observation has shown at least that
+    /// number. A worker whose reply is late counts as such a consumer, but only for one observation.
     lost_since: BTreeMap<u64, Instant>,
     /// The connection was lost, and nothing has been observed since.
     is_disconnected: bool,
@@ -95,7 +95,7 @@ pub struct Settling {
 struct Idle {
     counters: Counters,
     settled_at: Instant,
-    /// `settled_at`, or when hidden tasks must be back.
+    /// The later of `settled_at` and the time by which any hidden tasks must be visible again.
     until: Instant,
     /// The previous observation has shown no consumers.
     had_no_consumers: bool,
@@ -146,7 +146,8 @@ impl Settling {
         self.idle.is_none()
     }
 
-    /// Whether the senders were the reason to wait, so that every survey must read them again.
+    /// Whether the job is waiting for a sender or for an unreadable history. If so, every survey must read the
+    /// senders again.
     pub fn awaits_senders(&self) -> bool {
         self.has_senders || self.misses_senders_since.is_some()
     }
@@ -160,8 +161,8 @@ impl Settling {
         self.idle.as_ref().is_some_and(|idle| idle.until <= now)
     }
 
-    /// Applies the knowledge that tasks are left, which needed no whole observation. Meanwhile a lost
-    /// node may return unseen, and be lost again with these tasks.
+    /// Records that tasks are left, which was found without a full observation. This resets the wait for a lost
+    /// node, because the node may return unnoticed and be lost again while it holds these tasks.
     pub fn record_tasks(&mut self) {
         self.idle = None;
         self.lost_since.clear();
@@ -206,8 +207,8 @@ impl Settling {
         self.idle.take_if(|idle| !counters.follow(&idle.counters));
         let idle = match &mut self.idle {
             Some(idle) => {
-                // A worker that has left may have passed on a task. If no worker and no consumer is
-                // left to take that, the counts show it.
+                // A worker that has left may have passed on a task. If no worker or consumer remains to take the
+                // task, the queue counts show it.
                 let has_left = counters.deliveries.len() < idle.counters.deliveries.len();
                 let is_deserted =
                     idle.had_no_consumers && seen.has_no_consumers && seen.workers.is_empty();
@@ -237,7 +238,7 @@ impl Settling {
         }
     }
 
-    /// An unreadable history is waited for as long as a silent sender would be.
+    /// Returns until when to wait because the history is unreadable. The wait is as long as for a silent sender.
     fn senders_hidden_until(&mut self, seen: &Observation, now: Instant) -> Option<Instant> {
         self.has_senders = seen.has_senders;
         let since = self.misses_senders_since.unwrap_or(now);
@@ -245,14 +246,15 @@ impl Settling {
         Some(self.misses_senders_since? + SENDER_TIMEOUT)
     }
 
-    /// Until when a lost node may hide tasks, unless that is to be ignored.
+    /// Returns the time until which a lost `node` may hide tasks, or `None` if no node is lost or hidden tasks are
+    /// ignored.
     fn hidden_until(&mut self, node: Option<LostNode>, now: Instant) -> Option<Instant> {
         let Some(node) = node.filter(|_| self.on_unknown == OnUnknown::KeepWaiting) else {
             self.lost_since.clear();
             return None;
         };
         if !node.is_certain {
-            // The broker's minute starts only when the cluster gives the node up.
+            // The broker's one-minute timeout starts only when the cluster declares the node dead.
             return Some(now + DEAD_NODE_TIME);
         }
         let at_least_as_many = self.lost_since.split_off(&node.consumers);

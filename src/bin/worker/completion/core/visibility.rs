@@ -5,10 +5,12 @@ use crate::observe::Snapshot;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, Kind};
 
-/// How long an idle watcher may be unable to reach a verdict. Its worker may be what fills a limit.
+/// How long an idle watcher keeps trying while it cannot observe the job. The wait is bounded because the watcher's
+/// own worker may be what exhausts a broker limit.
 const BLIND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A frozen broker can stretch two rounds over that time.
+/// The minimum number of failed rounds before the watcher gives up. With a frozen broker, two rounds alone can
+/// exceed `BLIND_TIMEOUT`.
 const MIN_BLIND_ROUNDS: u32 = 5;
 
 #[derive(Default)]
@@ -46,8 +48,8 @@ impl Visibility {
         }
     }
 
-    /// Judges a watcher's failed question. Its worker reports an outage, and declares a deleted queue
-    /// again.
+    /// Decides whether a watcher can continue after a failed question. An outage or a deleted queue is tolerated,
+    /// because the watcher's worker reports the outage and declares the queue again.
     pub fn on_fault(&mut self, fault: Fault, now: Instant) -> Result<(), Fault> {
         if fault.is_limit() {
             self.keep_trying(&fault.to_string(), now)

@@ -14,7 +14,8 @@ const AWAITS_NODE: &str = "waiting a minute or two for hidden tasks, then going 
 pub const ENDLESS_SENDER_HINT: &str =
     "; if its input never ends, run it without a history, or use `worker wait --ignore-unknown`";
 
-/// Yields each warning once, until a snapshot has none. A frozen node changes them with every poll.
+/// Yields each warning only once, until a snapshot without warnings resets the list. Remembering only the previous
+/// snapshot would not suffice, because a frozen node changes the warnings with every poll.
 #[derive(Default)]
 pub(super) struct Warnings {
     printed: BTreeSet<String>,
@@ -28,20 +29,20 @@ pub(super) struct Warnings {
 }
 
 impl Warnings {
-    /// The new warnings for `now`.
+    /// Returns the warnings for the snapshot `now` that have not been printed yet.
     pub fn update(&mut self, queue: &QueueName, now: &Snapshot, role: &Role) -> Vec<Step> {
         let hint = match role {
             Role::Wait(_) => HINT,
             Role::Watcher { .. } => "",
         };
         let (mut warnings, mut about_silent) = warnings_for(queue, now, role.on_unknown(), hint);
-        // Once, that also happens to a history that is just being created.
+        // A history that is just being created can be unreadable once, so warn only the second time.
         let misses_senders = matches!(now.senders, Senders::Unknown(_));
         if !replace(&mut self.missed_senders, misses_senders) && misses_senders {
             let text = now.senders.describe();
             warnings.retain(|warning| Some(warning) != text.as_ref());
         }
-        // Once, that also happens when workers exit during a survey.
+        // The queue can seem to lack a leader once when workers exit during a survey, so warn only the second time.
         if replace(&mut self.lacked_leader, now.may_lack_leader) && now.may_lack_leader {
             warnings.extend(
                 now.work_fault
@@ -63,7 +64,7 @@ impl Warnings {
         warnings.extend(now.lost_sender.iter().map(|name| {
             format!("new_task {name} has fallen silent before the end of its input; tasks may be missing")
         }));
-        // Its time and error differ from one snapshot to the next.
+        // The text of this warning changes with each snapshot, so it is printed only when the backoff begins.
         if !replace(&mut self.was_backing_off, now.is_backing_off()) {
             warnings.extend(now.describe_backoff());
         }
@@ -83,8 +84,8 @@ impl Warnings {
     }
 }
 
-/// What keeps the job from being finished, and apart from that, consumers that do not reply. `hint`
-/// follows a blind spot that is waited for.
+/// Returns two lists of warnings: the reasons why the job is not finished, and the warnings about consumers that do
+/// not reply. `hint` is appended to a warning about unseen tasks that are being waited for.
 fn warnings_for(
     queue: &QueueName,
     snapshot: &Snapshot,

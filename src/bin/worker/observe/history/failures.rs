@@ -21,7 +21,7 @@ impl LatestFailures {
         self.0.truncate(FailedAttempt::MAX_LISTED);
     }
 
-    /// The failures, with their ages at `now_ms`.
+    /// Returns the failures, with their ages at `now_ms`.
     pub fn list(&self, now_ms: u64) -> Vec<FailedAttempt> {
         let aged = self.0.iter().map(|(at_ms, failure)| FailedAttempt {
             age_ms: now_ms.saturating_sub(*at_ms),

@@ -10,7 +10,7 @@ pub enum Gap {
     CutShort(CutShort),
     Trimmed,
     Unreadable(u64),
-    /// A worker without its last message is not among those that replied.
+    /// A worker has not written its last message, and has not replied to the status request.
     WorkerGone(String),
     /// This many records of a worker were dropped or lost.
     Lost(String, u64),
@@ -24,7 +24,8 @@ pub enum Gap {
     NoSender(u64),
     /// This many tasks were published, but neither confirmed nor seen by a worker.
     Unconfirmed(u64),
-    /// This many outcomes belong to tasks without a unique ID that had one already.
+    /// This many outcomes were not counted, because their tasks have no unique ID and an equal task already had an
+    /// outcome.
     Ambiguous(u64),
 }
 

@@ -1,4 +1,4 @@
-//! Counts each task of a history once. `account` draws the totals from that.
+//! Counts each task of a history once. `account` computes the totals from these counts.
 
 mod account;
 
@@ -37,8 +37,8 @@ struct TaskState {
 }
 
 impl TaskState {
-    /// Records of different workers arrive in any order, so the outcome that counts is chosen by
-    /// rank: any success, or else the most final one since the last replay.
+    /// Returns the rank that decides which outcome of a task counts, since records of different workers arrive in
+    /// any order. A success ranks highest, followed by the most final outcome since the last replay.
     fn rank(self) -> (bool, u32, Outcome) {
         (self.outcome == Outcome::Done, self.replays, self.outcome)
     }
@@ -89,7 +89,7 @@ impl Ledger {
         self.tasks.len()
     }
 
-    /// Adds a message, and passes on the attempts that no earlier message had.
+    /// Adds a history `message`, and calls `on_attempt` for each attempt that no earlier message contained.
     pub(super) fn add(
         &mut self,
         message: &[u8],
@@ -185,7 +185,7 @@ fn failure(header: &Header, attempt: &Attempt<'_>) -> FailedAttempt {
     }
 }
 
-/// Orders the headers of one writer.
+/// Returns a key that orders the headers of one writer from earliest to latest.
 fn progress(header: &Header) -> (bool, Option<(u64, u64)>) {
     let batch = header.batch.as_ref();
     let counts = batch.map(|batch| (batch.confirmed, batch.published));

@@ -15,7 +15,7 @@ impl Scope {
         *self == Self::default()
     }
 
-    /// Whether the attempt is of one of the batches, and ended late enough.
+    /// Whether `attempt` belongs to one of the scope's batches, and did not end before `since_ms`.
     pub fn has_attempt(&self, attempt: &Attempt<'_>) -> bool {
         self.has_time(attempt.end_ms())
             && (self.batches.is_empty() || attempt.batch().is_some_and(|id| self.has_batch(&id)))

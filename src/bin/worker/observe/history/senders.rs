@@ -12,7 +12,8 @@ use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 /// A sender without a message for this long is taken for dead.
 pub const SENDER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Further senders are not named, since anyone who may send tasks can write to the history.
+/// The maximum number of senders that are tracked. The limit is needed because anyone who may send tasks can write
+/// to the history.
 const MAX_SENDERS: usize = 10_000;
 
 /// The senders that have written lately, each as `HOST:PID`, not escaped.
@@ -23,7 +24,8 @@ pub struct RecentSenders {
     pub finished: Vec<String>,
 }
 
-/// Without a history there are none. A sender counts as finished if its pipe `is_fed` by the caller.
+/// Returns the senders that have recently written to the history, or no senders if there is no history. A sender
+/// counts as finished if `is_fed` says that the caller writes to the sender's input pipe.
 pub fn recent_senders(
     connection: &mut Connection,
     work: &QueueName,

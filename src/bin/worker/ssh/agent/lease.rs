@@ -1,7 +1,7 @@
 //! Decides, without I/O, when an agent suspends the commands and when it continues them.
 //!
-//! What arrives after an outage may be older than the launcher's decision to give up this host. So a renewal
-//! counts from the time that it names, not from its arrival.
+//! A message that arrives after an outage may be older than the launcher's decision to give up this host. So a
+//! renewal counts from the time that it contains, not from its arrival.
 
 use crate::ssh::protocol::MAX_SUSPENSION;
 use std::time::Duration;
@@ -13,7 +13,8 @@ pub(super) enum Decision {
     Abandon,
 }
 
-/// All times are those of the session's clock.
+/// The period during which the commands may run without a renewal from the launcher. All times are on the session's
+/// clock.
 pub(super) struct Lease {
     duration: Duration,
     renewed_at: Duration,
@@ -31,7 +32,7 @@ impl Lease {
         }
     }
 
-    /// How long it is until [`Self::decide`] has something to decide without a renewal.
+    /// Returns the time until [`Self::decide`] has a new decision, unless a renewal arrives first.
     pub fn remaining(&self, now: Duration) -> Duration {
         let limit = if self.is_suspended {
             MAX_SUSPENSION
@@ -64,7 +65,7 @@ impl Lease {
         }
     }
 
-    /// The time since the last renewal, if the commands are suspended.
+    /// Returns the time since the last renewal, if the commands are suspended.
     pub fn outage(&self, now: Duration) -> Option<Duration> {
         self.is_suspended.then(|| self.age(now))
     }

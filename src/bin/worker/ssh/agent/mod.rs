@@ -29,7 +29,7 @@ use upstream::Upstream;
 use work_queue::base::spawn;
 use work_queue::cli::disable_process_inspection;
 
-/// A worker counts signals as one unless they are 100 ms apart.
+/// The pause after each signal to the worker, which treats signals less than 100 ms apart as a single signal.
 const SIGNAL_GAP: Duration = Duration::from_millis(250);
 
 /// How long an abandoned worker has to terminate its commands: the default `--kill-after`, and a second.
@@ -123,7 +123,8 @@ impl Agent {
         }
     }
 
-    /// Passes on packets and notices, and returns the requests. Those two arrive there as pings.
+    /// Starts a thread that reads stdin, and returns a receiver for the launcher's requests. The thread forwards
+    /// tunnel packets and notices itself, and sends a ping to the receiver in place of each.
     fn read_requests(
         self: &Arc<Self>,
         notices: Option<Sender<Notice>>,
@@ -192,7 +193,8 @@ impl Agent {
         self.abandon(stops);
     }
 
-    /// Ends the worker, which has had TERM `stops` times, and this process.
+    /// Terminates the worker, and then exits this process. `stops` is how many TERM signals the worker has already
+    /// received.
     fn abandon(&self, stops: u32) {
         self.is_abandoned.store(true, Ordering::SeqCst);
         // Suspended commands may be running elsewhere by now, so they get no time to write anything.
@@ -204,7 +206,8 @@ impl Agent {
             (stops..2).for_each(|_| self.signal(Signal::TERM));
         }
         thread::sleep(KILL_TIMEOUT);
-        // The worker's watchdog does the rest. The main thread may be blocked on a dead connection.
+        // The worker's watchdog kills the commands. Exit here, since the main thread may be blocked on a dead
+        // connection.
         let _ = kill_process(self.worker, Signal::KILL);
         process::exit(1);
     }
@@ -240,7 +243,8 @@ impl Agent {
                 let now = self.now();
                 let outage = lock(&self.lease).outage(now);
                 ping = Some(Frame::Heartbeat { now, outage });
-                // A tunnelled connection has no heartbeat that would give a frozen worker away.
+                // Omit the heartbeat if the worker is frozen, since a tunnelled connection has no AMQP heartbeat to
+                // reveal that.
                 ping.take_if(|_| self.is_worker_frozen());
             }
             let _ = self.upstream.send(ping.as_ref());

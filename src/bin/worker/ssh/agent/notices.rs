@@ -11,8 +11,11 @@ use std::process::Command;
 use work_queue::base::spawn;
 use work_queue::output::marked::NOTICES_VARIABLE;
 
-/// Returns the worker's end, which must stay open until `command` has started, and the sender of notices.
-/// Dropping the sender closes the pipe. A thread writes, because a frozen worker must not block the agent.
+/// Creates the pipe for notices, and names it in the environment of `command`. A thread writes to the pipe, because
+/// a frozen worker must not block the agent.
+///
+/// Returns the worker's end, which must stay open until `command` has started, and the sender of notices. Dropping
+/// the sender closes the pipe.
 pub(super) fn attach(command: &mut Command) -> Result<(OwnedFd, Sender<Notice>)> {
     let (reader, writer) = rustix::pipe::pipe()?;
     fcntl_setfd(&writer, FdFlags::CLOEXEC)?;

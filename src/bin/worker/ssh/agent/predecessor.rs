@@ -1,5 +1,7 @@
-//! Ends the job's previous worker on this host. After a reset that only the launcher has seen, its suspended
-//! commands would keep their locks and memory beside the new ones, and its tasks would wait for its lease.
+//! Terminates the job's previous worker on this host.
+//!
+//! That worker survives a connection reset that only the launcher has seen. Its suspended commands would keep their
+//! locks and memory while new commands run, and its tasks would not be requeued until its lease ended.
 
 use super::KILL_TIMEOUT;
 use crate::ssh::protocol::{Assignment, Frame, PING_INTERVAL};
@@ -12,13 +14,13 @@ use std::time::{Duration, Instant};
 /// How long the watchdog of a killed worker may take to kill the commands.
 const WATCHDOG_TIME: Duration = Duration::from_secs(1);
 
-/// The name of this machine.
+/// Returns the host name of this machine.
 pub(super) fn machine() -> String {
     let names = rustix::system::uname();
     names.nodename().to_string_lossy().into_owned()
 }
 
-/// Tells the launcher if the predecessor is then certainly gone.
+/// Terminates the previous worker if it ran on this machine, and tells the `launcher` if it is certainly gone.
 pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
     let predecessor = assignment.predecessor.as_ref();
     let Some(pid) = predecessor
@@ -35,14 +37,16 @@ pub(super) fn end(assignment: &Assignment, launcher: &mut File) {
     }
 }
 
-/// Without a readable `/proc`, a process with this ID may be the predecessor.
+/// Whether the previous worker has certainly exited. If `/proc` is unreadable, any process with the ID `pid` is
+/// assumed to be that worker.
 fn is_gone(pid: u32, arguments: &[OsString]) -> bool {
     let id = pid.try_into().ok().and_then(Pid::from_raw);
     let exists = id.is_some_and(|id| test_kill_process(id).is_ok());
     !exists || (fs::read(format!("/proc/{pid}/cmdline")).is_ok() && find(pid, arguments).is_none())
 }
 
-/// Leaves the worker the time that its own agent would, in case that is terminating the commands.
+/// Kills the previous worker unless it exits within `KILL_TIMEOUT`. The wait lets the worker's own agent finish
+/// terminating the commands.
 fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     let deadline = Instant::now() + KILL_TIMEOUT;
     let find = || find(pid, arguments);
@@ -60,7 +64,8 @@ fn kill(pid: u32, arguments: &[OsString], launcher: &mut File) {
     thread::sleep(WATCHDOG_TIME);
 }
 
-/// The ID may belong to another process by now, so the arguments must match too.
+/// Returns `pid` if that process is the previous worker. The ID may have been reused, so `arguments` must match
+/// too.
 fn find(pid: u32, arguments: &[OsString]) -> Option<Pid> {
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     let arguments = arguments.join("\0".as_ref());

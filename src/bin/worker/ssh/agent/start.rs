@@ -66,7 +66,8 @@ pub(super) fn start(assignment: &Assignment) -> Result<Started> {
     })
 }
 
-/// `new_task` is beside the executable, in an installation and in the copy of `bootstrap.sh`.
+/// Returns the worker's `PATH` with the directory of `executable` appended. That directory contains `new_task`,
+/// both in an installation and in the copy that `bootstrap.sh` makes.
 fn path_with_new_task(assignment: &Assignment, executable: &Path) -> OsString {
     let given = assignment
         .environment
@@ -103,7 +104,7 @@ fn enter(assignment: &Assignment) -> Result<OsString> {
     })
 }
 
-/// The URL of a node at the tunnel's end. TLS still verifies the node's own name.
+/// Rewrites a node's `url` to point to the tunnel's local `port`. TLS still verifies the node's own name.
 fn through_tunnel(url: &str, port: u16) -> Option<String> {
     let node = Endpoint::parse(url).ok()?;
     let mut url = Url::parse(url).ok()?;

@@ -9,7 +9,7 @@ use std::process::Child;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// So many reads empty the largest pipe.
+/// The number of reads that is enough to empty the largest pipe.
 const MAX_READS: usize = 16;
 
 /// One of the worker's output pipes, and the frame that carries its bytes.

@@ -109,7 +109,7 @@ impl Launcher<'_> {
     }
 }
 
-/// What a worker's exit means.
+/// Converts a worker's exit into an event for the supervisor.
 fn exit_event(code: ExitCode, error: Option<String>, transcript: &Transcript) -> Event {
     match error {
         Some(error) if transcript.lacks_program => Event::NotStarted(Failure::permanent(error)),

@@ -56,7 +56,8 @@ impl Supervisor {
         }
     }
 
-    /// Until when a lost worker keeps tasks that only the worker on host `index` is left to wait for.
+    /// Returns when the tasks of a lost worker will be requeued, if host `index` must start a worker again to run
+    /// them.
     fn held_until(&self, index: usize) -> Option<Duration> {
         let troubles =
             self.hosts.iter().enumerate().filter_map(|(other, host)| {
@@ -67,7 +68,8 @@ impl Supervisor {
         (may_wait && until > self.now).then_some(until)
     }
 
-    /// Starts a worker again that has exited for lack of tasks, when those of a lost host are requeued.
+    /// Schedules a new worker on host `index` for `requeued_at`, when a lost host's tasks are back in the queue.
+    /// The host's previous worker has exited for lack of tasks.
     pub(super) fn restart_at(&mut self, index: usize, requeued_at: Duration) {
         let host = &mut self.hosts[index];
         (host.phase, host.has_left_idle) = (Phase::Waiting { until: requeued_at }, false);
@@ -96,7 +98,8 @@ impl Supervisor {
         }
     }
 
-    /// The host may not know that its session has ended, so its tasks stay its own for the rest of its lease.
+    /// Schedules the requeuing of a lost host's tasks for after its lease. The host may not know that its session
+    /// has ended, so it may run the commands until then.
     fn await_lease(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         // The last renewal may follow the last frame by a ping's interval, and `heard_at` is rounded down.
@@ -118,7 +121,8 @@ impl Supervisor {
         }
     }
 
-    /// If the host had a worker, its tasks are in the queue again after `requeue_time`.
+    /// Handles a `failure` of host `index`: disconnects, schedules another try if appropriate, and tells the user
+    /// once. If the host had a worker, its tasks are back in the queue after `requeue_time`.
     pub(super) fn on_failure(&mut self, index: usize, failure: &Failure, requeue_time: Duration) {
         let is_ending = self.was_signalled() || self.finished_at.is_some();
         let was_running = self.hosts[index].phase == Phase::Running;

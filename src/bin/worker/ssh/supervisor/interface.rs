@@ -21,12 +21,12 @@ pub struct Settings {
     pub retry_for: RetryFor,
 }
 
-/// The times that apply when a host is not heard.
+/// The timeouts that apply when nothing arrives from a host.
 #[derive(Clone, Copy, Debug)]
 pub struct Link {
-    /// How long it may be silent before another takes over.
+    /// How long a host may be silent before another worker takes over.
     pub silence_timeout: Duration,
-    /// How long its commands keep running.
+    /// How long a silent host's commands keep running.
     pub lease: Duration,
     /// The host reaches the broker only through the launcher.
     pub is_tunnelled: bool,
@@ -108,7 +108,7 @@ pub enum Event {
     Ping,
     /// The login may take this much longer than usual.
     Connecting(Duration),
-    /// The host is heard again, after it has heard nothing for this long.
+    /// The host is reachable again, after it has received no renewal for this long.
     Suspended(Duration),
     /// The host's lost worker and its commands have ended, and their tasks are requeued.
     PredecessorGone,
@@ -117,7 +117,7 @@ pub enum Event {
     Exited(Exit, Reason),
     /// The worker has ended before it could take a task.
     NotStarted(Failure),
-    /// The agent has seen the worker end against its will, and has sent all its output.
+    /// The worker was killed by a signal or stopped by its agent, and the agent has sent all of its output.
     Terminated(Failure),
     /// The session has ended. A worker may still be running.
     Failed(Failure),

@@ -2,16 +2,18 @@
 //!
 //! The rules, in the order in which they apply:
 //!
-//! 1. A host has failed if it is silent for too long while it connects, or for seconds once the job is ending.
-//!    Otherwise its `silence` counts only when another worker is free to take over, or the others have stopped.
-//! 2. A host that has failed is named once. It is tried again if it has worked before or the cause may
-//!    pass. A worker that exits by itself is not restarted.
+//! 1. A host has failed if it is silent for too long while it connects, or for a few seconds once the job is
+//!    ending. Any other `silence` counts only when another worker is free to take over, or the other workers have
+//!    stopped.
+//! 2. A failed host is reported once. It is tried again if it has worked before or the cause may be temporary. A
+//!    worker that exits by itself is not restarted.
 //! 3. When one worker finds the job finished (`--until-done`), the others get a moment to exit.
-//! 4. The job lasts while a worker runs. Without one, it lasts while a host is on its first try or
-//!    may come back, unless a worker has exited normally or a signal has arrived.
-//! 5. A loss or an error stands until the host's next worker exits normally, or another one does that
-//!    could have taken its tasks. Meanwhile a lost host gets one more try, unless a worker was asked to stop.
-//! 6. The job succeeds only if no loss or error stands, and no task may have failed under `--fail`.
+//! 4. The job lasts while any worker runs. If no worker runs, the job lasts while a host is on its first try or may
+//!    come back, unless a worker has exited normally or a signal has arrived.
+//! 5. A lost host or a worker's error is unresolved until the host's next worker exits normally, or until another
+//!    worker that could have taken the tasks exits normally. Meanwhile a lost host gets one more try, unless a
+//!    worker was asked to stop.
+//! 6. The job succeeds only if no loss or error is unresolved, and no task may have failed under `--fail`.
 //!
 //! Time advances only in ticks, which the launcher withholds while it has input to handle. So a host
 //! never seems silent because our stdout is blocked or this process was suspended.
@@ -41,13 +43,15 @@ const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// How long the end of a finished job waits for a worker's next sign of life.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The same after a signal, when giving up on a host terminates its tasks.
+/// How long to wait for a worker's next sign of life after a signal. This is longer than `EXIT_TIMEOUT`, because
+/// giving up on a host then terminates its running tasks.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A short `--heartbeat` does not make a login any faster.
+/// The minimum time that a login may take, however short `--heartbeat` is.
 const MIN_LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A host is back once its worker has run this long. One that fails sooner keeps its backoff.
+/// A host counts as recovered once its worker has run this long. If the worker fails sooner, the backoff is not
+/// reset.
 const RECOVERY_TIME: Duration = Duration::from_secs(2);
 
 /// How long a worker that has learnt of the loss of its launcher may take to end its commands and requeue their tasks.
@@ -71,7 +75,7 @@ struct Trouble {
     code: Option<ExitCode>,
     /// When its tasks are back in the queue.
     requeued_at: Duration,
-    /// The try that follows a loss has not failed.
+    /// The host is still owed the one try that follows a loss.
     has_retry: bool,
 }
 
@@ -112,7 +116,8 @@ pub(super) struct Supervisor {
     active_at: Duration,
     /// When a worker found the job finished.
     finished_at: Option<Duration>,
-    /// When a worker last exited that will not take over from a silent host.
+    /// The last time that a worker exited for a reason other than a lack of tasks. Such a worker will not take over
+    /// from a silent host.
     retired_at: Duration,
     signals: u32,
     /// The normal exit that counts for the job.
@@ -216,7 +221,7 @@ impl Supervisor {
         }
     }
 
-    /// Ends the job as a signal does. The workers learn of that from `worker run`.
+    /// Ends the job as a signal does, but sends no request, because `worker run` tells the workers about the halt.
     pub fn on_halt(&mut self) {
         self.signals += 1;
         for index in 0..self.hosts.len() {
@@ -272,7 +277,7 @@ impl Supervisor {
         }
     }
 
-    /// The job's result, once it is over.
+    /// Returns the job's result, or `None` while the job is not over.
     pub fn outcome(&mut self) -> Option<Exit> {
         if self.hosts.iter().any(|host| self.prolongs_job(host)) {
             return None;

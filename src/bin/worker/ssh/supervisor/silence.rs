@@ -1,5 +1,5 @@
-//! Decides when a silent host is lost. Its commands are suspended, not dead, so that is worth doing only when
-//! another worker would otherwise be idle.
+//! Decides when a silent host counts as lost. The host's commands are only suspended and can continue, so giving up
+//! the host is worthwhile only when another worker would otherwise be idle.
 
 use super::{Action, Change, Failure, Phase, REQUEUE_TIME, Supervisor};
 use crate::ssh::protocol::MAX_SUSPENSION;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use work_queue::amqp::connector::RetryFor;
 use work_queue::base::rounded;
 
-/// After this long the user is told.
+/// How long a host may be silent before the user is told.
 const NOTICE_TIME: Duration = Duration::from_secs(6);
 
 /// How long a host may take to be heard once TCP has resent its data.
@@ -17,10 +17,11 @@ const RETURN_TIME: Duration = Duration::from_secs(5);
 /// How often the free workers are counted while a host is overdue.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(3);
 
-/// After an outage, TCP resends at the latest after as long again, but at least this often on Linux.
+/// The longest interval between TCP retransmissions on Linux. Below this limit, the next retransmission comes at
+/// most as long after an outage as the outage lasted.
 const MAX_RETRANSMISSION_TIME: Duration = Duration::from_secs(120);
 
-/// What applies to all silent hosts.
+/// The state of handing tasks over to free workers, which all silent hosts share.
 #[derive(Default)]
 pub(super) struct Takeover {
     /// Until then, no host is given up for a free worker.
@@ -44,7 +45,8 @@ impl Supervisor {
         {
             self.on_suspension(index);
         }
-        // The others were heard to stop during this silence, so nobody will be free, and our link is not at fault.
+        // If the other workers reported their exit during this silence, no worker will become free, and the
+        // launcher's own network is working.
         let is_left_over = self.retired_at > self.hosts[index].heard_at && !self.hears_any_host();
         let limit = match self.settings.retry_for {
             _ if is_left_over => self.link.silence_timeout,
@@ -65,8 +67,8 @@ impl Supervisor {
         }
     }
 
-    /// Gives up one overdue host for each `free` worker. If the workers cannot be asked, any host that is
-    /// heard may be free.
+    /// Gives up one overdue host for each of the `free` workers. If their number is unknown, gives up all overdue
+    /// hosts, provided that some other host still responds.
     pub fn on_free_workers(&mut self, free: Option<usize>) {
         let free = free.unwrap_or(if self.hears_any_host() { usize::MAX } else { 0 });
         let overdue = (0..self.hosts.len()).filter(|index| self.is_overdue(*index));
@@ -84,7 +86,8 @@ impl Supervisor {
         self.takeover.not_before = self.takeover.not_before.max(self.now + pause);
     }
 
-    /// Gives the other hosts time to follow one that is back after `outage`, which may have been theirs too.
+    /// Postpones takeovers after a host has returned from `outage`. Other hosts may have had the same outage, and
+    /// need time to return too.
     pub(super) fn on_return(&mut self, outage: Duration) {
         let until = self.now + outage.min(MAX_RETRANSMISSION_TIME) + RETURN_TIME;
         self.takeover.not_before = self.takeover.not_before.max(until);
@@ -105,7 +108,7 @@ impl Supervisor {
         }
     }
 
-    /// Starts a worker again that has exited for lack of tasks.
+    /// Gives up the host `silent`, and restarts the worker on the host `idle`, which had exited for lack of tasks.
     fn hand_over(&mut self, silent: usize, idle: usize) {
         self.give_up(silent);
         self.restart_at(idle, self.now + REQUEUE_TIME);
@@ -132,7 +135,7 @@ impl Supervisor {
             .any(|host| host.phase == Phase::Running && !host.is_silent)
     }
 
-    /// What will become of a silent host's tasks.
+    /// Returns the text that tells the user what will happen to a silent host's tasks.
     fn outlook(&self) -> String {
         let (lease, timeout) = (rounded(self.link.lease), rounded(self.link.silence_timeout));
         let takeover = if self.link.is_tunnelled {

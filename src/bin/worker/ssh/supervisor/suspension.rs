@@ -7,7 +7,7 @@ use std::mem;
 use std::time::Duration;
 use work_queue::base::counted;
 
-/// Failures that follow each other more closely share one reminder.
+/// The minimum time between two reminders that a suspended command may hold a lock.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A host that has missed this many heartbeats explains a missing reply.
@@ -31,11 +31,11 @@ pub(super) struct ConsumerReport {
 pub(super) struct Absence {
     suspended_at: Option<Duration>,
     reminded_at: Option<Duration>,
-    /// The attempts that have failed elsewhere during all its suspensions.
+    /// The number of attempts that failed on other hosts while this host's commands were suspended.
     failures: u64,
     /// Until when the broker counts the consumer of its lost worker.
     consumes_until: Option<Duration>,
-    /// When it was last named as a consumer that does not reply. That happens once for each silence.
+    /// When this host was last reported as a consumer that does not reply. That happens once for each silence.
     named_at: Option<Duration>,
 }
 
@@ -48,7 +48,7 @@ impl Absence {
         self.consumes_until = Some(requeued_at);
     }
 
-    /// The commands run again, or are gone.
+    /// Records that the host's commands are running again, or have ended.
     pub fn end(&mut self) {
         self.suspended_at = None;
     }
@@ -95,7 +95,8 @@ impl Supervisor {
         });
     }
 
-    /// Replaces those warnings with the name of a silent host, or passes them on if there is none.
+    /// Handles the workers' warnings about consumers that do not reply. If a silent host explains them, names that
+    /// host instead. Otherwise relays each warning after `ATTRIBUTION_TIME`.
     pub(super) fn check_consumer_reports(&mut self) {
         if self.consumer_reports.is_empty() || self.name_silent_consumers() {
             return self.consumer_reports.clear();
@@ -131,7 +132,8 @@ impl Supervisor {
         is_explained
     }
 
-    /// Repeats the reminder at the end of the job, where the failures are listed.
+    /// Warns about the attempts that failed while a host was suspended. This runs at the end of the job, where the
+    /// failures are listed.
     pub(super) fn recall_suspensions(&mut self) {
         for index in 0..self.hosts.len() {
             if let failures @ 1.. = mem::take(&mut self.hosts[index].absence.failures) {

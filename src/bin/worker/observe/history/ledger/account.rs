@@ -6,8 +6,8 @@ use crate::requests::WorkerStatus;
 use std::collections::{HashMap, HashSet};
 use work_queue::history::{Batch, CutShort, Outcome, batch_of};
 
-/// Whatever began this long after the oldest message has lost nothing to trimming. That allows for
-/// the intervals of the writers, and for their clocks.
+/// A batch or period that began this long after the oldest message has lost no records to trimming. The margin
+/// allows for the intervals between a writer's messages, and for differences between clocks.
 const TRIM_MARGIN_MS: u64 = 60_000;
 
 /// The numbers of tasks, by their last outcome.
@@ -15,7 +15,7 @@ const TRIM_MARGIN_MS: u64 = 60_000;
 pub struct Totals {
     /// The tasks that a sender recorded as confirmed, or that a worker has seen.
     pub sent: u64,
-    /// Whether `sent` is all: every task has a sender that has finished.
+    /// Whether `sent` is complete, because every task has a sender that has finished.
     pub knows_all_sent: bool,
     pub done: u64,
     pub dead: u64,
@@ -28,14 +28,14 @@ pub struct Totals {
 }
 
 impl Totals {
-    /// The tasks without a final outcome.
+    /// Returns the number of tasks without a final outcome.
     pub fn unfinished(&self) -> u64 {
         self.sent - self.done - self.dead - self.dropped - self.cancelled
     }
 }
 
 impl Ledger {
-    /// The totals, and all gaps, given the `workers` that are running now.
+    /// Returns the totals and all gaps in the history. `workers` are the workers that are running now.
     ///
     /// With `--since`, the totals cover the batches that began since then, and every other task that
     /// has had an attempt since.
@@ -90,7 +90,7 @@ impl Ledger {
         (totals, gaps)
     }
 
-    /// The outcomes of the tasks in the scope, and the number of these tasks by batch.
+    /// Returns the totals of the tasks in the scope, and the number of these tasks in each batch.
     fn count_tasks(&self) -> (Totals, HashMap<u64, u64>) {
         let covered: HashSet<u64> = self
             .senders()
@@ -117,7 +117,7 @@ impl Ledger {
         (totals, seen)
     }
 
-    /// The senders of the scope's batches, whenever they sent.
+    /// Returns the senders of the scope's batches, regardless of `--since`.
     fn senders(&self) -> impl Iterator<Item = (&WriterState, &Batch)> {
         let writers = self.writers.values();
         let senders = writers.filter_map(|writer| Some((writer, writer.header.batch.as_ref()?)));
@@ -130,7 +130,7 @@ impl Ledger {
             || (self.scope.has_time(sender.first_ms) && !self.may_be_trimmed(sender.first_ms))
     }
 
-    /// The time before which nothing in the scope has happened.
+    /// Returns the time before which nothing in the scope has happened.
     fn scope_start_ms(&self) -> u64 {
         let start_of = |id: &String| {
             let sender = self.senders().find(|(_, batch)| batch.id == *id);
@@ -149,7 +149,7 @@ impl Ledger {
                 .is_none_or(|oldest| time_ms <= oldest + TRIM_MARGIN_MS)
     }
 
-    /// Leaves out the workers whose last message precedes `start_ms`.
+    /// Returns the gaps in the workers' records. Skips recorded workers whose last message precedes `start_ms`.
     fn worker_gaps(&self, workers: &[WorkerStatus], start_ms: u64) -> Vec<Gap> {
         let mut gaps = Vec::new();
         for (id, WriterState { header, lost, .. }) in &self.writers {
@@ -175,7 +175,8 @@ impl Ledger {
         gaps
     }
 
-    /// How many records of a running worker are on their way, or `None` if it records nothing.
+    /// Returns how many records of a running `worker` have not arrived yet, or `None` if the worker records no
+    /// history.
     fn late_records(&self, worker: &WorkerStatus) -> Option<u64> {
         let recorded = worker.history_records?;
         Some(match self.writers.get(&worker.id) {
@@ -186,7 +187,8 @@ impl Ledger {
         })
     }
 
-    /// The successes that running `workers` have reported, and whose records are still on their way.
+    /// Returns the number of successes that running `workers` have reported, but whose records have not arrived
+    /// yet.
     pub fn late_successes(&self, workers: &[WorkerStatus]) -> u64 {
         let late = workers.iter().filter_map(|worker| {
             let stored = self.writers.get(&worker.id).map_or(0, |writer| writer.done);
@@ -200,7 +202,8 @@ impl Ledger {
         late.fold(0, u64::saturating_add)
     }
 
-    /// The failed attempts of the whole history, where running `workers` know their own best.
+    /// Returns the number of failed attempts in the whole history, plus the failures that running `workers` have
+    /// reported but not yet stored.
     pub fn failed_attempts(&self, workers: &[WorkerStatus]) -> u64 {
         let stored = self.writers.values().map(|writer| writer.failed);
         let unstored = workers.iter().map(|worker| {
