@@ -18,13 +18,15 @@ pub struct Config {
     pub may_lack_command: bool,
     /// The command has no placeholder, and no option asks for the task on stdin.
     pub defaults_to_stdin: bool,
-    /// `--fail`: exit with 1 if a task was given up.
+    /// Whether the worker exits with 1 if a task has failed permanently (`--fail`).
     pub fail: bool,
-    /// The worker belongs to a `worker run`, which prints the output of tasks and judges the job.
+    /// The worker belongs to a `worker run`, which prints the output of tasks and decides whether the job
+    /// succeeded.
     pub is_embedded: bool,
-    /// The run's ledger gets this worker's outcomes. It lacks those of a worker that has joined the job.
+    /// The ledger of a `worker run` records this worker's outcomes. This is false for a worker that has only joined
+    /// the job.
     pub has_ledger: bool,
-    /// `worker -S` has started this worker.
+    /// The instructions from `worker -S`, if that command has started this worker.
     pub hosted: Option<Hosted>,
     pub metrics: Option<ListenAddress>,
     pub host: HostLimits,
@@ -32,7 +34,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The name that `-S` has for this host.
+    /// Returns the name by which `-S` refers to this host.
     pub fn alias(&self) -> Option<&str> {
         self.hosted.as_ref()?.alias.as_deref()
     }

@@ -25,7 +25,7 @@ pub struct QueueConnection<'a> {
     queue_type: Option<QueueType>,
     /// Channels without a consumer that still have unsettled deliveries.
     retired: Vec<Channel>,
-    /// The previous count was not all zeros, so the queue had a leader then.
+    /// The broker's previous counts of the queue were not all zero, which proves that the queue had a leader then.
     had_leader: Cell<bool>,
 }
 
@@ -44,7 +44,7 @@ impl<'a> QueueConnection<'a> {
         }
     }
 
-    /// The underlying connection, for components that open their own channel.
+    /// Returns the underlying connection, for components that open their own channel.
     pub fn amqp(&mut self) -> &mut Connection {
         self.connection
     }
@@ -60,7 +60,7 @@ impl<'a> QueueConnection<'a> {
         Ok((channel, known))
     }
 
-    /// Describes the declared queue to the core.
+    /// Builds the input that describes the declared queue to the core.
     pub fn opened(&self, known: &KnownQueue) -> Input {
         Input::Opened {
             has_unknown_arguments: known.has_unknown_arguments,
@@ -103,7 +103,7 @@ impl<'a> QueueConnection<'a> {
         }
     }
 
-    /// A subscription that receives nothing, but can settle and count.
+    /// Creates a subscription that receives no deliveries, but can settle earlier deliveries and count the queue.
     pub fn without_consumer<'s>(&'s mut self, channel: &'s Channel) -> Subscription<'s, 'a> {
         Subscription {
             consumer: channel.without_consumer(self.connection),
@@ -115,8 +115,8 @@ impl<'a> QueueConnection<'a> {
         self.queue_type == Some(QueueType::Quorum)
     }
 
-    /// [`verify_zeros`] takes a channel, which a worker saves if it has just seen its own consumer in
-    /// a count.
+    /// Returns `counts`, after checking with [`verify_zeros`] that they are not the false zeros of a quorum queue
+    /// without a leader. The check needs a channel, so it is skipped if the previous counts showed a leader.
     fn verified(&self, counts: Declared) -> Result<Declared, Fault> {
         let had_leader = self.had_leader.replace(!counts.is_blank());
         if self.is_quorum() && !had_leader {
@@ -168,7 +168,7 @@ impl Subscription<'_, '_> {
         self.on_each_channel(|channel| channel.requeue(token))
     }
 
-    /// Calls `settle` for every channel, even after an error. Channels ignore foreign tokens.
+    /// Calls `settle` for every channel, even after an error. Each channel ignores the tokens of other channels.
     fn on_each_channel(&self, settle: impl Fn(&Channel) -> Result<(), Fault>) -> Result<(), Fault> {
         let channels = self.owner.retired.iter().chain([self.consumer.channel()]);
         channels.map(settle).fold(Ok(()), Result::and)

@@ -43,7 +43,7 @@ impl Counters {
         *counter += 1;
     }
 
-    /// Whether a task has failed for good. With `--ack auto` every failure is final.
+    /// Whether a task has failed permanently. With `--ack auto` every failure is final.
     pub fn has_given_up(&self, ack: Ack) -> bool {
         self.dead_lettered + self.dropped > 0 || (ack == Ack::Auto && self.failed > 0)
     }
@@ -52,7 +52,8 @@ impl Counters {
 /// The shortest time between two samples of the throughput.
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The throughput spans this many samples: seconds for short tasks, tasks for long ones.
+/// How many samples the throughput is based on. They span about this many seconds if tasks are short, and this many
+/// tasks if tasks are long.
 const MAX_SAMPLES: usize = 30;
 
 #[derive(Clone, Copy)]
@@ -75,7 +76,7 @@ pub struct RecentWork {
 }
 
 impl Throughput {
-    /// Records the total of `done` tasks as another task starts.
+    /// Records the total number of `done` tasks. This is called whenever a task starts.
     pub fn sample(&mut self, done: u64, now: Instant) {
         if self
             .samples

@@ -13,7 +13,7 @@ pub enum Incoming {
     Warning(String),
     /// A warning that is shown even with `--quiet`.
     UrgentWarning(String),
-    /// A warning about a consumer that does not reply. `worker -S` may know whose that is.
+    /// A warning about a consumer that does not reply. `worker -S` may know to which host that consumer belongs.
     SilentConsumer(String),
     /// The attempt in this slot finished or could not start.
     Ended {
@@ -27,7 +27,7 @@ pub enum Incoming {
     CommandClosed(Result<(), Fault>),
     /// USR1 or USR2: change the number of slots by this amount.
     AddSlots(i16),
-    /// The available memory has fallen below `--min-memory`. Follows the hold for that.
+    /// The available memory has fallen below `--min-memory`. This message follows the hold for the shortage.
     MemoryLow,
     /// Why the lock of `--rate` is unavailable, or `None` once it is back.
     RateOutage(Option<Fault>),

@@ -60,7 +60,7 @@ pub enum JobEnd {
     Finished,
     /// The job is finished, but a persistent command may have given wrong replies.
     Doubtful,
-    /// The workers were interrupted, halted or had reached a limit.
+    /// The workers were interrupted or halted, or had reached a limit.
     Stopped,
 }
 
@@ -77,7 +77,7 @@ pub fn run_job(
     sink: &dyn OutcomeSink,
     report: &mut Report,
 ) -> anyhow::Result<JobEnd> {
-    // The workers of `-S` can say this only by their exit code.
+    // The result is derived from an exit code, because the workers of `-S` can report it only in that way.
     Ok(match run_with(args, Some(sink), report)? {
         ExitCode::DONE => JobEnd::Finished,
         ExitCode::FAILURE => JobEnd::Doubtful,
@@ -100,7 +100,8 @@ fn run_with(
     if let Some(config) = args.remote_config() {
         return ssh::run(&config, sink, report);
     }
-    // A sender may mean its tasks as options. The inputs of `worker run` are mostly file names.
+    // Only `worker run` warns about an input that the command takes as an option, because its inputs are mostly
+    // file names. The sender of an ordinary task may intend the body as an option.
     let config = args
         .command
         .config(&args.common)?

@@ -12,7 +12,7 @@ use crossbeam_channel::Receiver;
 use std::collections::{HashMap, VecDeque};
 use work_queue::amqp::AckToken;
 
-/// What a command has left, until the core has judged it.
+/// The output of a command that has exited, kept until the core reports what becomes of the task.
 #[derive(Default)]
 struct Exited {
     output: Output,
@@ -30,10 +30,12 @@ pub struct Outcomes<'a> {
     is_live: bool,
     exited: HashMap<usize, Exited>,
     has_seen_added_task: bool,
-    /// How many outcomes the sink has not recorded at once, and how many of these it has recorded since.
+    /// How many outcomes the sink could not record immediately. `recorded` counts how many of them it has recorded
+    /// since.
     pending: u64,
     recorded: u64,
-    /// Acknowledgements, each with the number of pending outcomes before it.
+    /// The acknowledgements that are held back, each with the value that `recorded` must reach before they are
+    /// sent.
     held: VecDeque<(u64, Vec<AckToken>)>,
     is_closed: bool,
 }
@@ -55,7 +57,7 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// What the core must know before its first delivery.
+    /// Returns the input that tells the core, before its first delivery, which inputs of the run are finished.
     pub fn first_input(&self) -> Input {
         Input::FinishedInputs(self.sink.settings().batches.clone(), self.sink.finished())
     }
@@ -64,7 +66,7 @@ impl<'a> Outcomes<'a> {
         self.sink.settings().may_halt()
     }
 
-    /// Handles the sink's notices, and returns the next one that concerns the core.
+    /// Handles the sink's notices, and returns the next input for the core that results from them.
     pub fn next_input(&mut self) -> Option<Input> {
         while let Ok(notice) = self.notices.try_recv() {
             self.on_notice(notice);
@@ -98,7 +100,8 @@ impl<'a> Outcomes<'a> {
             .report(&Progress::Suspect(positions), &Output::default());
     }
 
-    /// Keeps what the command in `slot` has left. `output` is `None` if the worker prints that itself.
+    /// Stores the output of the command that has exited in `slot`. `output` is `None` if the worker prints the
+    /// output itself.
     pub fn on_exit(&mut self, slot: usize, output: Option<Output>, run: &RunOutput) {
         let has_failed = run.outcome.status != ExitStatus::Exit(0);
         let exited = Exited {
@@ -127,7 +130,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Records the outcome if no further attempt follows `event`. Any other attempt prints its stdout only if it is live.
+    /// Reports `event` to the sink, and records the task's outcome if no further attempt follows. The stdout of an
+    /// attempt that is not the last is printed only if output is live.
     pub fn on_event(&mut self, job: &Job, event: &TaskEvent) {
         let position = self.position(job);
         if matches!(event, TaskEvent::Received) {
@@ -178,7 +182,8 @@ impl<'a> Outcomes<'a> {
         }
     }
 
-    /// Waits for the receipt of an outcome that may halt the job. That wait ends with the session of `-S`.
+    /// Passes `outcome` to the sink. If the outcome may halt the job, waits until the sink has recorded it, or
+    /// until the session of `-S` ends.
     fn record(&mut self, outcome: &TaskOutcome, output: &Output) {
         self.pending += u64::from(self.sink.record(outcome, output) == Receipt::Pending);
         let settings = self.sink.settings();

@@ -15,7 +15,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// delays the request by seconds, and without replies a broken host would take last attempts.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The round trips that a distant broker adds to that.
+/// How many round trips are added to the limit for a whole check, to allow for a distant broker.
 const CHECK_ROUND_TRIPS: u32 = 24;
 
 #[derive(Clone)]

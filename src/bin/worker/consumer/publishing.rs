@@ -1,4 +1,4 @@
-//! Publishes the worker's retries, dead letters, counted copies and results on a separate thread.
+//! Publishes the worker's retries, dead letters, other copies of tasks, and results on a separate thread.
 //!
 //! The thread opens its own connection on first use: during a memory or disk alarm the broker
 //! blocks connections that publish, and acks must still get through. A message's outcome is
@@ -47,7 +47,7 @@ pub struct Publishing {
     /// Requests to send as one group. Publishing messages one by one costs the broker several times
     /// as much.
     buffered: Requests,
-    /// In a `worker run`, the backoffs that are too short to hide the wait for a new delay queue.
+    /// The retry delays that are shorter than the wait for a new delay queue; `None` outside a `worker run`.
     short_delays: Option<Vec<Duration>>,
 }
 
@@ -152,9 +152,10 @@ struct Relay {
     is_closed: bool,
     outbox: Outbox,
     declare: Declare,
-    /// The delays whose queues are declared together with the first one, so that all wait at once.
+    /// The delays whose queues are declared together with the first delay queue, so that the waits for the new
+    /// queues overlap.
     unprepared: Vec<Duration>,
-    /// Connections lost since something was confirmed.
+    /// How many connections were lost since the last confirm.
     losses: u32,
     /// Whether a broker limit has been reported since the last confirm.
     has_reported_limit: bool,
@@ -300,7 +301,7 @@ impl ConfirmHandler<Payload> for Relay {
     }
 }
 
-/// The error for an auxiliary queue that is missing under `--no-declare`.
+/// Builds the error for an auxiliary `queue` that is missing under `--no-declare`.
 pub(super) fn missing(queue: &str) -> Fault {
     let text = format!(
         "there is no queue `{queue}`, where failed tasks go; with --no-declare it must already \

@@ -17,7 +17,7 @@ pub struct Reconnector {
     backoff: Backoff,
     /// The delay before the next attempt.
     delay: Duration,
-    /// The broker's address and the start of the current or last connection.
+    /// The broker's address for the current or last connection, which was opened at `connected_at`.
     address: Option<String>,
     connected_at: Instant,
     /// The current interruption of consuming.
@@ -42,12 +42,12 @@ impl Reconnector {
         }
     }
 
-    /// The broker's address; `None` before the first connection.
+    /// Returns the broker's address, or `None` before the first connection.
     pub fn address(&self) -> Option<&str> {
         self.address.as_deref()
     }
 
-    /// When the consumer was lost, if none has started since.
+    /// Returns when the consumer was lost, if no consumer has started since.
     pub fn lost_at(&self) -> Option<Instant> {
         self.outage.as_ref().map(|outage| outage.since)
     }
@@ -59,8 +59,8 @@ impl Reconnector {
             .connect_on_thread(self.address.clone(), self.delay)
     }
 
-    /// The error to exit with, if no connection has led to a consumer within `--retry-for`.
-    /// Connecting can succeed while the queue's node is down.
+    /// Returns the error to exit with, if no connection has led to a consumer within `--retry-for`. A connection
+    /// alone is not enough, because connecting can succeed while the queue's node is down.
     pub fn exhausted(&self) -> Option<Fault> {
         let outage = self.outage.as_ref()?;
         match self.connector.retry_for {
@@ -71,7 +71,7 @@ impl Reconnector {
         }
     }
 
-    /// The warning for a failed attempt that will be repeated.
+    /// Builds the warning for a failed connection attempt that will be repeated.
     pub fn retry_warning(&self, fault: &Fault) -> String {
         match self.connector.retry_for {
             _ if !fault.is_transient() => {

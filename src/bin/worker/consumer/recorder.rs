@@ -17,7 +17,7 @@ const STDERR_BYTES: usize = 256;
 /// Stands for the omitted start of stderr.
 const CUT_MARK: &str = "…";
 
-/// An attempt, as far as it has got.
+/// An attempt that is running or has just ended.
 struct Run {
     job: Job,
     started: Instant,
@@ -52,13 +52,13 @@ impl Run {
 pub struct Recorder {
     writer: Writer,
     ack: Ack,
-    /// A worker that never reached its queue has nothing to record.
+    /// Whether the worker has been ready to consume. A worker that never reached its queue has nothing to record.
     has_consumed: bool,
     /// The attempt in each slot.
     slots: Vec<Option<Run>>,
     /// Last attempts, whose outcome depends on whether the broker confirms the dead letter.
     settling: Vec<Run>,
-    /// The lists of the worker's job, if it has one.
+    /// The batches of the input lists, if the worker belongs to a `worker run`.
     batches: Option<Batches>,
 }
 
@@ -104,7 +104,7 @@ impl Recorder {
                 self.writer.resume();
             }
             Event::Disconnected { .. } => {
-                // No further event need come for a task whose delivery is lost.
+                // A task whose delivery is lost may get no further event, so its attempt is recorded now.
                 self.record_unsettled();
                 self.writer.suspend();
             }
@@ -169,7 +169,7 @@ impl Recorder {
                     self.record_if_ended(run, Outcome::Interrupted);
                 }
             }
-            // The history would otherwise miss what a later list has replaced.
+            // A task that a later input list has replaced is recorded as cancelled, or the history would lack it.
             TaskEvent::Skipped
                 if self
                     .batches
@@ -202,8 +202,8 @@ impl Recorder {
         self.slots.get_mut(job.slot?)?.take_if(|run| run.is_of(job))
     }
 
-    /// Takes an attempt that the core has timed. Events of short tasks arrive in batches, so the
-    /// times at which they arrive say little.
+    /// Removes the attempt of `job`, and sets its duration to `elapsed`, as measured by the core. Events of short
+    /// tasks arrive in batches, so the times at which they arrive say little.
     fn take_judged(&mut self, job: &Job, elapsed: Duration, status: &ExitStatus) -> Option<Run> {
         let mut run = self.take(job)?;
         if run.end.is_none() {
@@ -252,7 +252,7 @@ impl Recorder {
     }
 }
 
-/// The last lines of stderr after a failure, and otherwise the last one.
+/// Returns the last lines of stderr after a failure, and only the last line after a success.
 fn stderr_end(outcome: &RunOutcome) -> Option<String> {
     let stderr = String::from_utf8_lossy(&outcome.stderr);
     let text = match outcome.status {

@@ -103,8 +103,8 @@ fn forward_slot_signals(outbox: Outbox) -> Result<(), Fault> {
     })
 }
 
-/// Makes TSTP suspend the commands, and CONT continue them. The agent of `-S` sends these. They do not pass
-/// through the event loop, which may be waiting for the same silent link.
+/// Makes TSTP suspend the commands, and CONT continue them. The agent of `-S` sends these signals. They do not pass
+/// through the event loop, which may itself be waiting for the connection that has gone silent.
 fn forward_suspension_signals(suspension: Arc<Suspension>, outbox: Outbox) -> Result<(), Fault> {
     let mut signals = subscribe([SIGTSTP, SIGCONT])?;
     spawn("suspension", move || {

@@ -25,11 +25,11 @@ impl Watcher {
         }
     }
 
-    /// Informs the thread, or starts one. It ends with [`Input::JobFinished`] or [`Input::Failed`],
-    /// unless it is stopped.
+    /// Sends `occupation` to the watcher's thread, or starts the thread if there is none. Unless it is stopped, the
+    /// thread ends by sending [`Input::JobFinished`] or [`Input::Failed`].
     pub fn watch(&mut self, config: &Config, id: Option<u64>, occupation: Occupation) {
         if let Some(thread) = &self.thread {
-            // A thread that has ended has sent its last input.
+            // Sending fails only if the thread has ended, and it has then sent its last input.
             let _ = thread.send(occupation);
         } else if let Some(id) = id {
             let (sender, changes) = unbounded();
@@ -85,7 +85,7 @@ impl Thread {
 
 impl Caller for Thread {
     fn warn(&self, text: &str) {
-        // The sender of `worker run` is a part of the same command.
+        // The hint about a sender that never ends does not apply to `worker run`, which sends the tasks itself.
         if !(self.is_embedded && text.ends_with(ENDLESS_SENDER_HINT)) {
             self.outbox.warn(text.to_owned());
         }
@@ -99,7 +99,7 @@ impl Caller for Thread {
         self.outbox.send(Incoming::SilentConsumer(text.to_owned()));
     }
 
-    /// The worker itself reports an outage.
+    /// Does nothing, because the worker itself reports an outage.
     fn warn_of_connection(&self, _: &str) {}
 
     fn stats(&self) -> Result<Option<QueueStats>, Fault> {

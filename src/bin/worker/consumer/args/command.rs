@@ -134,7 +134,7 @@ impl CommandArgs {
         !self.command.is_empty()
     }
 
-    /// The command and its arguments.
+    /// Returns the command and its arguments.
     pub fn words(&self) -> &[OsString] {
         &self.command
     }
@@ -144,7 +144,8 @@ impl CommandArgs {
         self.syntax().has_placeholder(word.as_encoded_bytes())
     }
 
-    /// The placeholder for the whole body, unless the command line says how the command gets its task.
+    /// Returns the placeholder for the whole body if the command line does not say how the command gets its task.
+    /// Returns `None` if the command has a placeholder for its task, or if an option passes the task on stdin.
     pub fn missing_placeholder(&self) -> Option<&str> {
         let (syntax, mut words) = (self.syntax(), self.command.iter());
         let is_given = self.stdin
@@ -153,12 +154,12 @@ impl CommandArgs {
         (!is_given).then(|| self.replace.as_deref().unwrap_or("{}"))
     }
 
-    /// Whether `{}` is all columns of `--colsep` as one word.
+    /// Whether `{}` stands for the whole row of `--colsep`, so that the command gets all columns as one word.
     pub fn has_whole_row(&self) -> bool {
         matches!(self.input_syntax(), Syntax::Columns { .. })
     }
 
-    /// The template of `--output`.
+    /// Returns the parsed template of `--output`, if that option is given.
     pub fn output(&self) -> Option<OutputTemplate> {
         let text = self.output.as_ref()?.as_encoded_bytes();
         Some(OutputTemplate::new(text, self.input_syntax()))
@@ -169,7 +170,8 @@ impl CommandArgs {
         self.protocol().map_or(Duration::ZERO, |_| self.kill_after)
     }
 
-    /// The compiled line, if a shell runs the command. Fails with a usage error.
+    /// Compiles the command into a shell line. Returns `None` if no shell runs the command, and the text of a usage
+    /// error if the line is invalid.
     pub fn line(&self) -> Result<Option<Line>, String> {
         let evaluation = if self.body_as_code {
             Evaluation::Allowed
@@ -190,7 +192,7 @@ impl CommandArgs {
         }
     }
 
-    /// What shows the command of each task to users.
+    /// Builds the formatter that prints a task's command.
     pub fn display(&self) -> Result<CommandDisplay, Fault> {
         let (line, syntax) = (self.line().map_err(usage_fault)?, self.syntax());
         let arguments = self.command.get(1..).unwrap_or_default();
@@ -203,7 +205,7 @@ impl CommandArgs {
         })
     }
 
-    /// The settings of the command, if the user gave one.
+    /// Builds the settings of the command. Returns `None` if the user gave no command.
     pub(in crate::consumer) fn config(
         &self,
         common: &Common,
@@ -241,13 +243,13 @@ impl CommandArgs {
         }))
     }
 
-    /// Warnings about arguments that look like placeholders but are passed literally.
+    /// Returns warnings about arguments that look like placeholders but are passed literally.
     pub fn hints(&self) -> Vec<String> {
         let words = [&self.command, self.output.as_slice()].concat();
         literal_placeholder_hints(&words, &self.input_syntax())
     }
 
-    /// A usage error that clap cannot detect.
+    /// Returns a usage error that clap cannot detect, if these options have such an error.
     pub fn mistake(&self) -> Option<String> {
         self.output_mistake().or_else(|| self.command_mistake())
     }
@@ -320,7 +322,7 @@ impl CommandArgs {
         }
     }
 
-    /// The placeholders other than `{out}`.
+    /// Returns the syntax of the placeholders that refer to the task, which are all placeholders except `{out}`.
     pub fn input_syntax(&self) -> Syntax {
         if self.protocol().is_some() {
             Syntax::Literal
@@ -346,7 +348,8 @@ fn usage_fault(text: String) -> Fault {
     Fault::new(Kind::Config, text)
 }
 
-/// The files that may hold the broker's password or private key. A CA certificate is public.
+/// Returns the files that may hold the broker's password or the client's private key. The file of `--cacert` is
+/// left out, because a CA certificate is public.
 fn secret_files(common: &Common) -> Vec<PathBuf> {
     let files = common
         .files()

@@ -43,7 +43,7 @@ pub struct WorkerArgs {
 }
 
 impl WorkerArgs {
-    /// A usage error that clap cannot detect.
+    /// Returns a usage error that clap cannot detect, if these options have such an error.
     pub fn mistake(&self) -> Option<String> {
         if self.has_hosts() && self.work.has_metrics_socket() {
             let text = "--metrics cannot name a Unix socket with -S, as hosts may share the path";
@@ -52,7 +52,7 @@ impl WorkerArgs {
         self.work.mistake().or_else(|| self.command.mistake())
     }
 
-    /// Keeps the options as they were given, if hosts need them.
+    /// Stores the options as the user typed them, if `-S` must pass them on to the workers on its hosts.
     pub fn keep_options(&mut self, options: impl FnOnce() -> Vec<GivenOption>) {
         if self.has_hosts() {
             self.given = options();
@@ -72,7 +72,7 @@ impl WorkerArgs {
         self.command.check_program()
     }
 
-    /// Whether commands may send tasks.
+    /// Whether `--pass-url` gives commands the broker's URL, so that they can send tasks.
     pub fn passes_url(&self) -> bool {
         self.command.pass_url
     }
@@ -85,7 +85,7 @@ impl WorkerArgs {
         self.command.is_given()
     }
 
-    /// The queues that these options name for the work queue of `common`.
+    /// Returns the work queue of `common`, with the dead-letter queue and retry delays that these options give it.
     pub fn job_queues(&self, common: &Common) -> Result<JobQueues, Fault> {
         let work = common.work_queue().name;
         Ok(JobQueues {
@@ -95,7 +95,7 @@ impl WorkerArgs {
         })
     }
 
-    /// The settings for `-S`, if workers are to run on hosts.
+    /// Builds the settings for `-S`. Returns `None` if there are no hosts, or in a dry run.
     pub(super) fn remote_config(&self) -> Option<remote::Config<'_>> {
         let is_remote = self.has_hosts() && self.command.dry_run.is_none();
         let retry_for = self.retry_for.unwrap_or(RetryFor::Forever);

@@ -111,7 +111,7 @@ pub struct WorkArgs {
 }
 
 impl WorkArgs {
-    /// A usage error that clap cannot detect.
+    /// Returns a usage error that clap cannot detect, if these options have such an error.
     pub fn mistake(&self) -> Option<String> {
         if self.until_done && self.ack == Ack::Never {
             return Some(
@@ -131,7 +131,8 @@ impl WorkArgs {
         matches!(self.metrics, Some(ListenAddress::Unix(_)))
     }
 
-    /// The settings for `-S`. `closing_time` is that of the command.
+    /// Builds the settings for `-S`. `closing_time` is how long a persistent command may take to exit after its
+    /// last task.
     pub fn remote_settings(&self, closing_time: Duration, retry_for: RetryFor) -> remote::Settings {
         let drops = self.failures.policy().on_failure == OnFailure::Drop;
         remote::Settings {
@@ -148,7 +149,7 @@ impl WorkArgs {
         self.failures.policy().retry_delays()
     }
 
-    /// The configuration of a worker on the machine named `host`.
+    /// Builds the configuration of a worker on the machine named `host`.
     pub fn config(
         &self,
         common: &Common,
@@ -192,7 +193,7 @@ impl WorkArgs {
                 Ack::Auto | Ack::Never => BreakerMode::Off,
             },
             start_interval: self.rate,
-            // Simulated work kills no worker.
+            // Simulated work cannot kill a worker, so its redeliveries need no limit.
             max_redeliveries: command.map_or(0, |_| self.failures.max_redeliveries),
             exit: ExitSettings {
                 exit_when_empty: self.exit_when_empty,
@@ -202,7 +203,8 @@ impl WorkArgs {
                 grace: self.grace,
                 kill_after: command.map(TaskCommand::kill_after),
             },
-            // A silent broker is given up after two heartbeats, and the timer may be one late.
+            // A silent broker counts as lost after two heartbeat intervals, and the timer may notice that one
+            // interval late.
             loss_detection_time: connector.options.heartbeat * 3,
         };
         Ok(Config {
@@ -225,7 +227,7 @@ impl WorkArgs {
         })
     }
 
-    /// The dead-letter queue of the work queue `work`.
+    /// Returns the dead-letter queue of the work queue `work`. Fails if both would be the same queue.
     pub fn dead_letters(&self, work: &QueueName) -> Result<QueueName, Fault> {
         match &self.dead_letter_queue {
             Some(name) if name == work => Err(Fault::new(

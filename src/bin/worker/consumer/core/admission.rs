@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 /// broker revokes a delivery after 30 minutes, and the task must also run in that time.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(10 * 60);
 
-/// How long a task that runs alone waits after the others have left. If it killed the worker before their
-/// acknowledgements had arrived, each released task would exist twice.
+/// How long a task that must run alone waits after all other tasks have left the worker. If the task killed the
+/// worker before the broker had received the acknowledgements of the released tasks, each released task would exist
+/// twice.
 const LONE_TASK_DELAY: Duration = Duration::from_secs(1);
 
 /// Why no task may start.
@@ -21,9 +22,9 @@ pub(super) enum Blocker {
     Hold(HoldCause),
     MaxTasks,
     CircuitBreaker,
-    /// A task runs alone, or waits until it can.
+    /// A task that may be killing its workers runs alone, or waits until it can run alone.
     LoneTask,
-    /// The next check of `--min-memory` must allow a further slot.
+    /// No additional slot may be used until the next check of `--min-memory` allows it.
     Memory,
     RateLimit,
 }
@@ -42,13 +43,14 @@ enum Permit {
 pub(super) struct Admission {
     /// The active holds, each with its explanation.
     holds: BTreeMap<HoldCause, String>,
-    /// Since when the worker is paused.
+    /// When the current pause began.
     paused_at: Option<Instant>,
     permit: Permit,
-    /// Since when a task that is to run alone is the only one here.
+    /// When the last other task left the worker, if the remaining task must run alone.
     vacated_at: Option<Instant>,
-    /// The task that started last ran alone. The neighbours of a culprit come in a row, so the worker
-    /// takes one task at a time instead of prefetching and releasing all others for each of them.
+    /// The task that started last ran alone. Tasks that were redelivered together with a task that kills workers
+    /// arrive in a row, and each must run alone too. So the worker takes one task at a time, instead of prefetching
+    /// and releasing other tasks for each of them.
     pub follows_lone_task: bool,
 }
 
@@ -59,7 +61,7 @@ impl Admission {
 }
 
 impl Worker {
-    /// How many tasks may start as slots become free, or why none may.
+    /// Returns how many tasks may start as slots become free, or the reason why no task may start.
     pub(super) fn may_start(&self) -> Result<usize, Blocker> {
         if !self.stop.allows_starts() {
             return Err(Blocker::Draining);
@@ -108,14 +110,14 @@ impl Worker {
         self.is_paused() || (self.health.is_probing() && self.health.blocks_starts())
     }
 
-    /// Whether the task that runs, or starts next, must be the only one that the worker holds. If it
-    /// kills the worker, no other task is then redelivered with it.
+    /// Whether the running task, or the task that starts next, must be the only task that the worker holds. If that
+    /// task kills the worker, no other task is then redelivered with it.
     pub(super) fn has_lone_task(&self) -> bool {
         let firsts = [IN_SLOT, STARTABLE].map(|stages| self.tasks.first(stages));
         !self.tally.cannot_copy && firsts.into_iter().flatten().any(|held| held.runs_alone)
     }
 
-    /// Whether one task waits, and no other is here or can arrive.
+    /// Whether exactly one task waits for a slot, while no other task runs, is being copied or can arrive.
     fn holds_one_task(&self) -> bool {
         self.phase() == Phase::Stopped
             && self.running() == 0
@@ -129,7 +131,7 @@ impl Worker {
         self.holds_one_task() && (has_waited || self.admission.follows_lone_task)
     }
 
-    /// When the task that is to run alone may start.
+    /// Returns when the task that must run alone may start, if that time is in the future.
     pub(super) fn lone_task_deadline(&self) -> Option<Instant> {
         let deadline = self.admission.vacated_at? + LONE_TASK_DELAY;
         (self.now < deadline).then_some(deadline)
@@ -190,7 +192,8 @@ impl Worker {
         }
     }
 
-    /// Uses a permit at once or not at all. Saving it would allow a burst later.
+    /// Starts a task with the permit, unless the permit has expired. An unused permit is discarded, because saving
+    /// it would allow a burst of starts later.
     pub(super) fn on_permit(&mut self, expires: Instant) {
         self.admission.permit = Permit::Granted;
         if self.now <= expires && !self.is_stopping() {
@@ -218,7 +221,7 @@ impl Worker {
         }
     }
 
-    /// When the first waiting task has waited too long for a permit.
+    /// Returns when the first waiting task must be released because it has waited too long for a permit.
     pub(super) fn permit_wait_deadline(&self) -> Option<Instant> {
         let may_release = self.settings.ack == Ack::After && !self.tally.cannot_copy;
         if self.admission.permit != Permit::Requested

@@ -15,7 +15,8 @@ use work_queue::task::headers;
 /// before the dead letter is confirmed.
 const MAX_DELIVERY_COUNT: u64 = 15;
 
-/// How long a stuck task is held. By default the broker revokes a delivery after 30 minutes.
+/// How long the worker holds a task whose dead letter the broker refuses. By default the broker revokes a delivery
+/// after 30 minutes.
 const MAX_STUCK_AGE: Duration = Duration::from_secs(20 * 60);
 
 impl Worker {
@@ -23,8 +24,8 @@ impl Worker {
         self.estimator.record_delivery(&job.task);
         self.consumer.delivered(token);
         self.exit.on_delivery(&job.task, job.redelivered, self.now);
-        // The redelivered flag is not enough: a killed broker may forget a delivery, and 4.3 counts
-        // no redelivery after cancelling the consumer itself.
+        // The redelivered flag is not enough: a killed broker may forget a delivery, and RabbitMQ 4.3 counts no
+        // redelivery after it has cancelled the consumer itself.
         let may_be_repeat = job.redelivered
             || self.recently_finished.expects_any(self.now)
             || self.tasks.iter(IN_SLOT).any(|held| held.token.is_none());
@@ -41,7 +42,8 @@ impl Worker {
         }
     }
 
-    /// Stops a worker without a command, whose simulated work would count as a success of the job.
+    /// Stops a worker without a command that has received an input of a `worker run`. Its simulated work would
+    /// otherwise count as a success of that input.
     fn leave_input_of_run(&mut self, held: Held) {
         self.put(Stage::Ready, held);
         let queue = &self.settings.queue;
@@ -54,8 +56,8 @@ impl Worker {
         self.stop.forbid_starts();
     }
 
-    /// Merges a delivery with the same task in progress, and returns whether there was one. The
-    /// task continues with the new token. The old one was revoked or is a copy, and is acknowledged.
+    /// Merges the delivery `new` with the same task in progress here, and returns whether there was such a task.
+    /// The task continues with the new token. The old delivery was revoked or is a copy, so it is acknowledged.
     pub(super) fn merge_duplicate(&mut self, new: &Held) -> bool {
         // Tasks without a unique ID may only look the same.
         if !new.job.task.has_generated_id() {
@@ -77,7 +79,7 @@ impl Worker {
     /// Chooses the stage of a task that may have been delivered before.
     pub(super) fn classify_redelivery(&mut self, mut held: Held) {
         let count = redeliveries(&held.job);
-        // One redelivery is no evidence: any crash or restart causes that.
+        // A single redelivery does not show that the task kills workers, because any crash or restart causes one.
         let threshold = self.settings.max_redeliveries.div_ceil(2).max(2);
         held.runs_alone = self.counts_redeliveries() && count >= u64::from(threshold);
         let task = &held.job.task;
@@ -105,7 +107,8 @@ impl Worker {
         }
     }
 
-    /// Runs a stuck task again, or requeues it if it has been held too long.
+    /// Runs a task again whose dead letter the broker has refused, or requeues the task if it has been held too
+    /// long.
     pub(super) fn retry_stuck(&mut self, held: Held) {
         if held.delivered_at + MAX_STUCK_AGE <= self.now {
             self.requeue(held);
@@ -116,7 +119,7 @@ impl Worker {
         }
     }
 
-    /// The report for the dead letter, if the task was redelivered too often.
+    /// Returns the report for the task's dead letter, if the task was redelivered too often.
     fn redelivery_limit_report(&self, held: &Held) -> Option<AttemptReport> {
         let count = redeliveries(&held.job);
         let limit = u64::from(self.settings.max_redeliveries);

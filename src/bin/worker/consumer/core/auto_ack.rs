@@ -1,7 +1,7 @@
-//! Returns the tasks that a stopping worker with `--ack auto` has not run.
+//! Puts the tasks that a stopping worker with `--ack auto` has not run back into the queue.
 //!
-//! The broker has sent such a worker the whole queue, whatever the prefetch, and has forgotten it.
-//! Requeueing has no effect, so the worker publishes a copy of each task.
+//! The broker sends such a worker the whole queue, whatever the prefetch, and deletes each task on delivery.
+//! Requeueing therefore has no effect, so the worker publishes a copy of each task.
 
 use super::consumer::Phase;
 use super::settlement::AttemptReport;
@@ -27,7 +27,7 @@ impl Worker {
     pub(super) fn on_republished(&mut self, held: Held, outcome: PublishOutcome) {
         match outcome {
             PublishOutcome::Confirmed(_) => {
-                // A long queue may take longer than one timeout.
+                // Publishing a long queue may take longer than the timeout, so each confirm restarts the timeout.
                 self.stop.restart_confirm_timeout();
                 self.report_task(&held, TaskEvent::Returned);
                 return;
@@ -41,7 +41,7 @@ impl Worker {
         self.put(Stage::Ready, held);
     }
 
-    /// Gives up the tasks that have no confirmed copy.
+    /// Discards the tasks that have no confirmed copy, and warns that they are lost.
     pub(super) fn report_lost_tasks(&mut self) {
         let lost = self.tasks.take_all(WAITING).len() + self.tasks.take_all(SETTLING).len();
         if lost > 0 {

@@ -1,6 +1,6 @@
 //! The task budget: how many more tasks may start under `--max-tasks`.
 //!
-//! 1. Every start takes one from the budget.
+//! 1. Every start reduces the budget by one.
 //! 2. A start that does not end as an attempt is refunded: its task was cancelled or released, or
 //!    failed without using a retry.
 //! 3. The worker stops when as many attempts have finished as the budget allows.

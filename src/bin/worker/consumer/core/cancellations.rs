@@ -12,7 +12,7 @@ pub(super) struct CancelledTasks {
     ids: HashMap<String, u64>,
     batches: HashMap<String, u64>,
     bodies: HashMap<Vec<u8>, u64>,
-    /// Longer bodies cannot match, and are not hashed.
+    /// The length of the longest cancelled body. Longer bodies cannot match, so they are not hashed.
     longest_body: usize,
 }
 
@@ -42,8 +42,8 @@ impl CancelledTasks {
 
     fn by_id(&self, task: &Task) -> Option<u64> {
         let at = *self.ids.get(task.id())?;
-        // A generated ID matches whatever the clocks say, unless `--id` has reused it. Then the
-        // task's timestamp is later than the time in the ID.
+        // A generated ID is unique, so it matches even if the clocks disagree. The exception is an ID that `--id`
+        // has reused, which shows in a task timestamp that is later than the time in the ID.
         let timestamp = task.properties.timestamp().unwrap_or(0);
         let is_reused = task.sent_at() < UNIX_EPOCH.checked_add(Duration::from_secs(timestamp));
         (!is_reused || timestamp <= at).then_some(at)
@@ -56,7 +56,8 @@ impl CancelledTasks {
         self.batches.get(task.batch()?).copied()
     }
 
-    /// A task without a timestamp never matches, since it may have been sent afterwards.
+    /// Returns when the body of `task` was last cancelled, if the task had been sent by then. A task without a
+    /// timestamp never matches, since it may have been sent afterwards.
     fn by_body(&self, task: &Task) -> Option<u64> {
         if task.item().len() > self.longest_body {
             return None;

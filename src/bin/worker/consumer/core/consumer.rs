@@ -28,7 +28,7 @@ use work_queue::base::Fault;
 const MAX_BATCH: usize = 1000;
 
 impl Worker {
-    /// The prefetch count for the consumer that is being started.
+    /// Returns the prefetch count for the consumer that is being started.
     pub fn prefetch(&self) -> Prefetch {
         u16::try_from(self.consumer.limit).unwrap_or(0).into()
     }
@@ -47,8 +47,8 @@ impl Worker {
         self.health.is_probing() || self.admission.follows_lone_task
     }
 
-    /// The size of a full batch of acknowledgements or results: half of the spare capacity, so that
-    /// new deliveries arrive before the prefetched tasks run out.
+    /// Returns the size of a full batch of acknowledgements or results. This is half of the capacity beyond the
+    /// slots, so that new deliveries arrive before the prefetched tasks run out.
     pub(super) fn batch_size(&self) -> usize {
         (self.capacity().saturating_sub(self.settings.slots) / 2).clamp(1, MAX_BATCH)
     }
@@ -84,7 +84,7 @@ impl Worker {
     }
 
     pub(super) fn consume(&mut self, on: ConsumeOn) {
-        // A new channel is opened in any case, for counting and settling.
+        // A new channel is opened even if no consumer may start, because counting and settling need a channel.
         if on == ConsumeOn::Same && !self.may_consume() {
             self.readiness.on_withheld(on, self.now);
             return;
@@ -97,8 +97,9 @@ impl Worker {
         }
     }
 
-    /// Chooses the prefetch count of a new consumer. The broker ignores what earlier consumers
-    /// hold. A few surplus short tasks do no harm, but long ones are limited to the free slots.
+    /// Chooses the prefetch count of a new consumer. The broker does not count the deliveries of earlier consumers
+    /// towards it. A few surplus tasks do no harm if tasks are short, but if they are long, the count is limited to
+    /// the free slots.
     fn size_consumer(&mut self) {
         self.estimator.on_consumer_requested(self.now);
         self.consumer.sized_for = self.estimator.target();
@@ -157,7 +158,7 @@ impl Worker {
         }
     }
 
-    /// Cancels a consumer with the wrong prefetch count, and starts the next when it is needed.
+    /// Cancels a consumer with the wrong prefetch count, and starts a new consumer when the worker needs one.
     pub(super) fn adjust_consumer(&mut self) {
         match self.consumer.phase {
             Phase::Consuming if self.has_wrong_prefetch() => self.cancel_consumer(),
@@ -213,7 +214,8 @@ impl Worker {
         remaining.saturating_add(redeliveries.count())
     }
 
-    /// Cancels the consumer if these acknowledgements would let unwanted tasks in.
+    /// Records that `tokens` are settled. Cancels the consumer if the broker could then deliver more tasks than
+    /// `--max-tasks` allows.
     pub(super) fn before_acknowledging(&mut self, tokens: &[AckToken]) {
         for token in tokens {
             self.consumer.settled(*token);
@@ -242,7 +244,8 @@ impl Worker {
         }
     }
 
-    /// Drops waiting tasks, and the acknowledgement tokens of all others.
+    /// Forgets the deliveries of a lost connection: discards the waiting tasks, and clears the acknowledgement
+    /// tokens of all other tasks.
     fn invalidate_deliveries(&mut self) {
         self.tasks.take_all(WAITING);
         for mut held in self.tasks.take_all(&[Stage::AckPending]) {

@@ -26,7 +26,7 @@ pub enum ExitStatus {
 }
 
 impl ExitStatus {
-    /// The text for users and for the header `task-error`.
+    /// Returns the description of the status for users and for the header `task-error`.
     pub fn describe(&self) -> String {
         match self {
             Self::Exit(code) => format!("exit code {code}"),
@@ -49,7 +49,8 @@ impl ExitStatus {
     }
 }
 
-/// The names of the signals that terminate programs in practice. POSIX fixes their numbers.
+/// Returns the name of `signal` in parentheses if the signal commonly terminates programs, and otherwise an empty
+/// string. POSIX fixes the numbers that are written out here.
 fn signal_name(signal: i32) -> &'static str {
     match signal {
         1 => " (HUP)",
@@ -77,7 +78,7 @@ pub struct Outcome {
     pub has_lost_terminal: bool,
     /// The persistent command has exited without reading any of the task, and has never replied on this worker.
     pub is_unread: bool,
-    /// With `is_unread`, how long ago the first such exit in a row was, in this slot.
+    /// If `is_unread` is set, how long the slot's persistent command has kept exiting without reading a task.
     pub unread_for: Duration,
     /// The file under `--log-dir`.
     pub log: Option<String>,
@@ -98,7 +99,7 @@ impl Outcome {
             || matches!(self.status, ExitStatus::Exit(126 | 127))
     }
 
-    /// The start of the status and of the error line of stderr, escaped.
+    /// Returns the start of the status description and of the error line of stderr, escaped.
     pub fn summary(&self) -> String {
         let preview = |text: &[u8]| escape(&text[..text.len().min(SUMMARY_PREVIEW)]);
         let status = preview(self.status.describe().as_bytes());
@@ -110,7 +111,7 @@ impl Outcome {
 }
 
 impl From<ExitStatus> for Outcome {
-    /// An outcome without output.
+    /// Creates an outcome without output.
     fn from(status: ExitStatus) -> Self {
         Self {
             status,

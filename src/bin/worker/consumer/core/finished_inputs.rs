@@ -8,10 +8,11 @@ use std::ops::Range;
 use std::time::Duration;
 use work_queue::task::Task;
 
-/// A copy of what the run's ledger calls finished, and of what this worker is about to tell it.
+/// The inputs that the run's ledger has recorded as finished, and the finished inputs that this worker is about to
+/// report to the ledger.
 #[derive(Debug, Default)]
 pub(super) struct FinishedInputs {
-    /// `None` in a plain worker.
+    /// The batches of the run's input lists; `None` in a worker that belongs to no `worker run`.
     batches: Option<Batches>,
     positions: Table<bool>,
     /// The inputs that have failed in an earlier session, and run again.
@@ -46,7 +47,8 @@ impl FinishedInputs {
     pub fn has(&self, task: &Task) -> bool {
         match self.position(task) {
             Some(position) => self.positions.get(position),
-            // The run has sent the input again if its latest list has it.
+            // A task of an earlier list is skipped: if the latest list has the same input, the run has sent it
+            // again.
             None => self.batches.as_ref().is_some_and(|it| it.is_stale(task)),
         }
     }
@@ -57,8 +59,8 @@ impl FinishedInputs {
 }
 
 impl Worker {
-    /// Acknowledges a finished input. Counting it as an instant run raises the prefetch for a long series of
-    /// them, which would otherwise cost a round trip each.
+    /// Acknowledges a finished input without running it. The input counts as an instant run, which raises the
+    /// prefetch for a long series of finished inputs. Each input would otherwise cost a round trip.
     pub(super) fn skip_finished(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);

@@ -14,8 +14,8 @@ impl Worker {
         }
     }
 
-    /// Takes back the starts that the event loop has not carried out. The outcome that halts the job has
-    /// just freed a slot.
+    /// Withdraws the starts that the event loop has not carried out yet. Such a start is likely, because the
+    /// outcome that halts the job has just freed a slot.
     fn withdraw_starts(&mut self) {
         let starts = self.actions.iter().filter_map(|action| match action {
             Action::Start(slot, _) => Some(*slot),

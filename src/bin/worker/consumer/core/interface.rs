@@ -28,7 +28,7 @@ pub enum Input {
     HasDelayQueues,
     /// The delays that the index lists just after an outage. Follows [`Input::Connected`].
     Indexed(Vec<u64>),
-    /// How long the connection took to open. Others will need as long.
+    /// The round-trip time, and how long the connection took to open. Other connections will take as long.
     Distance(Distance),
     /// A worker has hit a broker limit.
     LimitReached,
@@ -72,11 +72,11 @@ pub enum Input {
     Peers(PeerSurvey),
     /// The circuit breaker of some worker has closed.
     PeerRecovered,
-    /// The reply to [`Action::RequestPermit`]: one task may start, unless this time has passed.
+    /// The reply to [`Action::RequestPermit`]: one task may start, unless the time `expires` has passed.
     Permit {
         expires: Instant,
     },
-    /// The worker with this watcher ID is watching for the end of the job, for this many workers.
+    /// The worker with the watcher ID `by` is watching for the end of the job, on behalf of `workers` workers.
     Watched {
         by: u64,
         workers: u16,
@@ -88,7 +88,7 @@ pub enum Input {
         watcher: u64,
         dead: Option<u64>,
     },
-    /// The inputs at these positions of the batch with this ID must not run again. Only `worker run` says so.
+    /// The inputs at these positions of the latest batch must not run again. Only `worker run` sends this input.
     FinishedInputs(Batches, Vec<Range<u64>>),
     /// The inputs at these positions have failed in an earlier session of `worker run`.
     FailedEarlier(Vec<Range<u64>>),
@@ -109,7 +109,7 @@ pub enum Input {
     Drain,
     /// The number of slots changed. New slots exist already.
     Concurrency(NonZeroU16),
-    /// The available memory holds the limit of `--min-memory` so many times.
+    /// The available memory is this many times the size given with `--min-memory`.
     MemoryRoom(usize),
     /// No task may start until the cause is released. The text explains it to the user.
     Hold(HoldCause, String),
@@ -124,7 +124,8 @@ pub enum Input {
     Time,
 }
 
-/// An external reason to start no task. The first active one explains the worker's state.
+/// An external reason to start no task. If several causes are active, the first in this order explains the worker's
+/// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HoldCause {
     /// `worker pause`. The worker stops consuming and requeues prefetched tasks.
@@ -133,8 +134,8 @@ pub enum HoldCause {
     HostBusy,
     /// `worker stop` has arrived. [`Input::Drain`] follows when the reply has been sent.
     Stopping,
-    /// Cancellations and pauses have not been read yet. No consumer starts, and the deliveries of
-    /// one that is running wait in the worker.
+    /// Cancellations and pauses have not been read yet. No consumer starts, and the deliveries to a consumer that
+    /// is already running wait in the worker.
     Stream,
 }
 
@@ -170,7 +171,7 @@ pub enum Action {
     CancelConsumer,
     /// Start this free slot's persistent command if necessary, and wait until it can take a task.
     Prepare(usize),
-    /// Have this free slot find out whether the task needs a process, despite `--output`.
+    /// Have this free slot check whether the task must run, or whether its file under `--output` is up to date.
     CheckOutput(usize, Arc<Task>),
     /// Run the task in this slot.
     Start(usize, Job),
@@ -200,7 +201,7 @@ pub enum Action {
     Exit(Exit),
 }
 
-/// Whether a watcher's own worker shows that the job is unfinished.
+/// Whether the watcher's own worker is busy, which proves that the job is unfinished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occupation {
     /// The worker has tasks, or no connection.
@@ -292,7 +293,7 @@ pub enum Event {
         is_first: bool,
     },
     Task(Job, TaskEvent),
-    /// The cancellation with this timestamp has hit a running task.
+    /// The cancellation with the timestamp `cancelled_at` has terminated a running task.
     Terminated {
         cancelled_at: u64,
         task: TerminatedTask,
@@ -305,7 +306,7 @@ pub enum Event {
         reason: String,
     },
     Resumed,
-    /// The circuit breaker stopped the consumer. `error` is that of the last failed attempt.
+    /// The circuit breaker stopped the consumer. `error` describes the last failed attempt.
     CircuitOpened {
         reason: String,
         error: String,

@@ -8,8 +8,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a count of other consumers stays valid while the next one is pending.
 const COUNT_LIFETIME: Duration = Duration::from_secs(10);
 
-/// How long a lone worker keeps a prefetched task. RabbitMQ up to 4.2 allows 30 minutes from
-/// delivery to acknowledgement, and the task must also run in that time.
+/// How long a worker without peers keeps a prefetched task. RabbitMQ up to 4.2 allows 30 minutes from delivery to
+/// acknowledgement, and the task must also run in that time.
 const MAX_PREFETCH_AGE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ impl LongTasks {
         });
     }
 
-    /// Keeps the last count of other consumers, since the new one may be false.
+    /// Keeps the last count of other consumers until the next poll, because the broker's latest reply may be false.
     pub fn repeat_count_later(&mut self, now: Instant) {
         self.record_other_consumers(self.others.map_or(0, |others| others.count), now);
     }

@@ -27,7 +27,7 @@ use work_queue::task::{Task, without_body};
 /// Marks a result whose output is incomplete.
 const TRUNCATED: &str = "task-truncated";
 
-/// The next message to publish for a settlement, and its destination.
+/// Builds the next message to publish for `settlement`, and returns it with its destination.
 pub(super) fn next(
     settings: &Settings,
     job: &Job,
@@ -73,7 +73,7 @@ pub(super) fn next(
     }
 }
 
-/// The result for the client that waits for it.
+/// Builds the result message for the client that waits for `task`.
 fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: SystemTime) -> Task {
     let mut properties = match settlement.reply {
         Some(Destination::Results(_)) => {
@@ -113,8 +113,8 @@ fn result(settings: &Settings, task: &Task, settlement: &Settlement, now: System
     with_headers(Task { body, properties }, headers)
 }
 
-/// An ID for the message with this `number` that is unique across workers. Without one, equal results
-/// or dead letters would be taken for copies of each other.
+/// Builds an ID for the message with this `number` that is unique across workers. Without such an ID, equal results
+/// or dead letters would be mistaken for copies of each other.
 fn unique_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> String {
     let hash = hash((&settings.host, std::process::id(), task.id(), number));
     let mut rest = [0; 10];
@@ -123,7 +123,7 @@ fn unique_id(settings: &Settings, task: &Task, number: u64, now: SystemTime) -> 
     id.into_uuid().to_string()
 }
 
-/// A dead letter with the headers that describe its failure.
+/// Builds the dead letter of `task`, with headers that describe the failure.
 pub(super) fn dead_letter(
     settings: &Settings,
     task: &Task,
@@ -145,19 +145,19 @@ pub(super) fn dead_letter(
     with_headers(without_placement(with_failed_attempt(task)), failure)
 }
 
-/// A copy without a redelivery count. It also serves as the dead letter if the failure headers do
-/// not fit: all headers share one frame of 128 KiB.
+/// Builds a copy of `task` without a redelivery count. The copy also serves as the dead letter if the failure
+/// headers do not fit: all headers share one frame of 128 KiB.
 pub(super) fn fresh_copy(task: &Task) -> Task {
     let properties = task.properties.for_republish();
     task.with(properties.without_header(REDELIVERIES))
 }
 
-/// A copy that counts one more failed attempt.
+/// Builds a copy of `task` that counts one more failed attempt.
 pub fn with_failed_attempt(task: &Task) -> Task {
     with_headers(fresh_copy(task), [(ATTEMPTS, attempt(task).to_string())])
 }
 
-/// A copy that counts neither an attempt nor this delivery, and keeps the earlier redeliveries.
+/// Builds a copy of `task` that counts neither an attempt nor this delivery, and keeps the earlier redeliveries.
 fn uncounted_copy(task: &Task) -> Task {
     match redeliveries(task, false) {
         0 => task.with(task.properties.for_republish()),
@@ -166,14 +166,14 @@ fn uncounted_copy(task: &Task) -> Task {
     }
 }
 
-/// A copy of an unstarted task for other workers. The TTL stays.
+/// Builds a copy of an unstarted `task` for other workers. The copy keeps the task's TTL.
 pub fn released(task: &Task) -> Task {
     let copy = uncounted_copy(task);
     let properties = copy.properties.with_expiration_of(&task.properties);
     Task { properties, ..copy }
 }
 
-/// A copy that counts one more deferral, and records when the first one was.
+/// Builds a copy of `task` that counts one more deferral, and records the time of the first deferral.
 fn deferred(task: &Task, now: SystemTime) -> Task {
     let deferrals = count(task, DEFERRALS).saturating_add(1);
     let first = match count(task, DEFERRED_AT) {
@@ -187,7 +187,8 @@ fn deferred(task: &Task, now: SystemTime) -> Task {
     )
 }
 
-/// The time since the task's first deferral. The clock that recorded it may be ahead of this one.
+/// Returns the time since the task's first deferral. The clock that recorded the deferral may be ahead of this
+/// host's clock, so the difference is absolute.
 pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
     match count(task, DEFERRED_AT) {
         0 => Duration::ZERO,
@@ -195,7 +196,7 @@ pub(super) fn deferred_for(task: &Task, now: SystemTime) -> Duration {
     }
 }
 
-/// A copy with this redelivery count.
+/// Builds a copy of `task` whose redelivery count is `returns`.
 pub fn with_redeliveries(task: &Task, returns: u64) -> Task {
     with_headers(fresh_copy(task), [(REDELIVERIES, returns.to_string())])
 }
@@ -207,12 +208,12 @@ fn with_headers(mut task: Task, headers: impl IntoIterator<Item = (&'static str,
     task
 }
 
-/// A hash that is stable across runs, which keeps the simulation reproducible.
+/// Returns a hash of `value` that is stable across runs, which keeps the simulation reproducible.
 pub fn hash(value: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
-/// Saturates at zero: a machine without a hardware clock boots in 1970.
+/// Returns the time since 1970, or zero for an earlier `time`. A machine without a hardware clock boots in 1970.
 fn since_epoch(time: SystemTime) -> Duration {
     time.duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -22,8 +22,8 @@
 //!
 //! `stop`, `halt` and `auto_ack` shut the worker down, and `snapshot` describes its state.
 //!
-//! Other questions have a part that owns its state. A part receives facts, returns decisions, and never
-//! sees the worker; `parts` connects them.
+//! Each of the other decisions belongs to a *part*, a module that owns its state. A part receives facts, returns
+//! decisions, and has no access to the worker. The module `parts` connects the parts to the worker.
 //!
 //! | part | question |
 //! | --- | --- |
@@ -307,7 +307,8 @@ impl Worker {
         }
     }
 
-    /// The timeouts of the table. A stopping worker does not resume postponed tasks.
+    /// Returns the next timeout of each stage. A stopping worker does not resume postponed tasks, so their timeouts
+    /// are left out.
     fn stage_deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         self.tasks
             .deadlines()

@@ -48,7 +48,7 @@ impl Worker {
         self.was_signalled() && outcome.status.is_stop()
     }
 
-    /// Reports and settles an attempt that succeeded or failed by itself.
+    /// Reports and settles an attempt that succeeded or failed without being interrupted or cancelled.
     fn complete_attempt(&mut self, held: Held, outcome: Outcome) {
         let elapsed = self.now.saturating_duration_since(held.since);
         // Under `--rate`, tasks leave the worker no faster than their turns come.

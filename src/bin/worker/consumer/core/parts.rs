@@ -83,7 +83,7 @@ impl Worker {
         }
     }
 
-    /// Looks for a long task, and stops prefetching where that would do harm.
+    /// Checks whether a long task is running, and stops prefetching if prefetched tasks would be delayed.
     pub(super) fn check_long_tasks(&mut self) {
         if !self.estimator.is_enabled() {
             return;

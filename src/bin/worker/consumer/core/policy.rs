@@ -29,7 +29,7 @@ pub enum Disposition {
 }
 
 impl Disposition {
-    /// The value of the result header `task-outcome`; `None` if the task will run again.
+    /// Returns the value of the result header `task-outcome`, or `None` if the task will run again.
     pub(super) fn result_label(self) -> Option<&'static str> {
         match self {
             Self::Done => Some("done"),
@@ -85,7 +85,7 @@ pub struct FailurePolicy {
 }
 
 impl FailurePolicy {
-    /// The disposition of a task whose `attempt`, counted from 1, ended with `status`.
+    /// Returns the disposition of a task whose `attempt`, counted from 1, ended with `status`.
     pub fn decide(&self, status: &ExitStatus, attempt: u64) -> Disposition {
         match self.on_failure {
             _ if *status == ExitStatus::Exit(0) => Disposition::Done,
@@ -99,7 +99,7 @@ impl FailurePolicy {
         }
     }
 
-    /// Whether a task gets several attempts, one of which is its last.
+    /// Whether a failed task is retried a limited number of times, so that it has a last attempt.
     pub(super) fn has_retries(&self) -> bool {
         self.on_failure == OnFailure::Retry && self.retries > 0
     }
@@ -120,7 +120,7 @@ impl FailurePolicy {
         }
     }
 
-    /// The first few distinct delays of a task that fails every time.
+    /// Returns the first few distinct retry delays of a task that fails every time.
     pub fn retry_delays(&self) -> Vec<Duration> {
         /// After this many retries the delays are minutes, or have reached their maximum.
         const MAX_DELAYS: u64 = 8;
@@ -133,7 +133,7 @@ impl FailurePolicy {
         delays
     }
 
-    /// The exponential backoff after `attempt` has failed.
+    /// Returns the delay of the exponential backoff after `attempt` has failed.
     pub(super) fn delay_after(&self, attempt: u64) -> Duration {
         let doublings = u32::try_from(attempt.saturating_sub(1)).unwrap_or(u32::MAX);
         let factor = 2_u32.checked_pow(doublings).unwrap_or(u32::MAX);

@@ -1,13 +1,13 @@
 //! Estimates how many tasks to prefetch beyond those that run (`--prefetch auto`).
 //!
-//! A worker that prefetches nothing is fair: the next task goes to whichever worker is free. But it
-//! waits one round trip between tasks, which is negligible for a task of a minute and dominant for
-//! one of a millisecond. So the worker measures the round-trip time when a consumer starts, and the
-//! 90th percentile of recent run times with the mean of those below it.
+//! A worker that prefetches nothing is fair: the next task goes to whichever worker is free. But such a worker
+//! waits one round trip between tasks, which is negligible for a task of a minute and dominant for a task of a
+//! millisecond. So the worker measures the round-trip time when a consumer starts. It also measures the 90th
+//! percentile of recent run times, and the mean of the run times below that percentile.
 //!
-//! By the mean, it prefetches what its slots finish in a round trip plus 40 ms (160 ms if results
-//! are sent). It prefetches nothing if, by the percentile, the round trip costs less than 5 %.
-//! Large bodies lower the count.
+//! The worker prefetches as many tasks as its slots finish, at the mean run time, in a round trip plus 40 ms (160
+//! ms if results are sent). It prefetches nothing if the round trip costs less than 5 % of a task at the 90th
+//! percentile. Large bodies lower the count.
 
 use super::settings::PrefetchMode;
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ use work_queue::task::Task;
 /// The most tasks to prefetch. Beyond this, a second worker helps more.
 const MAX_TASKS: usize = 300;
 
-/// The approximate limit on prefetched bodies. RabbitMQ limits consumers only by count.
+/// The approximate limit on the total size of prefetched bodies. RabbitMQ limits consumers only by count.
 const MAX_BYTES: usize = 32 << 20;
 
 /// The span of the moving average of body sizes.
@@ -139,7 +139,7 @@ impl Estimator {
         self.samples.push_back(elapsed);
         self.fresh_samples += 1;
         let estimate = self.estimate(slots);
-        // Each change restarts the consumer, so small ones are ignored.
+        // Each change of the target restarts the consumer, so small changes are ignored.
         let is_significant = 4 * estimate > 5 * self.target || 2 * estimate < self.target;
         if self.fresh_samples >= MIN_SAMPLES && is_significant {
             self.target = estimate;

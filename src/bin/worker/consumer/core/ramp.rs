@@ -2,9 +2,10 @@
 //!
 //! A command needs time to allocate its memory, so one check cannot vouch for all slots.
 //!
-//! 1. A check allows as many further tasks as the available memory holds the limit.
-//! 2. A task that takes the place of a finished task is no further task.
-//! 3. A check that follows a rise too closely has not seen the new commands, and allows nothing more.
+//! 1. A check allows one additional task for each multiple of `--min-memory` that is available.
+//! 2. A task that takes the place of a finished task does not count as additional.
+//! 3. A check that comes too soon after the number of running tasks rose has not seen the memory use of the new
+//!    commands, and allows no additional task.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ const SETTLING_TIME: Duration = Duration::from_millis(500);
 pub(super) struct Ramp {
     /// How many tasks may run at once; `None` without `--min-memory`.
     limit: Option<usize>,
-    /// The most tasks that have run at once since the limit was raised, and when that number last rose.
+    /// The most tasks that have run at once since the limit was last set. `rose_at` is when that number last rose.
     peak: usize,
     rose_at: Option<Instant>,
 }
@@ -25,16 +26,16 @@ impl Ramp {
         self.limit.is_none_or(|limit| running < limit)
     }
 
-    /// `running` includes the task that starts.
+    /// Records the start of a task. `running` is the number of running tasks, including the new task.
     pub fn on_start(&mut self, running: usize, now: Instant) {
         if running > self.peak {
             (self.peak, self.rose_at) = (running, Some(now));
         }
     }
 
-    /// The available memory holds the limit `room` times.
+    /// Adjusts the limit after a memory check. The available memory is `room` times the size of `--min-memory`.
     pub fn on_check(&mut self, room: usize, running: usize, now: Instant) {
-        // Without any room, the worker is held.
+        // If `room` is 0, a hold already keeps tasks from starting.
         let limit = running.saturating_add(room.max(1));
         if self.rose_at.is_some_and(|at| now < at + SETTLING_TIME) {
             self.limit = self.limit.map(|old| old.min(limit));

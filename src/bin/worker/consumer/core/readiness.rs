@@ -1,15 +1,14 @@
-//! Decides when a worker reports that it is ready, also if a hold withholds its consumer.
+//! Decides when a worker reports that it is ready, even if a hold keeps its consumer from starting.
 //!
-//! A worker learns of a pause only some time after it has connected. Until then it has a channel
-//! but no consumer, so that nothing is taken from a paused queue. Scripts and service managers wait
-//! for [`super::Event::Consuming`], so a worker reports that also when it turns out to be paused, or
-//! has waited too long.
+//! A worker learns of a pause only some time after it has connected. Until then it has a channel but no consumer,
+//! so that nothing is taken from a paused queue. Scripts and service managers wait for [`super::Event::Consuming`],
+//! so a worker also reports that event if the queue turns out to be paused, or if the worker has waited too long.
 
 use super::ConsumeOn;
 use std::time::{Duration, Instant};
 
-/// How long a worker without a consumer keeps back its report. Reading the stream usually takes
-/// milliseconds, but up to a minute after a broker restart.
+/// How long a worker without a consumer waits before it reports that it is ready. Reading the stream of
+/// cancellations and pauses usually takes milliseconds, but up to a minute after a broker restart.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
@@ -48,7 +47,7 @@ impl Readiness {
         was_pending || on == ConsumeOn::New
     }
 
-    /// Returns whether a worker without a consumer reports now.
+    /// Returns whether a worker without a consumer must now report that it is ready, and if so clears the timer.
     pub fn take_due(&mut self, is_paused: bool, now: Instant) -> bool {
         let due = self.announce_at.take_if(|at| is_paused || *at <= now);
         due.is_some()

@@ -3,8 +3,8 @@
 //! When such a task is redelivered, it is acknowledged without running again. A false match would
 //! lose a task, so:
 //!
-//! - only tasks with a unique ID are remembered. Of two equal tasks from another program, a peer
-//!   may get the redelivered one, and this worker would skip the one that never ran;
+//! - only tasks with a unique ID are remembered. If another program sends two equal tasks, a peer may get the
+//!   redelivered task, and this worker would skip the task that never ran;
 //! - a retry or replay counts as a different task;
 //! - each entry matches once;
 //! - entries expire some time after the worker has reconnected.
@@ -26,7 +26,7 @@ const MAX_RECENT_ACKS: usize = 1_000;
 /// How long a redelivery may wait in the queue after the broker has noticed the lost connection.
 const MAX_QUEUE_TIME: Duration = Duration::from_secs(10 * 60);
 
-/// Identifies one attempt of a task. A copy that counts a redelivery has the same fingerprint.
+/// Returns a hash that identifies one attempt of `task`. A copy that counts a redelivery has the same fingerprint.
 pub(super) fn fingerprint(task: &Task) -> u64 {
     let counts = [headers::ATTEMPTS, headers::REPLAYS].map(|name| headers::count(task, name));
     let prefix = &task.body[..task.body.len().min(FINGERPRINT_BYTES)];
@@ -47,7 +47,7 @@ pub(super) struct RecentlyFinished {
     /// The time and fingerprint of recent acknowledgements, newest first.
     recent_acks: VecDeque<(Instant, u64)>,
     loss_detection_time: Duration,
-    /// `None` while disconnected, when nothing expires.
+    /// When the worker last connected; `None` while it is disconnected, during which no entry expires.
     connected_at: Option<Instant>,
 }
 

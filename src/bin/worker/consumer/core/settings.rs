@@ -13,7 +13,7 @@ pub struct Settings {
     pub dead_letters: QueueName,
     /// The reply addresses that results may be sent to.
     pub replies: ReplyPolicy,
-    /// Unique per process.
+    /// An ID that is unique to this process.
     pub worker_id: String,
     /// The name of this machine.
     pub host: String,
@@ -36,7 +36,7 @@ pub struct Settings {
     /// A task is dead-lettered after this many redeliveries. With 0, they are not counted.
     pub max_redeliveries: u32,
     pub exit: ExitSettings,
-    /// How long a broken connection can go unnoticed. Acknowledgements of that time may be lost.
+    /// How long a broken connection can go unnoticed. Acknowledgements sent during that time may be lost.
     pub loss_detection_time: Duration,
 }
 

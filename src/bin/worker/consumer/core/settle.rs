@@ -70,7 +70,8 @@ impl Worker {
             payload,
         })));
         match held.settlement.disposition {
-            // The copy is all that is left of the task, so it must not time out and be withdrawn.
+            // With `--ack auto` the broker has deleted the original, so the copy must not time out and be
+            // withdrawn.
             _ if self.settings.ack == Ack::Auto => self.put(Stage::Publishing, held),
             Disposition::CountRedelivery | Disposition::Release => self.put(Stage::Copying, held),
             _ => self.put(Stage::Publishing, held),
@@ -193,7 +194,7 @@ impl Worker {
         } else if self.tally.cannot_copy && self.is_paused() && held.token.is_some() {
             self.put(Stage::Ready, held);
         } else {
-            // The task must not wait behind a long one. Prefetching stops, so this happens once.
+            // The task must not wait behind a long task. Prefetching stops, so the task is requeued only once.
             self.requeue(held);
         }
     }
@@ -203,7 +204,7 @@ impl Worker {
         self.health.on_copies_refused();
     }
 
-    /// Runs a redelivered task although its counting copy was not confirmed.
+    /// Runs a redelivered task although the broker has not confirmed the copy that counts the redelivery.
     fn run_uncounted(&mut self, mut held: Held) {
         held.has_copy = true;
         held.settlement = Settlement::default();
@@ -292,8 +293,9 @@ impl Worker {
         }
     }
 
-    /// Leaves a task to other workers without counting a redelivery. A plain requeue is enough
-    /// where it is free, unless this worker's consumer would receive the task again.
+    /// Leaves a task to other workers without counting a redelivery. This usually needs a copy. A plain requeue is
+    /// enough if the queue does not count requeues, and this worker has no consumer that would receive the task
+    /// again.
     pub(super) fn release(&mut self, held: Held) {
         let is_free = self.consumer.requeue_is_free() && self.phase() != Phase::Consuming;
         if is_free || held.token.is_none() || self.tally.cannot_copy {
@@ -314,7 +316,7 @@ impl Worker {
         }
     }
 
-    /// Requeues the delivery itself, and reports it.
+    /// Requeues the delivery itself instead of a copy, and reports the task as returned.
     pub(super) fn requeue(&mut self, held: Held) {
         self.report(Event::Task(held.job, TaskEvent::Returned));
         self.nack(held.token);

@@ -23,9 +23,9 @@ pub(super) struct Settlement {
 /// What results and dead letters record about an attempt.
 #[derive(Debug, Default)]
 pub(super) struct AttemptReport {
-    /// `None` if the task did not run.
+    /// The outcome of the attempt; `None` if the task did not run.
     pub outcome: Option<Box<Outcome>>,
-    /// Moved out of `outcome`, so that the result message can share the bytes.
+    /// The command's stdout, moved out of `outcome` so that the result message can share the bytes.
     pub stdout: Bytes,
     pub elapsed: Duration,
     /// The start of the attempt, since the Unix epoch.
@@ -35,7 +35,7 @@ pub(super) struct AttemptReport {
 }
 
 impl AttemptReport {
-    /// The report of an attempt that finished at `now`.
+    /// Builds the report of an attempt that finished at `now`.
     pub fn of(mut outcome: Outcome, elapsed: Duration, now: SystemTime) -> Self {
         let finished = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         Self {
@@ -54,7 +54,7 @@ impl AttemptReport {
         }
     }
 
-    /// The end of the command's stderr, converted lossily because headers must be UTF-8.
+    /// Returns the end of the command's stderr, converted lossily because headers must be UTF-8.
     pub fn stderr(&self) -> String {
         let bytes = self.outcome.as_ref().map(|outcome| &outcome.stderr[..]);
         String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned()

@@ -42,27 +42,27 @@ impl Worker {
         !(self.tasks.has(IN_SLOT) || self.tasks.has(STARTABLE) || self.tasks.has(SETTLING))
     }
 
-    /// The number of dead letters when the job was found finished, if they could be counted.
+    /// Returns the number of dead letters when the job was found finished, if they could be counted.
     pub fn dead_letters_at_end(&self) -> Option<u64> {
         self.exit.dead_letters()
     }
 
-    /// With `--until-done`, the ID under which this worker watches. It is fixed while it does.
+    /// Returns this worker's watcher ID under `--until-done`. The ID does not change while the worker watches.
     pub fn watcher_id(&self) -> Option<u64> {
         self.exit.watcher_id()
     }
 
-    /// The number of tasks that occupy a slot.
+    /// Returns the number of tasks that occupy a slot.
     pub fn running(&self) -> usize {
         self.tasks.count(IN_SLOT)
     }
 
-    /// The number of delivered tasks that have not started.
+    /// Returns the number of delivered tasks that have not started.
     pub fn prefetched(&self) -> usize {
         self.tasks.count(WAITING)
     }
 
-    /// Whether the worker takes tasks, or why it does not.
+    /// Returns the worker's state, which says whether it takes tasks, or why it does not.
     pub fn state(&self) -> WorkerState {
         let has_channel = self.is_connected() && self.phase() != Phase::Starting(ConsumeOn::New);
         let wants_to_start = !self.is_full() && self.tasks.has(STARTABLE);
@@ -78,7 +78,7 @@ impl Worker {
         }
     }
 
-    /// The explanation of [`Self::state`]; empty if there is none.
+    /// Returns the explanation of [`Self::state`], or an empty string if the state needs no explanation.
     pub fn state_reason(&self) -> &str {
         match self.may_start() {
             Err(Blocker::Hold(cause)) => self.admission.reason(cause),
@@ -87,21 +87,21 @@ impl Worker {
         }
     }
 
-    /// The number of this worker's consumers that the broker counts.
+    /// Returns the number of this worker's consumers that the broker counts.
     ///
     /// See [`super::Counts::includes_cancelled`] for the parameter.
     pub fn own_consumers(&self, includes_cancelled: bool) -> usize {
         self.consumer.counted_by_broker(includes_cancelled)
     }
 
-    /// Whether the worker holds tasks although the broker counts no consumer of it.
+    /// Whether the worker holds tasks although the broker counts none of its consumers.
     pub fn is_uncounted(&self, includes_cancelled: bool) -> bool {
         self.phase() == Phase::Stopped
             && self.own_consumers(includes_cancelled) == 0
             && (!self.is_idle() || self.tasks.has(WAITING))
     }
 
-    /// The core's part of the worker's status. The other fields are left at their defaults.
+    /// Builds the core's part of the worker's status. The other fields are left at their defaults.
     pub fn status(&self, now: Instant) -> WorkerStatus {
         let running = self.tasks.iter(IN_SLOT);
         let mut tasks: Vec<_> = running.map(|held| running_task(held, now)).collect();

@@ -93,8 +93,8 @@ impl Worker {
         }
     }
 
-    /// Under `--rate`, prepares a free slot for each waiting task. Returns whether a task could begin
-    /// at once.
+    /// Under `--rate`, has a free slot start its persistent command for each waiting task. Returns whether a task
+    /// could start at once.
     fn prepare_slots(&mut self) -> bool {
         if !self.settings.is_persistent || self.settings.start_interval.is_none() {
             return true;
@@ -168,7 +168,8 @@ impl Worker {
         }
     }
 
-    /// The tasks that slots may start by themselves, in order. Valid until the next input.
+    /// Returns the tasks that slots may start without waiting for the event loop, in order. The list is valid until
+    /// the next input.
     pub fn next_tasks(&self) -> impl Iterator<Item = &Job> {
         let is_order_certain = self.phase() == Phase::Consuming
             && self.settings.ack == Ack::After
@@ -262,7 +263,8 @@ impl Worker {
         self.put(Stage::Running, held);
     }
 
-    /// Takes tasks whose command could not be started out of their slots, to wait like the others.
+    /// Frees the slots of tasks whose command could not be started, and puts those tasks back among the waiting
+    /// tasks.
     pub(super) fn release_unstarted(&mut self) {
         for mut held in self.tasks.take_all(&[Stage::Unstarted]) {
             self.budget.refund();
@@ -292,8 +294,8 @@ impl Worker {
         }
     }
 
-    /// Discards a waiting task. Counting it as an instant run raises the prefetch for a long series
-    /// of cancelled tasks, which would otherwise cost a round trip each.
+    /// Discards a cancelled task that has not started. The task counts as an instant run, which raises the prefetch
+    /// for a long series of cancelled tasks. Each task would otherwise cost a round trip.
     fn skip_cancelled(&mut self, held: Held) {
         self.estimator
             .record_run(self.now, Duration::ZERO, self.settings.slots);

@@ -15,14 +15,15 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a draining worker keeps starting prefetched tasks, which are usually 40 ms of work.
 const START_WINDOW: Duration = Duration::from_secs(1);
 
-/// A draining worker starts no more tasks after one took longer than this: the next may be long too.
+/// A draining worker starts no more tasks after a task took longer than this, since the next task may be long too.
 const SHORT_TASK: Duration = Duration::from_millis(250);
 
-/// With `--ack auto` prefetched tasks wait this long for a free slot, since only a copy can return them.
-/// `docker stop` kills after ten seconds.
+/// How long prefetched tasks wait for a free slot during a shutdown with `--ack auto`, where they cannot be
+/// requeued. The value stays below the ten seconds after which `docker stop` kills the worker.
 const AUTO_ACK_SLOT_WAIT: Duration = Duration::from_secs(5);
 
-/// A killed process exits within milliseconds, unless it hangs in the kernel.
+/// How long to wait for commands after KILL. A killed process exits within milliseconds, unless it hangs in the
+/// kernel.
 const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How far the worker has escalated against running commands.
@@ -153,7 +154,8 @@ impl Worker {
         self.stop(StopReason::Failed);
     }
 
-    /// The first signal drains the worker, the second terminates commands, the third kills them.
+    /// Handles a stop signal. The first signal drains the worker, the second terminates commands, and the third
+    /// kills them.
     pub(super) fn on_signal(&mut self) {
         self.stop.signals += 1;
         match self.stop.escalation {
@@ -185,7 +187,8 @@ impl Worker {
         }
     }
 
-    /// Applies [`SHORT_TASK`] to an attempt that has just finished.
+    /// Forbids further starts in a draining worker if the attempt that has just finished took longer than
+    /// [`SHORT_TASK`].
     pub(super) fn stop_starts_after_long_task(&mut self, started: Instant) {
         if self.settings.ack == Ack::After && self.now > started + SHORT_TASK {
             self.stop.forbid_starts();
@@ -313,8 +316,8 @@ impl Worker {
         ));
     }
 
-    /// Gives up a task that had a slot. An orderly stop is no sign that the task kills workers, so
-    /// it does not count as a redelivery.
+    /// Returns a task that had a slot to the queue. An orderly stop is no sign that the task kills workers, so it
+    /// does not count as a redelivery.
     pub(super) fn interrupt(&mut self, held: Held) {
         if self.settings.ack == Ack::Auto {
             self.republish(held);
@@ -325,7 +328,7 @@ impl Worker {
         }
     }
 
-    /// Gives up all tasks in these stages, and drops their pending starts.
+    /// Returns all tasks in `stages` to the queue, and removes their pending starts.
     fn interrupt_all(&mut self, stages: &[Stage]) {
         for held in self.tasks.take_all(stages) {
             let is_its_start = |action: &Action| matches!(action, Action::Start(slot, _) if Some(*slot) == held.job.slot);

@@ -1,7 +1,7 @@
 //! The table of all tasks that a worker holds, from delivery to acknowledgement.
 //!
-//! Each task is in one [`Stage`], and each stage is a FIFO queue. All tasks of a stage share its
-//! timeout, so only the first one needs a timer.
+//! Each task is in one [`Stage`], and each stage is a FIFO queue. All tasks of a stage have the same timeout, so
+//! only the first task needs a timer.
 
 use super::job::Job;
 use super::settlement::Settlement;
@@ -74,11 +74,11 @@ const TIMEOUTS: [(Stage, Duration); 8] = [
     (AckPending, Duration::from_millis(20)),
 ];
 
-/// A row of the table.
+/// A task that the worker holds, with its delivery and its progress.
 #[derive(Debug)]
 pub(super) struct Held {
     pub job: Job,
-    /// `None` once the connection that delivered the task is lost.
+    /// The token that acknowledges the delivery; `None` once the connection that delivered the task is lost.
     pub token: Option<AckToken>,
     pub delivered_at: Instant,
     /// When the task entered its stage.
@@ -93,7 +93,7 @@ pub(super) struct Held {
     pub is_probe: bool,
     /// The task is to run here, and is not deferred.
     pub is_placed: bool,
-    /// The task has used half of its redeliveries, and may be the one that kills its workers.
+    /// The task must run alone, because it has used half of its redeliveries and may be killing its workers.
     pub runs_alone: bool,
     pub settlement: Settlement,
 }
@@ -121,12 +121,13 @@ pub(super) struct Tasks {
     stages: [VecDeque<Held>; Stage::COUNT],
     /// Whether each slot has a task. Grows as slots are first used.
     occupied: Vec<bool>,
-    /// How much longer a first message takes than near the broker.
+    /// The extra time that the publisher's first message needs because of the distance to the broker.
     first_message_time: Duration,
 }
 
 impl Tasks {
-    /// The publisher connects with its first message, and then declares and publishes.
+    /// Estimates the extra time of the first message from the `time` that opening a connection takes. For that
+    /// message the publisher must connect, declare and publish.
     pub fn set_connect_time(&mut self, time: Duration) {
         self.first_message_time = 3 * time;
     }
@@ -149,12 +150,12 @@ impl Tasks {
         self.stages[stage as usize].push_back(held);
     }
 
-    /// Returns a task that was taken from the front of the startable ones.
+    /// Puts a task back at the front of the startable tasks, from where it was taken.
     pub fn put_back(&mut self, held: Held) {
         self.stages[Redelivered as usize].push_front(held);
     }
 
-    /// Removes the task at the position that `find` returns, from the first stage that has one.
+    /// Removes the task at the position that `find` returns, from the first of `stages` in which `find` succeeds.
     fn take(
         &mut self,
         stages: &[Stage],
@@ -204,7 +205,7 @@ impl Tasks {
         self.stages[*stage as usize].front_mut()
     }
 
-    /// The tasks that a redelivery may duplicate.
+    /// Returns the tasks that a redelivery may duplicate.
     pub fn in_progress(&mut self) -> impl Iterator<Item = &mut Held> {
         Stage::VARIANTS
             .iter()
@@ -226,7 +227,7 @@ impl Tasks {
         self.count(stages) > 0
     }
 
-    /// The lowest slot number without a task.
+    /// Returns the lowest slot number without a task.
     pub fn free_slot(&self) -> usize {
         let free = self.occupied.iter().position(|occupied| !occupied);
         free.unwrap_or(self.occupied.len())
@@ -241,7 +242,7 @@ impl Tasks {
         self.occupied.iter().skip(slots).any(|occupied| *occupied)
     }
 
-    /// The next timeout of each stage.
+    /// Returns the next timeout of each stage.
     pub fn deadlines(&self) -> impl Iterator<Item = (Stage, Instant)> {
         TIMEOUTS.iter().filter_map(|&(stage, timeout)| {
             let deadline = self.stages[stage as usize].front()?.since + timeout;

@@ -9,13 +9,13 @@ use work_queue::amqp::{Prefetch, Properties};
 use work_queue::queues::ReplyPolicy;
 use work_queue::task::{Task, TaskOptions, Template};
 
-/// A fixed clock reading, equal on every call.
+/// Returns the same clock reading on every call.
 pub(super) fn moment() -> Moment {
     static MOMENT: OnceLock<Moment> = OnceLock::new();
     *MOMENT.get_or_init(Moment::now)
 }
 
-/// Settings for a worker with one slot and a prefetch of 1.
+/// Returns settings for a worker with one slot and a prefetch of 1.
 pub(super) fn settings() -> Settings {
     Settings {
         queue: "q".parse().unwrap(),
@@ -52,12 +52,12 @@ pub(super) fn settings() -> Settings {
     }
 }
 
-/// A task as published by `new_task`.
+/// Builds a task like those that `new_task` publishes.
 pub(in crate::consumer) fn task(body: &str) -> Task {
     Template::new(&TaskOptions::default()).task(body.as_bytes().to_vec())
 }
 
-/// A task without an ID, as published by another AMQP client.
+/// Builds a task without an ID, as another AMQP client may publish it.
 pub(super) fn task_without_id(body: &str) -> Task {
     Task {
         body: body.as_bytes().to_vec().into(),
@@ -65,7 +65,7 @@ pub(super) fn task_without_id(body: &str) -> Task {
     }
 }
 
-/// A task whose sender waits for the result.
+/// Builds a task whose sender waits for the result.
 pub(super) fn task_with_reply_to(body: &str) -> Task {
     let mut task = task(body);
     task.properties = task

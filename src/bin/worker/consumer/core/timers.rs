@@ -4,7 +4,7 @@ use super::Worker;
 use std::time::Instant;
 
 impl Worker {
-    /// When the worker needs an [`super::Input::Time`] if nothing else happens.
+    /// Returns when the worker needs an [`super::Input::Time`] if nothing else happens.
     pub fn wakes_at(&self) -> Option<Instant> {
         let timers = if self.is_stopping() {
             self.stop.next_deadline()

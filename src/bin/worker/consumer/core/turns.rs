@@ -1,9 +1,9 @@
-//! Makes sure that under `--rate` a task begins at the moment of its turn.
+//! Ensures that under `--rate` a task starts at the moment of its turn.
 //!
-//! A task that gets its permit and then waits, for a persistent command to load or for a command
-//! that cannot be started, would begin together with others that have waited. So a permit is only
-//! requested once a slot is ready, and another try to start a command needs a new permit.
-//! A task that starts no process, because of `--output`, needs no turn.
+//! If a task got its permit and then had to wait, it would start together with other tasks that have waited. A task
+//! can wait for a persistent command to load, or for a command that cannot be started yet. So a permit is requested
+//! only once a slot is ready, and each new try to start a command needs a new permit. A task whose file under
+//! `--output` is up to date starts no process, and needs no turn.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl PreparedSlots {
         Some(slot)
     }
 
-    /// Forgets slot `first` and all later ones, whose commands may be closed.
+    /// Forgets slot `first` and all later slots, because their persistent commands may be closed.
     pub fn forget_from(&mut self, first: usize) {
         self.0.retain(|slot, _| *slot < first);
     }
@@ -69,7 +69,7 @@ pub(super) enum Need {
 pub(super) struct OutputCheck(Option<(Arc<Task>, Need)>);
 
 impl OutputCheck {
-    /// Returns `None` if no slot was asked about `task`.
+    /// Returns whether `task` needs a turn, or `None` if no slot was asked to check it.
     pub fn need(&self, task: &Arc<Task>) -> Option<Need> {
         let (checked, need) = self.0.as_ref()?;
         Arc::ptr_eq(checked, task).then_some(*need)

@@ -24,8 +24,8 @@ pub(super) enum Transition {
 }
 
 impl EventLoop<'_> {
-    /// Executes actions until none is left or one is a [`Transition`]. Fails only if the
-    /// subscription's connection does.
+    /// Executes actions until none is left or an action is a [`Transition`]. Fails only if the subscription's
+    /// connection fails.
     pub(super) fn execute_actions(
         &mut self,
         mut subscription: Option<&mut Subscription>,
@@ -53,7 +53,7 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Executes actions while there is no consumer, skipping those that need one.
+    /// Executes actions while there is no consumer, and skips the actions that need a consumer.
     pub(super) fn execute_without_consumer(&mut self) -> Option<Transition> {
         self.execute_actions(None).unwrap_or(None)
     }
@@ -97,7 +97,7 @@ impl EventLoop<'_> {
             (Action::Requeue(token), Some(subscription)) => subscription.requeue(token)?,
             (Action::CancelConsumer, Some(subscription)) => self.cancel_consumer(subscription)?,
             (Action::Count(queues), Some(subscription)) => self.count(&queues, subscription)?,
-            // A resumed run skips what it has recorded.
+            // These acknowledgements may be lost, because a resumed run skips the inputs that it has recorded.
             (Action::Acknowledge(_), None) if self.outcomes.is_some() => {}
             (Action::Acknowledge(tokens), None) => self.input(Input::NotAcknowledged(tokens.len())),
             (Action::Requeue(_) | Action::CancelConsumer | Action::Count(_), None) => {}
@@ -120,8 +120,8 @@ impl EventLoop<'_> {
 
     fn publish(&mut self, outgoing: Outgoing) {
         self.flush_and_detect_loss();
-        // After Ctrl+C has closed stdout, a finished task stays finished. A failed one is not
-        // retried or dead-lettered, since the closed pipe may be why it failed.
+        // After Ctrl+C has closed stdout, a finished task stays finished. A failed task is not retried or
+        // dead-lettered, since the closed pipe may be why it failed.
         let is_result = matches!(outgoing.to, Destination::Reply(_) | Destination::Results(_));
         // With `--ack auto` the message is the only copy of a task that has not run.
         let is_only_copy = self.config.core.ack == Ack::Auto;

@@ -137,8 +137,9 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Records which delay queues exist before this worker can create one. Those that are created
-    /// later hold nothing back from the outage. Without the index, `worker wait` only takes longer.
+    /// Records which delay queues exist after an outage, before this worker can create any. Delay queues that are
+    /// created later hold no tasks from before the outage. If the index cannot be read, the only effect is that
+    /// `worker wait` takes longer.
     fn read_index(&mut self, connection: &mut Connection) {
         if let Ok(entries) = Index::Delays.read(connection, &self.config.queue.name) {
             let delays = entries.iter().flatten().flat_map(|entry| entry.parse());
@@ -158,7 +159,7 @@ impl EventLoop<'_> {
         Ok(channel)
     }
 
-    /// Starts a consumer if the core allows it, and works until the core wants another one or exits.
+    /// Starts a consumer if the core allows it, and works until the core wants another consumer or exits.
     fn run_consumer(
         &mut self,
         connection: &mut QueueConnection,
@@ -198,7 +199,7 @@ impl EventLoop<'_> {
 
     /// Lets slots start their next tasks by themselves, and sleeps briefly while they do.
     fn offer_ready_tasks(&self) {
-        // The next task must wait for the verdict on the last one.
+        // If an outcome may halt the job, the next task must wait until the previous outcome is recorded.
         let may_halt = self.outcomes.as_ref().is_some_and(Outcomes::may_halt);
         if let Some(slots) = self.executor.slots().filter(|_| !may_halt) {
             if slots.offer(self.core.next_tasks()) {
@@ -268,7 +269,7 @@ impl EventLoop<'_> {
     /// Closes the connection. The broker's reply proves that it has read all acknowledgements.
     fn close(&mut self, mut connection: Connection, reason: StopReason) {
         let closed = if reason == StopReason::Done {
-            // The watcher has made room for the history's connection.
+            // The watcher has ended, which leaves room for the connection that writes the history.
             concurrently(move || connection.close(), || self.close_history(reason)).0
         } else {
             connection.close()

@@ -19,10 +19,11 @@ use work_queue::output::marked::Tag;
 /// How often a dismissed worker checks whether its commands are suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Returns a check for each notice that bypasses the event loop, which may be writing to a dead session.
+/// Returns a function that checks each notice for a dismissal of this worker. The function runs outside the event
+/// loop, which may be blocked in a write to a dead SSH session.
 ///
-/// The agent of a dismissed worker either terminates the commands in order, or suspends them when its
-/// lease ends. Only in the second case must the worker give up its tasks by itself.
+/// The agent of a dismissed worker either terminates the commands in an orderly way, or suspends them when its
+/// lease ends. Only in the second case must the worker kill itself, so that its tasks are requeued.
 pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&Notice) + use<> {
     let (host, alias) = (
         config.core.host.clone(),
@@ -49,12 +50,12 @@ pub(super) fn obey_dismissal(config: &Config, executor: &Executor) -> impl Fn(&N
     }
 }
 
-/// A flag that the agent sets with URG while its session stalls. A message in the inbox could come too late,
-/// after the reply that the event loop has been waiting for.
+/// Returns a flag that the agent of `-S` sets with the signal URG while its session stalls. A message in the inbox
+/// could come too late, after the reply that the event loop has been waiting for.
 pub(super) fn stall_flag(config: &Config) -> Arc<AtomicBool> {
     let flag = Arc::default();
     if config.hosted.is_some() {
-        // Only an invalid signal fails.
+        // Registration fails only for an invalid signal.
         let _ = signal_hook::flag::register(SIGURG, Arc::clone(&flag));
     }
     flag
@@ -68,13 +69,14 @@ fn suspension(config: &Config, executor: &Executor) -> Option<Arc<Suspension>> {
         .map(Slots::suspension)
 }
 
-/// Leaves the commands to the watchdog, which kills them without continuing them.
+/// Kills this process. The watchdog then kills the suspended commands without continuing them.
 fn kill_worker() {
     let _ = kill_process(getpid(), Signal::KILL);
 }
 
 impl EventLoop<'_> {
-    /// A worker that cannot start tasks must not look free to take over another's.
+    /// Marks `status` as busy while the commands are suspended. A worker that cannot start tasks must not appear
+    /// free to take over the tasks of another worker.
     pub(super) fn show_suspension(&self, status: &mut WorkerStatus) {
         if self.suspension().is_some_and(|it| it.is_active()) {
             status.state = WorkerState::HostBusy;
@@ -89,7 +91,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// The broker requeues the tasks of a lost connection, so suspended commands must not simply continue.
+    /// Keeps suspended commands suspended after the connection is lost. The broker requeues the tasks of a lost
+    /// connection, so those tasks may already run elsewhere.
     pub(super) fn hold_lost_tasks(&self) {
         let has_lost_tasks = self.core.running() > 0 && self.config.core.ack != Ack::Auto;
         if let Some(suspension) = self.suspension().filter(|_| has_lost_tasks) {
@@ -97,7 +100,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Gives up held commands if other hosts get their tasks, or if this worker will not connect again.
+    /// Ends this worker if its suspended commands have lost their deliveries, and either other hosts get those
+    /// tasks or this worker will not connect again.
     pub(super) fn check_lost_tasks(&self) {
         let has_peers = self.config.hosted.as_ref().is_some_and(|it| it.has_peers);
         if (has_peers || self.core.is_stopping()) && self.held_suspension().is_some() {
@@ -105,7 +109,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// The only host gets its tasks back, unless the queue has workers that `-S` has not started.
+    /// Checks for other workers if suspended commands have lost their deliveries. The only host of `-S` gets its
+    /// tasks back, unless the queue has workers that `-S` has not started.
     pub(super) fn look_for_takers(&self) {
         if self.held_suspension().is_some() {
             self.peers.check();
@@ -131,7 +136,7 @@ impl EventLoop<'_> {
     fn give_up(&self) {
         let reason = "it lost the broker while its tasks were suspended";
         self.reporter.tell_launcher(Tag::Error, reason);
-        // The launcher restarts a worker that is killed, but not one that exits.
+        // The launcher restarts a worker that is killed, but not a worker that exits.
         if self.core.is_stopping() {
             process::exit(Fault::new(Kind::Lost, reason).exit_code().0.into());
         }

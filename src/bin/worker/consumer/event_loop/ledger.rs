@@ -9,14 +9,16 @@ use crate::consumer::run_output::Lines;
 use work_queue::base::Fault;
 
 impl EventLoop<'_> {
-    /// Call this before each action, so that no task starts after an outcome that halts the job.
+    /// Passes the ledger's pending notices to the core. Call this before each action, so that no task starts after
+    /// an outcome that halts the job.
     pub(super) fn obey_ledger(&mut self) {
         while let Some(input) = self.outcomes.as_mut().and_then(Outcomes::next_input) {
             self.input(input);
         }
     }
 
-    /// A task is not finished until its JSON event is written, and must otherwise run again.
+    /// Passes `event` to the run's ledger, unless stdout has failed. A task whose JSON event was not written does
+    /// not count as finished, and must run again.
     pub(super) fn record_outcome(&mut self, job: &Job, event: &TaskEvent) {
         if let Some(outcomes) = &mut self.outcomes {
             self.reporter.flush();
@@ -40,7 +42,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Takes back the successes of these inputs, which must be recorded first.
+    /// Reports to the run that the successes of the inputs at `positions` may be wrong. Pending events are reported
+    /// first, because a success must be recorded before it can be revoked.
     pub(super) fn report_suspects(&mut self, positions: Vec<u64>) {
         self.report_pending_events();
         if let Some(outcomes) = &self.outcomes {
@@ -59,8 +62,9 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// Waits for the last receipts before the exit. The wait ends with the session of `-S`, or at a signal.
-    /// A resumed job skips whatever was recorded and not acknowledged.
+    /// Waits until the last outcomes are recorded, and acknowledges their tasks. The wait ends early if the session
+    /// of `-S` ends or a signal arrives. That is safe, because a resumed job skips inputs that were recorded but
+    /// not acknowledged.
     pub(super) fn acknowledge_last(&mut self, subscription: &mut Subscription) {
         loop {
             self.obey_ledger();

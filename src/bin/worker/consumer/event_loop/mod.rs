@@ -259,7 +259,7 @@ impl<'a> EventLoop<'a> {
         true
     }
 
-    /// The time until the earliest timer of any component.
+    /// Returns the time until the earliest timer of any component.
     fn timeout(&self) -> Duration {
         let timers = [
             self.core.wakes_at(),

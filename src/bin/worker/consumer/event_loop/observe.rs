@@ -36,7 +36,7 @@ pub(super) struct Statistics {
 
 #[derive(Clone, Copy)]
 struct QueueLength {
-    /// `None` if the broker does not know.
+    /// The number of ready tasks; `None` if the broker does not know it.
     tasks: Option<u32>,
     counted_at: Instant,
 }
@@ -196,7 +196,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// When to redraw the progress. While the broker is unreachable, it may have to appear.
+    /// Returns when to redraw the progress. Hidden progress is redrawn too while the broker is unreachable, because
+    /// the status line may then have to appear.
     pub(super) fn next_redraw(&self) -> Option<Instant> {
         let is_needed = self.reporter.shows_progress() || self.disconnected_since().is_some();
         is_needed.then(|| Instant::now() + TICK)
@@ -212,8 +213,8 @@ impl EventLoop<'_> {
         }
     }
 
-    /// Counts the queue for the terminal. A stopping worker does not: after the second signal, any
-    /// request would close the connection.
+    /// Counts the queue for the status line on the terminal. A stopping worker does not count it, because after the
+    /// second signal any request would close the connection.
     pub(super) fn update_queue_length(&mut self, subscription: &Subscription) -> Result<(), Fault> {
         let is_shown = self.reporter.shows_progress() && !self.core.is_stopping();
         let is_stale = |length: QueueLength| length.counted_at.elapsed() >= QUEUE_LENGTH_INTERVAL;
@@ -226,7 +227,7 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// The reply to a status request.
+    /// Builds the reply to a status request.
     pub(super) fn status(&mut self) -> WorkerStatus {
         // The counters must include every task that has left the core's table.
         self.report_pending_events();

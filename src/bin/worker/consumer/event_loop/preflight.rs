@@ -42,7 +42,8 @@ impl EventLoop<'_> {
         Ok(())
     }
 
-    /// A job with delay queues needs a watcher from the start, which a distant worker provides anyway.
+    /// Informs the core if the job has delay queues, because such a job needs a watcher from the start. A distant
+    /// worker skips the check, since it watches from the start anyway.
     fn look_for_delay_queues(&mut self, connection: &mut Connection) {
         if connection.round_trip() >= DISTANT {
             return;

@@ -56,7 +56,8 @@ impl EventLoop<'_> {
         }
 
         if self.config.is_embedded {
-            // The run's ledger judges the tasks. Only the doubt about a persistent command is not in it.
+            // The run's ledger decides whether the tasks succeeded. It does not know whether a persistent command
+            // may have given wrong replies, so the exit code reports that.
             return fault.map_or(
                 Ok(match exit.reason {
                     StopReason::Done if has_doubtful_results => ExitCode::FAILURE,
@@ -75,7 +76,8 @@ impl EventLoop<'_> {
         if let Some(fault) = fault.or(self.reporter.write_error()) {
             return Err(fault);
         }
-        // With `--until-done` only the dead letters that are left count: a replay may have fixed ours.
+        // With `--until-done` only the dead letters that are still in their queue count, because a replay may have
+        // fixed this worker's dead letters.
         let own = match exit.reason {
             StopReason::Done => Counters {
                 dead_lettered: 0,
@@ -93,7 +95,7 @@ impl EventLoop<'_> {
         Ok(ExitCode::DONE)
     }
 
-    /// Why `--until-done` must not exit with 0.
+    /// Returns the reason why a worker with `--until-done` must not exit with 0, if there is a reason.
     fn judge_job(&self, reason: StopReason) -> Option<Fault> {
         let queue = &self.config.queue.name;
         if reason != StopReason::Done {

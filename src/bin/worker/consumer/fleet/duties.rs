@@ -9,7 +9,7 @@ use work_queue::queues::QueueType;
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
-/// Requests wait during an attempt, so a failed one is not repeated for this multiple of its duration.
+/// A failed attempt is not repeated for this multiple of its duration, because requests wait during each attempt.
 const SLOW_FAILURE_FACTOR: u32 = 20;
 
 /// A cluster without a majority leaves a declaration unanswered for half a minute, and then closes
@@ -21,7 +21,8 @@ const INTERNAL_ERROR: u16 = 541;
 
 pub struct Schedule {
     created: Instant,
-    /// The worker cannot work without a majority, so it loses nothing with a connection that has none.
+    /// The work queue is a quorum queue, so the worker cannot work without a majority of the cluster. Losing a
+    /// connection to a cluster without a majority then costs nothing.
     needs_majority: bool,
     assigned: BTreeSet<Duty>,
     /// Duties that can never succeed, for lack of permission or because a name is too long.
@@ -51,7 +52,7 @@ impl Schedule {
         self.assigned.remove(&duty);
     }
 
-    /// Permissions may have changed, so a new connection tries the impossible duties once more.
+    /// Records a new connection. Permissions may have changed, so the impossible duties are tried once more.
     pub fn reconnected(&mut self, queue_type: Option<QueueType>) {
         self.needs_majority = queue_type == Some(QueueType::Quorum);
         self.impossible.clear();
@@ -69,7 +70,7 @@ impl Schedule {
         self.next(|_| false).is_some()
     }
 
-    /// The earliest duty that is not running yet, and when it is due.
+    /// Returns the earliest duty that is not running yet, and when it is due.
     pub fn next(&self, is_running: impl Fn(Duty) -> bool) -> Option<(Instant, Duty)> {
         self.assigned
             .difference(&self.impossible)
@@ -105,7 +106,7 @@ impl Schedule {
         self.failing.remove(&duty);
     }
 
-    /// The broker refused an attempt, and the connection is still open.
+    /// Records that the broker refused an attempt at `duty` and kept the connection open.
     pub fn refused(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
         if matches!(fault.kind, Kind::Refused | Kind::Config) {
             self.impossible.insert(duty);
@@ -118,8 +119,8 @@ impl Schedule {
         }
     }
 
-    /// The connection was lost during an attempt that began at `started`. If the attempt seems to be
-    /// the cause, it is postponed, so that the worker can work on its next connection.
+    /// Records that the connection was lost during an attempt at `duty` that began at `started`. If the attempt
+    /// seems to be the cause, the duty is postponed, so that the worker can work on its next connection.
     pub fn lost_connection(&mut self, duty: Duty, fault: &Fault, started: Instant, now: Instant) {
         let has_stalled = now >= started + STALL;
         // The worker must reply to requests as soon as the cluster works again.

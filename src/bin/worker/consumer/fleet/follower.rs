@@ -51,7 +51,7 @@ struct Follower {
     notify: Notify,
     stop: WhenInterrupted,
     backoff: Backoff,
-    /// The next attempt prefers another node, which may have the replica that this one lacks.
+    /// The node of the last attempt. The next attempt prefers another node, which may have a replica of the stream.
     last_node: Option<String>,
 }
 

@@ -20,8 +20,9 @@ use work_queue::queues::{Auxiliary, QueueName, QueueType};
 /// How often the listener polls for the stream and checks its idle consumers.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A worker that exits sooner never declares its control queues, which costs the broker several
-/// disk writes. Clients repeat their requests for workers that have not joined yet.
+/// How long the listener waits before it declares its control queues. Declaring them costs the broker several disk
+/// writes, which a worker that exits sooner avoids. Clients repeat their requests for workers that have not joined
+/// yet.
 const JOIN_DELAY: Duration = Duration::from_millis(100);
 
 /// How many request IDs are kept to recognize repeated requests.
@@ -104,7 +105,7 @@ impl Listener {
             {
                 Ok(Closed::Channel) => {}
                 Ok(Closed::WorkerExited) => return,
-                // The connection is lost. The event loop reports that, and sends the next one.
+                // The connection is lost. The event loop reports that, and sends the next connection.
                 Err(_) => current = None,
             }
         }
@@ -159,7 +160,8 @@ impl Listener {
         }
     }
 
-    /// Performs the next duty that is due, or else waits for a request or an order.
+    /// Performs the next duty that is due, or else waits for a control request or an instruction from the event
+    /// loop.
     fn step<'a>(
         &mut self,
         connection: &Connection,
@@ -266,8 +268,9 @@ impl Listener {
         (self.notify)(Notice::Request { request, reply_to });
     }
 
-    /// Performs a duty while requests wait in their queue. A refusal closes the channel, RabbitMQ 4.3
-    /// may still deliver on the closed channel, and amiquip then drops the whole connection.
+    /// Performs `duty` with the consumer of requests cancelled, so that requests wait in their queue. A refused
+    /// duty closes the channel. RabbitMQ 4.3 may still deliver on the closed channel, and amiquip would then drop
+    /// the whole connection.
     fn perform_undisturbed<'a>(
         &mut self,
         duty: Duty,

@@ -13,15 +13,17 @@ use work_queue::amqp::{OptionalConnection, Properties};
 use work_queue::base::{Backoff, Fault, spawn};
 use work_queue::queues::{Auxiliary, QueueName};
 
-/// Longer than the interval of `worker status --watch`, which thus reuses the connection.
+/// How long an unused connection stays open. This is longer than the interval of `worker status --watch`, whose
+/// requests therefore reuse the connection.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Far from the broker, two surveys are up to this many round trips further apart.
+/// How many round trips are added to the idle timeout, because surveys are further apart with a distant broker.
 const IDLE_ROUND_TRIPS: u32 = 20;
 
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A broker limit may refuse the first attempts, until other threads have released their resources.
+/// How often publishing a message is tried. A broker limit may refuse the first attempts, until other threads have
+/// released their resources.
 const ATTEMPTS: usize = 3;
 
 /// Messages beyond this backlog are dropped, and the worker counts as silent.
@@ -48,7 +50,7 @@ struct Responder {
     connector: Connector,
     exchange: String,
     notify: Notify,
-    /// Keeps its channel as the spare one.
+    /// The connection for publishing. Its channel is kept between messages as the connection's spare channel.
     connection: OptionalConnection,
 }
 

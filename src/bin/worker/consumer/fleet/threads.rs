@@ -21,7 +21,8 @@ pub struct Threads {
 }
 
 impl Threads {
-    /// `notify` is called on other threads, and must get each notice to the core.
+    /// Creates the handle without starting a thread. `notify` is called on other threads, and must deliver each
+    /// notice to the fleet's core.
     pub fn new(connector: &Connector, queue: QueueName, notify: Notify) -> Self {
         Self {
             // Each thread has its own backoff, and must see every failure.
@@ -35,7 +36,7 @@ impl Threads {
         }
     }
 
-    /// Precedes [`Notice::Connected`].
+    /// Stores a handle to the worker's new connection. Call this before [`Notice::Connected`].
     pub fn set_connection(&mut self, connection: &Connection, queue_type: Option<QueueType>) {
         self.connection = Some((connection.share(), queue_type));
     }
@@ -95,7 +96,8 @@ impl Threads {
         Ok(())
     }
 
-    /// Hands a job to the responder. The worker must stop even if the job is dropped.
+    /// Passes `message` to the responder. If the acknowledgement of a stop request cannot be passed on, returns the
+    /// notice that lets the worker stop anyway.
     fn send(&mut self, message: Outbound) -> Option<Notice> {
         if self.responder.is_none() {
             self.responder =

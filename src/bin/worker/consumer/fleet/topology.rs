@@ -6,14 +6,15 @@ use work_queue::amqp::{Channel, Connection, ConsumeOptions, Consuming, ExchangeK
 use work_queue::base::Fault;
 use work_queue::queues::{Auxiliary, QueueName, QueueType, inspect_briefly};
 
-/// With less, a distant worker would receive requests more slowly than nearby clients repeat them.
+/// The prefetch count of the listener's consumers. With a lower count, a distant worker would receive requests more
+/// slowly than nearby clients repeat them.
 const PREFETCH: u16 = 100;
 
 pub struct Topology {
     connector: Connector,
     queue: QueueName,
     request_queue: String,
-    /// The work is expected to survive the loss of a broker node.
+    /// The broker may be a cluster: the work queue is a quorum queue, or several endpoints are given.
     may_be_clustered: bool,
     /// Declared queues that outlive their consumer.
     declared: BTreeSet<String>,
@@ -84,8 +85,8 @@ impl Topology {
             consume(connection, channel, &name)
         };
         if may_be_elsewhere {
-            // If the queue's node has frozen since the check, the channel stalls for good. Unless
-            // the worker reconnects, it gives no replies, and `worker wait` takes it for lost.
+            // If the queue's node has frozen since the check, the channel stalls permanently. Unless the worker
+            // reconnects, it sends no replies, and `worker wait` considers it lost.
             channel.with_usual_timeout(join)
         } else {
             // Creating a queue may have to wait until the cluster has given up a frozen node.
@@ -93,8 +94,9 @@ impl Topology {
         }
     }
 
-    /// Fails if the node of a shared queue is down. Declaring the queue would stall the listener's
-    /// channel, so a disposable connection goes first. Returns whether the queue exists in a cluster.
+    /// Returns whether the shared `queue` exists on a broker that may be a cluster. Fails if the queue's node is
+    /// down. The check uses a separate connection, because declaring such a queue would stall the listener's
+    /// channel.
     fn check_node(&self, queue: &str) -> Result<bool, Fault> {
         if !self.may_be_clustered {
             return Ok(false);

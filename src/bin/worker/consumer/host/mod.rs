@@ -16,7 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// the load average every five seconds.
 const CALM_POLLS: u32 = 5;
 
-/// Starts a thread that holds and releases the worker. Returns what the core must know before its first task.
+/// Starts a thread that holds and releases the worker, if `limits` has a limit. Returns the inputs that the core
+/// needs before its first task.
 pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
     let root = Path::new("/");
     let memory = limits.read_memory(root)?;
@@ -37,7 +38,8 @@ pub fn watch(limits: HostLimits, outbox: Outbox) -> Result<Vec<Input>, Fault> {
                 let memory = limits.read_memory(root).unwrap_or_default();
                 let shortage = memory.and_then(MemoryReading::shortage);
                 let lacks_memory = shortage.is_some();
-                // A hold must begin before the room counts, and end after the room is known.
+                // A hold must begin before the core acts on the new memory reading, and must end only after the
+                // core has that reading.
                 let verdict = debounce(&mut calm_polls, load.or(shortage));
                 let mut inputs = Vec::from_iter(memory.map(MemoryReading::room));
                 match verdict {
@@ -137,7 +139,7 @@ impl MemoryReading {
         })
     }
 
-    /// The warning for a limit that this host can never meet.
+    /// Returns a warning if `--min-memory` exceeds the host's total memory.
     fn impossibility(self) -> Option<String> {
         (self.total < self.least).then(|| {
             format!(

@@ -42,7 +42,8 @@ impl Metrics {
         let attempts = IntCounterVec::new(Opts::new("attempts_total", help), &["exit_code"])?;
         let help = "Failed attempts by kind of failure";
         let failures = IntCounterVec::new(Opts::new("attempts_failed_total", help), &["reason"])?;
-        // A series that appears with its first count has no rate until the second.
+        // Create each series at zero. A series that first appears with a count of one has no rate until its second
+        // count.
         attempts.get_metric_with_label_values(&["0"])?;
         for reason in ["exit", "signal", "timeout", "not_started", "refused"] {
             failures.get_metric_with_label_values(&[reason])?;
@@ -102,7 +103,7 @@ impl Metrics {
             .set(now.as_secs_f64());
     }
 
-    /// The response to one scrape.
+    /// Builds the response to one scrape.
     pub fn encode(&self, snapshot: &Snapshot) -> Result<String> {
         let labels = HashMap::from([("queue".to_owned(), self.queue.clone())]);
         let registry = Registry::new_custom(Some("task_worker".to_owned()), Some(labels))?;
@@ -215,8 +216,8 @@ fn failure_label(status: &ExitStatus) -> &'static str {
     }
 }
 
-/// How long a task waited for its first attempt. Retries and replays wait on purpose and are left
-/// out. A negative time, caused by clock skew, counts as zero.
+/// Returns how long `task` waited for its first attempt. Returns `None` for retries and replays, which wait on
+/// purpose. A negative time, caused by clock skew, counts as zero.
 fn queue_time(task: &Task) -> Option<Duration> {
     let is_first =
         headers::attempt(task) == 1 && task.properties.header(headers::REPLAYS).is_none();

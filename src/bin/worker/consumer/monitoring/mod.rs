@@ -127,7 +127,7 @@ impl Monitoring {
         notified
     }
 
-    /// When [`Self::update`] must next be called.
+    /// Returns when [`Self::update`] must next be called.
     pub fn wakes_at(&self) -> Option<Instant> {
         let for_probes = self
             .endpoints

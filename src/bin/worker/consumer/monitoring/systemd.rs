@@ -120,7 +120,7 @@ fn is_ready(snapshot: &Snapshot) -> bool {
     )
 }
 
-/// The state in a few words; `None` during normal work.
+/// Describes the state in a few words. Returns `None` during normal work.
 fn state_label(snapshot: &Snapshot) -> Option<&'static str> {
     Some(match snapshot.state {
         WorkerState::Active | WorkerState::RateLimited | WorkerState::Unknown => return None,
@@ -135,7 +135,7 @@ fn state_label(snapshot: &Snapshot) -> Option<&'static str> {
     })
 }
 
-/// The line that `systemctl status` shows.
+/// Builds the line that `systemctl status` shows.
 fn describe(snapshot: &Snapshot) -> String {
     let Snapshot {
         running,

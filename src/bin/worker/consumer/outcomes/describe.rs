@@ -6,7 +6,7 @@ use crate::stderr::describe_failure;
 use std::time::{Duration, UNIX_EPOCH};
 use work_queue::task::{TaskBody, headers, line};
 
-/// How the task has ended, unless another attempt follows `event`.
+/// Returns how the task has ended, or `None` if `event` does not end the task.
 pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
     match event {
         TaskEvent::Done { .. } if headers::attempt(&job.task) > 1 => Some(Ending::Retried),
@@ -17,13 +17,14 @@ pub(super) fn ending(job: &Job, event: &TaskEvent) -> Option<Ending> {
             Disposition::Drop => Some(Ending::Discarded),
             _ => None,
         },
-        // A task that has run here got its ending with the failure.
+        // For a task that has run here, the `Failed` event has already given the ending.
         TaskEvent::DeadLettered { .. } if job.slot.is_none() => Some(Ending::Dead),
         _ => None,
     }
 }
 
-/// A task that has failed without an exit code or a signal gets the code 1.
+/// Describes the attempt that `event` ends. A task that has failed without an exit code or a signal gets the code
+/// 1.
 pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
     let byte = |number: &i32| u8::try_from(*number).unwrap_or(1).max(1);
     let (elapsed, (exit_code, signal)) = match event {
@@ -53,7 +54,8 @@ pub(super) fn attempt(job: &Job, event: &TaskEvent, host: &str) -> Attempt {
     }
 }
 
-/// Why the attempt has failed, if it has. `stderr` is the end of its command's.
+/// Describes why the attempt has failed, or returns `None` if it has not. `stderr` is the end of the command's
+/// stderr.
 pub(super) fn failure(job: &Job, event: &TaskEvent, stderr: &[u8]) -> Option<Failure> {
     let (error, is_exit_1) = match event {
         TaskEvent::Failed { status, .. } => (

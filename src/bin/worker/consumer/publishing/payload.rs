@@ -1,4 +1,4 @@
-//! A message of the worker, whose delay may count the time that it waits to be published.
+//! A message that the worker publishes. The time that it waits to be published may be deducted from its delay.
 
 use std::time::{Duration, Instant};
 use work_queue::amqp::Properties;
@@ -28,8 +28,8 @@ impl Payload {
 
     /// Makes the wait for a new delay queue a part of the delay.
     ///
-    /// After a restart of the broker, `completion` assumes that tasks stay for their whole delay. So only
-    /// `worker run` does this, whose ledger notices a missing task.
+    /// Only `worker run` does this, because its ledger notices a missing task. After a restart of the broker,
+    /// `completion` assumes that tasks stay in a delay queue for their whole delay.
     pub fn start_delay_now(&mut self) {
         self.delay_started_at = Some(Instant::now());
     }

@@ -79,14 +79,15 @@ impl<'a> Lock<'a> {
         Ok(self.channel.inspect(&self.queue)?.consumers > 1)
     }
 
-    /// The round trip of the network alone. Unlike [`Self::round_trip`], it is known from the first
+    /// Returns the round-trip time of the network alone. Unlike [`Self::round_trip`], it is known from the first
     /// [`Self::join`] on, and a busy host does not inflate it.
     pub fn latency(&self) -> Duration {
         self.fastest_join.get() / 2
     }
 
-    /// Estimates the time from one worker's release to the next one's token, as the median of recent
-    /// round trips. The mean would overestimate it after an outlier, and exceed the rate.
+    /// Estimates the time from one worker's release of the lock until the next worker has its token, as the median
+    /// of recent round trips. The mean would be too high after an outlier, and the workers would then exceed the
+    /// rate.
     pub fn round_trip(&self) -> Duration {
         let mut samples = Vec::from(self.round_trips.borrow().clone());
         samples.sort_unstable();
@@ -162,7 +163,7 @@ impl Ticket<'_> {
         }
     }
 
-    /// The latest time to call [`Self::hold_until`] or [`Self::release_at`].
+    /// Returns the latest time at which [`Self::hold_until`] or [`Self::release_at`] must be called.
     pub fn renewal(&self) -> Instant {
         self.renewal
     }

@@ -1,8 +1,8 @@
 //! `--rate`: spaces out the starts of all workers of a queue.
 //!
-//! A worker may start tasks only while it holds the queue's `lock`, and keeps the lock for one
-//! interval after each start. This needs no leader and no shared clock, and idle time earns nothing.
-//! A thread with its own connection takes the turns and sends permits to the event loop.
+//! A worker may start tasks only while it holds the queue's `lock`, and keeps the lock for one interval after each
+//! start. This needs no leader and no shared clock, and idle time allows no burst of starts later. A thread with
+//! its own connection takes the turns and sends permits to the event loop.
 
 mod lock;
 
@@ -18,8 +18,8 @@ use work_queue::amqp::connector::Connector;
 use work_queue::base::{Backoff, Fault, Kind, spawn};
 use work_queue::queues::WorkQueue;
 
-/// A worker with more tasks keeps the lock for this many round trips. A handover takes one, and so
-/// costs little of the rate even if the broker is far away.
+/// A worker with more tasks keeps the lock for this many round trips. A handover takes one round trip, and so costs
+/// little of the rate even if the broker is far away.
 const TURN_ROUND_TRIPS: u32 = 80;
 
 /// The bounds on the length of such a turn. A worker that is cut off must end its turn before the
@@ -27,12 +27,14 @@ const TURN_ROUND_TRIPS: u32 = 80;
 const MIN_TURN: Duration = Duration::from_millis(100);
 const MAX_TURN: Duration = Duration::from_secs(5);
 
-/// A permit that the event loop handles too late is void: the start could come too close to the next
-/// worker's. That costs a whole interval, so the limit is a hundredth of it, within these bounds.
+/// The bounds on the lifetime of a permit, which is otherwise a hundredth of the interval. A permit that the event
+/// loop handles too late is void, because the start could come too close to the next worker's start. A void permit
+/// costs a whole interval.
 const MIN_PERMIT_LIFETIME: Duration = Duration::from_millis(100);
 const MAX_PERMIT_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A frozen worker keeps the lock until the broker has missed two heartbeats.
+/// The longest heartbeat interval of the lock's connection. It is short because a frozen worker keeps the lock
+/// until the broker has missed two heartbeats.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(3);
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -98,13 +100,13 @@ impl RateLimiter {
         self.interval + CLOSE_TIMEOUT
     }
 
-    /// Stops the thread. The result disconnects when the current interval is over.
+    /// Stops the thread. The returned channel disconnects when the current interval is over.
     pub fn close(self) -> Receiver<Infallible> {
         self.exited
     }
 }
 
-/// Whether the worker had to wait for its turn, which suggests that others want the next one.
+/// Whether the worker had to wait for its turn, which suggests that other workers want the next turn.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Contention {
     Alone,
@@ -202,7 +204,7 @@ impl Pacer {
             if self.wait_for_request(self.before_next_start(4 * round_trip), &ticket)
                 && Instant::now() < self.before_next_start(3 * round_trip)
             {
-                // Joining takes two round trips, which are hidden in the interval this way.
+                // Joining takes two round trips. Joining now lets them overlap with the rest of the interval.
                 next_ticket = Some(lock.join()?);
             }
             ticket.release_at(self.before_next_start(round_trip))?;
@@ -231,7 +233,7 @@ impl Pacer {
                 expires: now + lifetime,
             });
             self.has_request = false;
-            // Small delays of the timer are made up for. Larger ones would cause a burst.
+            // Small delays of the timer are made up for. Making up for larger delays would cause a burst.
             self.next_start = (self.next_start + self.interval).max(now + self.interval / 2);
             // Joining the line again would cost a lone worker two more round trips.
             let may_extend = contention == Contention::Alone

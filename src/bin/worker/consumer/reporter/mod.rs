@@ -25,7 +25,7 @@ use work_queue::task::headers;
 pub struct Settings {
     pub queue: QueueName,
     pub dead_letters: QueueName,
-    /// The highest concurrency so far. After shrinking, tasks may still overlap in the output.
+    /// The highest concurrency so far. After the concurrency is lowered, tasks may still overlap in the output.
     pub slots: usize,
     pub ack: Ack,
     /// The simulated work per dot; `None` if the worker has a command.
@@ -289,7 +289,7 @@ impl<'a> Reporter<'a> {
         self.report.tell_launcher(Tag::Stopped, reason.into());
     }
 
-    /// Prints the final totals. `requeued_done` of the done tasks will run again.
+    /// Prints the final totals. `requeued_done` is how many of the done tasks will run again.
     pub fn summary(&self, counters: &Counters, requeued_done: u64) {
         if requeued_done > 0 {
             self.warn_always(&format!(

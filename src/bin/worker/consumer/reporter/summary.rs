@@ -8,7 +8,7 @@ use serde_json::json;
 use work_queue::base::rounded;
 use work_queue::output::{Fields, Totals};
 
-/// The line below the progress bars.
+/// Builds the status line below the progress bars.
 pub fn status_line(progress: &Progress) -> String {
     let Progress {
         done,
@@ -54,7 +54,7 @@ pub fn totals(counters: &Counters, settings: &Settings) -> Totals {
     }
 }
 
-/// The fields of the JSON event `stopped`.
+/// Builds the fields of the JSON event `stopped`.
 pub fn fields(reason: StopReason, counters: &Counters) -> Fields {
     let mut fields = json!({
         "reason": <&str>::from(reason),

@@ -10,13 +10,13 @@ use work_queue::base::{escape, milliseconds};
 use work_queue::output::{Fields, insert_body};
 use work_queue::task::headers;
 
-/// The user of `worker run` need not know what a dead letter is.
+/// What a warning says instead of "dead letter", a term that the user of `worker run` need not know.
 const GIVING_UP: &str = "giving up";
 
-/// A warning has at most a line of the input.
+/// The greatest width of an input in a warning, which is about one line.
 const INPUT_WIDTH: usize = 80;
 
-/// The event's line on stdout, if it has one.
+/// Builds the line that `event` prints on stdout. Returns `None` if the event prints no line.
 pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style) -> Option<String> {
     let host = || {
         settings
@@ -53,7 +53,8 @@ pub fn line(settings: &Settings, job: &Job, event: &TaskEvent, highlight: Style)
     Some(format!("{prefix} {}", job.task.line()))
 }
 
-/// The warning that replaces the line about a failure, where stdout has only the output of commands.
+/// Builds the warning about a failed attempt. It replaces the usual line when stdout is reserved for the output of
+/// commands.
 pub fn failure(settings: &Settings, job: &Job, event: &TaskEvent) -> Option<String> {
     let reason = match event {
         TaskEvent::Failed {
@@ -92,7 +93,7 @@ fn consequence(ack: Ack, disposition: Disposition) -> String {
     text.to_owned()
 }
 
-/// The fields of the JSON event.
+/// Builds the fields of the JSON event.
 pub fn fields(job: &Job, event: &TaskEvent) -> Fields {
     let slot = job.slot.map(|slot| json!({ "slot": slot + 1 }));
     let mut fields = slot.unwrap_or_default();

@@ -32,7 +32,7 @@ impl From<ExitStatus> for RunOutput {
 /// Whole lines of a task that is still running.
 pub struct Lines {
     pub job: Job,
-    /// Only one of the streams has any.
+    /// The lines, which are either all from stdout or all from stderr.
     pub text: Output,
     /// The slot waits until this is dropped.
     pub(super) _pending: Sender<()>,

@@ -11,7 +11,8 @@ pub enum OutputStream {
 }
 
 impl OutputStream {
-    /// The destination of commands' stdout. JSON events have the worker's stdout to themselves.
+    /// Returns the stream to which the stdout of commands goes. With JSON events that is stderr, because the
+    /// worker's stdout is reserved for the events.
     pub fn of(report: &Report) -> Self {
         if report.is_json() {
             Self::Stderr
@@ -20,7 +21,7 @@ impl OutputStream {
         }
     }
 
-    /// Whether the stream is a terminal. One that has been closed no longer is.
+    /// Whether the stream is a terminal. A terminal that has been closed does not count.
     pub fn is_terminal(self) -> bool {
         match self {
             Self::Stdout => io::stdout().is_terminal(),

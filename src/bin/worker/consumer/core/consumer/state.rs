@@ -35,7 +35,7 @@ pub struct Consumer {
     pub(super) sized_for: usize,
     /// The settings that determined `limit` have changed.
     pub(super) needs_resize: bool,
-    /// One entry per consumer, the current one last.
+    /// One entry per consumer. The last entry belongs to the current consumer.
     pub(super) deliveries: Vec<Deliveries>,
     pub(super) requeue_is_free: bool,
     /// An `Action::Count` on this channel has no reply yet.
@@ -60,7 +60,8 @@ impl Consumer {
         self.is_counting = is_counting;
     }
 
-    /// Whether no count is pending, and it is clear whether one would include this consumer.
+    /// Whether the queue may be counted now: no count is pending, and the consumer is neither starting nor being
+    /// cancelled, so it is clear whether the count includes the consumer.
     pub fn may_count(&self) -> bool {
         matches!(self.phase, Phase::Consuming | Phase::Stopped) && !self.is_counting
     }
@@ -74,8 +75,8 @@ impl Consumer {
         self.limit.saturating_sub(unsettled)
     }
 
-    /// Whether the consumer has no credit although the worker holds fewer than `wanted` tasks, not
-    /// counting the `stalled` ones.
+    /// Whether the broker may deliver no more tasks although the worker holds fewer than `wanted` tasks, or fewer
+    /// than its prefetch count. `stalled` is the number of postponed or slowly settling tasks, which do not count.
     pub(super) fn is_starved(&self, stalled: usize, wanted: usize) -> bool {
         let unsettled: usize = self.deliveries.iter().map(|each| each.unsettled).sum();
         self.credit() == 0 && unsettled < wanted.max(self.limit) + stalled && stalled < MAX_STALLED
@@ -98,7 +99,7 @@ impl Consumer {
         self.deliveries.push(Deliveries::default());
     }
 
-    /// Records the reply to a cancel, unless another consumer has already taken over.
+    /// Records the broker's reply to `basic.cancel`, unless another consumer has started since.
     pub fn stopped(&mut self) {
         if self.phase == Phase::Cancelling {
             self.phase = Phase::Stopped;

@@ -1,19 +1,19 @@
 //! `--until-done`: elects the worker that watches for the end of the job, and exits on its verdict.
 //!
-//! Watching means asking all workers, so only one does it. It announces that to the others every
-//! [`WATCH_INTERVAL`]. An idle worker that misses the announcements takes over. Each waits for a time that
-//! follows from the random part of its ID, and of two watchers the one with the higher ID yields. That is
-//! the younger one, which has less evidence from before an outage.
+//! Watching means sending requests to all workers, so only one worker watches. The watcher announces itself to the
+//! other workers every [`WATCH_INTERVAL`]. An idle worker that receives no announcements takes over, after a delay
+//! that follows from the random part of its ID. Of two watchers, the watcher with the higher ID stops watching,
+//! because it is younger and has less evidence from before an outage.
 //!
-//! A worker that becomes idle before any announcement counts the consumers. In a small fleet it watches at
-//! once, since a second watcher costs less than listening for the first.
+//! A worker that becomes idle before any announcement counts the consumers. In a small fleet it watches at once,
+//! since a second watcher costs less than waiting for an announcement.
 //!
-//! A watcher needs two connections, so a busy worker becomes the first one only for a reason: the job has
-//! delay queues, which must have been counted if the broker restarts; or the worker is distant, and
-//! connecting afterwards would delay the end.
+//! A watcher needs two connections, so a busy worker becomes the first watcher in only two cases. Either the job
+//! has delay queues, which must have been counted before any restart of the broker. Or the worker is distant from
+//! the broker, so that connecting only when it is idle would delay the end of the job.
 //!
-//! A nearby watcher sees the end many seconds before a distant one. So a nearby worker does not rely on a
-//! distant watcher, and neither yields to the other, since each may have evidence from before an outage.
+//! A nearby watcher sees the end many seconds before a distant watcher, so a nearby worker does not rely on a
+//! distant watcher. Neither watcher stops for the other, since each may have evidence from before an outage.
 //!
 //! The election only saves work: the verdict of any watcher is valid.
 
@@ -24,38 +24,39 @@ use crate::consumer::core::{Occupation, StopReason};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-/// A shorter time without a task is a gap between two deliveries.
+/// How long a worker must have no task to count as idle. A shorter time is only a gap between two deliveries.
 const MIN_IDLE_TIME: Duration = Duration::from_millis(100);
 
 /// How much later than due an announcement may arrive.
 const MAX_LATENESS: Duration = Duration::from_secs(2);
 
-/// Far from the broker, a round of the watcher takes up to this many round trips more.
+/// How many round trips are added to the allowed lateness, because a distant watcher takes longer for each round.
 const LATE_ROUND_TRIPS: u32 = 32;
 
-/// From this round trip on, a watcher that connects only at the end of a job delays that noticeably.
+/// The round-trip time from which a worker counts as distant from the broker. A distant watcher that connected only
+/// at the end of a job would delay the exit noticeably.
 pub const DISTANT: Duration = Duration::from_millis(20);
 
-/// The bit of a watcher's ID that says that it is distant. In earlier releases it is random.
+/// The bit of a watcher's ID that marks the watcher as distant. In the IDs of earlier releases this bit is random.
 const DISTANT_BIT: u64 = 1 << 63;
 
-/// The lowest bits of a watcher's ID are random.
+/// How many of the lowest bits of a watcher's ID are random.
 const RANDOM_BITS: u32 = 20;
 
 /// Workers that become idle together start watching over this period.
 const SPREAD: Duration = Duration::from_millis(1500);
 
-/// In a small fleet, that period is this long for each other worker.
+/// In a small fleet, workers that become idle together spread their starts over this time per other worker.
 const SPREAD_PER_WORKER: Duration = Duration::from_millis(40);
 
-/// Per worker, how much is added to [`MAX_LATENESS`] and [`SPREAD`] after an announcement. A large
-/// fleet takes seconds to survey, and further watchers would only slow that down.
+/// How much time per worker is added to [`MAX_LATENESS`] and [`SPREAD`] after an announcement. A large fleet takes
+/// seconds to survey, and additional watchers would only slow the survey down.
 const TIME_PER_WORKER: Duration = Duration::from_millis(100);
 
 /// How long a new worker listens for an announcement before it may watch.
 const FIRST_WAIT: Duration = WATCH_INTERVAL.saturating_add(Duration::from_millis(500));
 
-/// The ID as a watcher of a worker that has started at this time, in milliseconds since 1970.
+/// Builds the watcher ID of a worker that started at `started_ms`, in milliseconds since 1970.
 pub fn watcher_id(started_ms: u64, random: u64) -> u64 {
     (started_ms << RANDOM_BITS) | (random >> (u64::BITS - RANDOM_BITS))
 }
@@ -74,7 +75,7 @@ enum Others {
 pub(super) struct Election {
     /// This worker's [`watcher_id`], with the [`DISTANT_BIT`].
     id: u64,
-    /// What the watcher's thread has been told, while this worker watches.
+    /// The occupation that was last sent to the watcher's thread; `None` unless this worker watches.
     watching: Option<Occupation>,
     /// The worker is connected and not stopping.
     is_working: bool,
@@ -90,9 +91,10 @@ pub(super) struct Election {
     joined_at: Option<Instant>,
     /// The number of workers in the last announcement of another watcher.
     workers: u16,
-    /// When another watcher has announced itself last.
+    /// When another watcher last announced itself.
     announced_at: Option<Instant>,
-    /// The other watchers so far. Several overlap while announcements are slow.
+    /// The IDs of all other watchers that have announced themselves. Several watch at once while announcements are
+    /// slow.
     others: BTreeSet<u64>,
     /// The number of dead letters in the verdict.
     dead: Option<u64>,
@@ -114,7 +116,7 @@ impl Election {
         self.dead
     }
 
-    /// Starts or stops watching, or informs the watcher.
+    /// Decides whether to count the consumers, to start or stop watching, or to send the watcher a new occupation.
     pub fn step(&mut self, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         if situation.has_consumed {
@@ -142,7 +144,7 @@ impl Election {
             .then_some(Decision::Watch(occupation))
     }
 
-    /// When [`Self::step`] has something to do.
+    /// Returns when [`Self::step`] must next be called.
     pub fn deadline(&self) -> Option<Instant> {
         match self.watching {
             None => self.counts_at().or(self.takes_over_at()),
@@ -155,15 +157,16 @@ impl Election {
         Some(self.idle_since? + MIN_IDLE_TIME)
     }
 
-    /// When to find out whether the fleet is small.
+    /// Returns when to count the consumers, in order to find out whether the fleet is small.
     fn counts_at(&self) -> Option<Instant> {
         let is_first = self.announced_at.is_none() && self.watching.is_none();
         let is_due = is_first && self.consumers == Others::Unknown && self.may_count;
         self.idle_at().filter(|_| is_due)
     }
 
-    /// When this worker starts to watch, unless it hears from a watcher first. A busy worker does not
-    /// take over: an alarm stops the announcements, and all workers would.
+    /// Returns when this worker starts to watch, unless an announcement arrives first. A busy worker does not take
+    /// over from another watcher, because a broker alarm stops the announcements, and all workers would then take
+    /// over.
     fn takes_over_at(&self) -> Option<Instant> {
         let ranks = 1 << RANDOM_BITS;
         let rank = (self.id % ranks) as f64 / ranks as f64;
@@ -187,7 +190,8 @@ impl Election {
         Some(earliest + SPREAD.mul_f64(rank))
     }
 
-    /// Gives the watcher, who may have evidence from before an outage, the time to reconnect too.
+    /// Restarts the wait for the next announcement after a reconnect. The current watcher needs time to reconnect
+    /// too, and may have evidence from before the outage.
     pub fn on_connected(&mut self, now: Instant) {
         self.announced_at = self.announced_at.map(|_| now);
     }
@@ -238,8 +242,9 @@ impl Election {
         (is_alike && watcher < self.id).then(|| self.stop_watching())?
     }
 
-    /// A watcher announces itself before it observes. Without that announcement, the verdict may be
-    /// on an earlier job that ended before this worker started.
+    /// Handles the verdict of `watcher` that the job is finished. The verdict is ignored if this worker has
+    /// received no announcement of that watcher: a watcher announces itself before it observes, so the verdict may
+    /// concern an earlier job that ended before this worker started.
     pub fn on_verdict(
         &mut self,
         watcher: u64,
@@ -248,7 +253,7 @@ impl Election {
     ) -> Vec<Decision> {
         let is_known = watcher == self.id || self.others.contains(&watcher);
         if !is_known {
-            // The watchers that this worker has heard exit on that verdict, so it waits for none of them.
+            // The watchers that this worker knows exit on this verdict, so the worker waits for none of them.
             self.announced_at = None;
         }
         if !is_known || situation.is_stopping {

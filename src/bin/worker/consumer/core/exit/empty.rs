@@ -14,7 +14,7 @@ use work_queue::amqp::ELECTION_TIME;
 /// How often an idle worker counts the queue. One request costs the broker about 0.1 ms.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often it counts during a pause or a wait for the broker, which may take minutes.
+/// How often the worker counts the queue during a pause or a wait for the broker, which may take minutes.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl EmptyCheck {
         matches!(self.progress, Progress::FirstCount | Progress::FinalCount)
     }
 
-    /// Takes the next step, if one is due.
+    /// Returns the next step of the check, if a step is due.
     pub fn step(&mut self, retries: &Retries, situation: Situation) -> Option<Decision> {
         let now = situation.now;
         let has_pending_retry = retries.is_any_pending(now);
@@ -74,7 +74,7 @@ impl EmptyCheck {
         is_due.then(|| self.count(Progress::FinalCount, retries))
     }
 
-    /// When [`Self::step`] has something to do.
+    /// Returns when [`Self::step`] must next be called.
     pub fn deadline(&self, situation: Situation) -> Option<Instant> {
         let is_waiting = self.has_cancelled(situation) && situation.may_count;
         let final_count = self.final_count_at.filter(|_| is_waiting);

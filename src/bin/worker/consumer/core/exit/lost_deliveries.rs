@@ -1,7 +1,7 @@
 //! Remembers that deliveries may still be held for a connection that this worker has lost.
 //!
-//! Until the broker requeues them they are in no count, so an empty queue proves nothing. It requeues
-//! all deliveries of a connection at once, and counts that connection's consumer until then.
+//! The broker's counts do not include these deliveries until it requeues them, so an empty queue proves nothing.
+//! The broker requeues all deliveries of a connection at once, and counts that connection's consumer until then.
 
 use crate::consumer::core::recently_finished::fingerprint;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(super) struct LostDeliveries(Vec<Loss>);
 struct Loss {
     /// The fingerprints of the unacknowledged tasks that had arrived.
     tasks: BTreeSet<u64>,
-    /// When the broker has certainly requeued them; `None` until the worker has reconnected.
+    /// The time by which the broker has certainly requeued the tasks; `None` until the worker has reconnected.
     requeued_by: Option<Instant>,
 }
 
@@ -34,7 +34,8 @@ impl LostDeliveries {
         });
     }
 
-    /// Starts the timers. While the worker could not connect, the broker's may not have run either.
+    /// Starts the wait of `time` for the broker to requeue the lost deliveries. The wait begins only after a
+    /// reconnect, because the broker's own timers may not have run while it was unreachable.
     pub fn start_timers(&mut self, mut time: Duration, requeue_is_free: bool, now: Instant) {
         // Requeues are free on RabbitMQ 4.3's quorum queues, which also keep the deliveries of a
         // lost node for a minute.
@@ -46,7 +47,7 @@ impl LostDeliveries {
         }
     }
 
-    /// Forgets the loss that `task` was part of.
+    /// Forgets the lost connection that held `task`, since the broker requeues all its deliveries at once.
     pub fn on_delivery(&mut self, task: &Task, redelivered: bool) {
         if !self.0.is_empty() && (redelivered || task.has_generated_id()) {
             let task = fingerprint(task);
@@ -59,12 +60,12 @@ impl LostDeliveries {
             .retain(|loss| loss.requeued_by.is_none_or(|at| now < at));
     }
 
-    /// Whether deliveries may be outstanding, if only ones that never arrived.
+    /// Whether the broker may still hold deliveries for a lost connection, including deliveries that never arrived.
     pub fn are_possible(&self) -> bool {
         !self.0.is_empty()
     }
 
-    /// Until when tasks that this worker has held may be outstanding.
+    /// Returns until when the broker may withhold tasks that this worker had received over a lost connection.
     pub fn held_until(&self) -> Option<Instant> {
         let with_tasks = self.0.iter().filter(|loss| !loss.tasks.is_empty());
         with_tasks.filter_map(|loss| loss.requeued_by).max()

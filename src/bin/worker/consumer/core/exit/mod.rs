@@ -1,4 +1,4 @@
-//! When the worker exits by itself: keep going, count the queue, watch the job, or stop?
+//! Decides when the worker exits by itself, and when it must count the queue or watch the job to find that out.
 //!
 //! [`ExitWatch`] receives what happens to the worker, with its current [`Situation`], and returns
 //! [`Decision`]s. Only an idle worker exits. The rules apply in this order:
@@ -34,7 +34,7 @@ pub(super) enum Decision {
     /// Count the work queue and these delay queues.
     Count(Vec<String>),
     CancelConsumer,
-    /// Start the consumer again that was cancelled for the final count.
+    /// Restart the consumer that was cancelled for the final count.
     Consume,
     Watch(Occupation),
     StopWatching,
@@ -55,7 +55,7 @@ pub(super) struct Situation {
     /// The worker would notice the end of the job: it consumes, or lacks a consumer only because of
     /// `worker pause`, the circuit breaker or an unreadable stream.
     pub follows_queue: bool,
-    /// No count is pending, and it is clear whether one would include this consumer.
+    /// No count is pending, and it is clear whether a new count would include this worker's consumer.
     pub may_count: bool,
 }
 
@@ -65,9 +65,9 @@ pub(super) struct ExitWatch {
     idle_timeout: Option<Duration>,
     /// The start of the period that `--idle-timeout` measures.
     idle_since: Option<Instant>,
-    /// With `--exit-when-empty`.
+    /// Present only with `--exit-when-empty`.
     empty_check: Option<EmptyCheck>,
-    /// With `--until-done`.
+    /// Present only with `--until-done`.
     election: Option<Election>,
     retries: Retries,
     connections: ConnectionLog,
@@ -104,7 +104,7 @@ impl ExitWatch {
             .is_some_and(EmptyCheck::is_confirming)
     }
 
-    /// The number of dead letters in the verdict of `--until-done`, if they could be counted.
+    /// Returns the number of dead letters in the verdict of `--until-done`, if they could be counted.
     pub fn dead_letters(&self) -> Option<u64> {
         self.election.as_ref()?.dead_letters()
     }
@@ -160,7 +160,8 @@ impl ExitWatch {
         }
     }
 
-    /// Records a connection that was lost with these unsettled tasks, unknown to the broker.
+    /// Records that a connection with these unsettled `tasks` was lost, and that the broker may not have noticed
+    /// yet.
     pub fn on_deliveries_lost<'a>(&mut self, tasks: impl Iterator<Item = &'a Task>, now: Instant) {
         self.lost_deliveries.add(tasks, now);
     }
@@ -216,7 +217,7 @@ impl ExitWatch {
             .start_timers(loss_detection_time, requeue_is_free, now);
     }
 
-    /// Applies counts that include `others` consumers of other workers.
+    /// Applies the broker's `counts`. `others` is how many of the counted consumers belong to other workers.
     pub fn on_counts(&mut self, counts: Counts, others: usize, situation: Situation) {
         self.retries.on_broker_activity(situation.now);
         self.lost_deliveries.expire(situation.now);
@@ -241,7 +242,7 @@ impl ExitWatch {
         }
     }
 
-    /// Records the announcement of a watcher that works for this many workers.
+    /// Records an announcement of the watcher with the ID `watcher`, which watches on behalf of `workers` workers.
     pub fn on_watched(&mut self, watcher: u64, workers: u16, marker: Option<u64>, now: Instant) {
         self.connections.on_marker(marker);
         if let Some(election) = &mut self.election {
@@ -261,7 +262,7 @@ impl ExitWatch {
         self.is_complete = true;
     }
 
-    /// Applies all rules but the election to an idle worker.
+    /// Applies all exit rules except that of `--until-done` to an idle worker.
     pub fn check_idle(&mut self, situation: Situation) {
         let timeout = self.idle_timeout_at(situation);
         if self.is_complete && situation.phase != Phase::Disconnected {
@@ -273,7 +274,7 @@ impl ExitWatch {
         }
     }
 
-    /// When [`Self::check_idle`] has something to do.
+    /// Returns when [`Self::check_idle`] must next be called.
     pub fn idle_deadline(&self, situation: Situation) -> Option<Instant> {
         let check = self.empty_check.as_ref();
         let deadlines = [
@@ -291,7 +292,7 @@ impl ExitWatch {
         }
     }
 
-    /// When [`Self::check_election`] has something to do.
+    /// Returns when [`Self::check_election`] must next be called.
     pub fn election_deadline(&self) -> Option<Instant> {
         self.election.as_ref()?.deadline()
     }

@@ -7,13 +7,14 @@ use work_queue::task::Task;
 /// A generous bound on the time that a task needs from its delay queue to the work queue.
 const TRANSIT_TIME: Duration = Duration::from_millis(200);
 
-/// This long after this worker's last retry was due, tasks in its delay queue belong to others.
+/// This long after this worker's last retry was due, any tasks in its delay queue belong to other workers.
 const OVERDUE: Duration = Duration::from_secs(5);
 
-/// The time when a retry is due is reckoned from its confirm, so it can arrive this much earlier.
+/// How much earlier than expected a retry can arrive. The worker counts the delay from the confirm, which comes
+/// after the broker has started the delay.
 const MAX_CONFIRM_TIME: Duration = Duration::from_secs(1);
 
-/// For each delay queue that this worker has used, its last retry there.
+/// The last retry that this worker has put into each delay queue.
 #[derive(Debug, Default)]
 pub(super) struct Retries(BTreeMap<String, Retry>);
 
@@ -32,7 +33,7 @@ impl Retries {
         }
     }
 
-    /// The delay queues that may hold retries of this worker.
+    /// Returns the delay queues that may hold retries of this worker.
     pub fn queues(&self) -> Vec<String> {
         self.0.keys().cloned().collect()
     }
@@ -46,15 +47,16 @@ impl Retries {
         self.last_due().is_some_and(|due| now < due + TRANSIT_TIME)
     }
 
-    /// Records a first delivery. A delay queue keeps its order, so with its last retry all are back.
+    /// Records the first delivery of `task`. If it is the last retry of a delay queue, that queue is forgotten: a
+    /// delay queue keeps its order, so all earlier retries are back too.
     pub fn on_arrival(&mut self, task: &Task, now: Instant) {
         self.0.retain(|_, last| {
             last.id.as_deref() != Some(task.id()) || now + MAX_CONFIRM_TIME < last.due
         });
     }
 
-    /// Forgets the retries that were overdue while the broker was still `alive`. Time alone does not
-    /// suffice, because an outage may be noticed late.
+    /// Forgets the retries that were already overdue at `alive`, a time at which the broker is known to have been
+    /// running. The current time would not do, because an outage may be noticed late.
     pub fn on_broker_activity(&mut self, alive: Instant) {
         self.forget_older_than(OVERDUE, alive);
     }
@@ -63,11 +65,11 @@ impl Retries {
         self.forget_older_than(TRANSIT_TIME, now);
     }
 
-    /// Expects the retries as late as a restarted broker may move them.
+    /// Postpones all expected retries to `held_until`, because a restarted broker may hold them back until then.
     pub fn on_outage(&mut self, held_until: Instant) {
         for retry in self.0.values_mut() {
             retry.due = held_until.max(retry.due);
-            // Later tasks overtake those that are held back.
+            // Later tasks overtake the retries that are held back, so the arrival of the last retry proves nothing.
             retry.id = None;
         }
     }

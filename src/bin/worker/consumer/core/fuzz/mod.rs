@@ -20,7 +20,7 @@ fn task() -> impl Strategy<Value = Task> {
     })
 }
 
-/// The sender's headers, excluding those that the worker or the broker manages.
+/// Returns the sender's headers, without the headers that the worker or the broker manages.
 fn own_headers(task: &Task) -> Vec<(String, String)> {
     let headers = task.properties.headers();
     let own = headers.filter(|(name, _)| !headers::is_ours(name));

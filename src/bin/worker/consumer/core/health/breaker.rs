@@ -26,9 +26,9 @@ const MIN_CONVINCING_RUN_TIME: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fleet {
     HasHealthyPeer,
-    /// None is healthy, and tasks have succeeded only on workers that have left.
+    /// No peer is healthy, and tasks have succeeded only on workers that have left.
     SuccessfulPeersLeft,
-    /// None is healthy, or there is none.
+    /// No peer is healthy, or there are no peers.
     AllFail,
 }
 
@@ -94,7 +94,7 @@ impl Breaker {
         !matches!(self.state, State::Closed | State::AwaitingProbe { .. })
     }
 
-    /// The number of different tasks that have failed since the last success.
+    /// Returns the number of different tasks that have failed since the last success.
     pub fn failed_tasks(&self) -> usize {
         self.streak.len()
     }
@@ -109,7 +109,7 @@ impl Breaker {
         self.checks.is_stranded
     }
 
-    /// When failures count again, if the worker is waiting out an outage.
+    /// Returns when failures use up retries again, if the worker is waiting out an outage.
     pub fn outage_ends_at(&self) -> Option<Instant> {
         let BreakerMode::Outage(limit) = self.mode else {
             return None;
@@ -148,7 +148,7 @@ impl Breaker {
         }
     }
 
-    /// Returns whether a probe has become due. Must not be called while a probe runs.
+    /// Allows the next probe if it is due, and returns whether it did so. Must not be called while a probe runs.
     pub fn allow_probe_if_due(&mut self, now: Instant) -> bool {
         let is_due = match self.state {
             State::BackingOff { until } => until <= now,
@@ -178,7 +178,7 @@ impl Breaker {
         }
     }
 
-    /// Makes the next probe due, if it waits because all workers were failing.
+    /// Makes the next probe due at once, if the worker is backing off because all workers were failing.
     pub fn on_peer_recovered(&mut self, now: Instant) {
         if let (State::BackingOff { until }, Some(_)) = (&mut self.state, self.checks.outage_since)
         {
@@ -224,7 +224,8 @@ impl Breaker {
         self.awaits_survey = true;
     }
 
-    /// A hint at `--circuit-breaker`, once, after a long run of failures that was not stopped.
+    /// Returns a hint to use `--circuit-breaker` after a long series of failures that did not open the breaker. The
+    /// hint is returned only once.
     pub fn take_hint(&mut self) -> Option<Event> {
         let applies =
             self.mode == BreakerMode::Peers && self.state == State::Closed && self.streak.is_long();
@@ -239,7 +240,8 @@ impl Breaker {
         )))
     }
 
-    /// Opens or closes the breaker, if it has been waiting for this survey. `probing_peers` back off too.
+    /// Opens or closes the breaker, if it has been waiting for this survey. `probing_peers` is the number of peers
+    /// whose breakers are open.
     pub fn on_survey(&mut self, fleet: Fleet, probing_peers: usize, now: Instant) -> Option<Event> {
         if !std::mem::take(&mut self.awaits_survey) {
             return None;

@@ -4,7 +4,7 @@
 //! provide. So each retry records where the task has failed, and a worker *defers* a last attempt
 //! while a peer has a better [`Prospect`]: it puts a copy back in the queue, and no retry is used.
 //!
-//! All workers apply the same order, so they never defer to each other in a circle.
+//! All workers rank their prospects in the same way, so they never defer to each other in a circle.
 
 use super::Placement;
 use super::peers::{Peer, Peers};
@@ -16,14 +16,15 @@ use work_queue::task::headers::{self, Place, has_failed_on};
 /// How long a worker defers to peers that complete nothing, unless `--circuit-breaker` has a DUR.
 const DEFERRAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The broker delivers round-robin, so a few immediate copies of a deferred task reach a peer that has
-/// a free slot. After these the peers are evidently busy, and further copies wait like a first retry.
+/// How many times a deferred task is put back without a delay. The broker delivers round-robin, so a few immediate
+/// copies reach any peer that has a free slot. After that the peers are evidently busy, and later copies wait as
+/// long as a first retry.
 pub const IMMEDIATE_DEFERRALS: u64 = 10;
 
-/// A peer whose tasks have all run for longer is not expected to have a free slot soon.
+/// A peer whose tasks have all run for longer than this is not expected to have a free slot soon.
 const SHORT_TASK: Duration = Duration::from_secs(5);
 
-/// A worker that could run the attempt: this one or a peer.
+/// A worker that could run the attempt: this worker or a peer.
 pub(super) struct Candidate<'a> {
     pub id: &'a str,
     pub host: &'a str,
@@ -83,15 +84,15 @@ impl Prospect {
 pub(super) enum Wait {
     /// The sender is blocked, so the task waits only for a peer that can start it soon.
     Briefly,
-    /// Until the peer has completed nothing for this time.
+    /// The task waits until the peer has completed nothing for this time.
     WhileItProgresses(Duration),
-    /// Nothing speaks for this host, so the peer's tasks may take any time.
+    /// No task has succeeded on this worker, so the task waits however long the peer's tasks take.
     WhileItWorks,
 }
 
 impl Wait {
-    /// The wait for a task whose sender is not blocked. `is_patient` says that the worker has never
-    /// succeeded, and is not expected to exit before its peers.
+    /// Chooses the wait for a task whose sender is not blocked. `is_patient` means that no task has succeeded on
+    /// this worker, and that the worker is not expected to exit before its peers.
     pub fn of(mode: BreakerMode, is_patient: bool) -> Self {
         match mode {
             _ if is_patient => Self::WhileItWorks,
@@ -100,7 +101,7 @@ impl Wait {
         }
     }
 
-    /// Whether the peer may still get to the task in good time.
+    /// Whether `task` should keep waiting for `peer`, because the peer may still start it soon enough.
     fn lasts(self, peer: &Peer, task: &Task, now: Moment) -> bool {
         let (stalled_since, timeout) = match self {
             Self::Briefly if !peer.has_had_room_within(SHORT_TASK) => return false,
@@ -115,7 +116,8 @@ impl Wait {
     }
 }
 
-/// Leaves the task to a better peer, if one is worth waiting for.
+/// Decides whether the last attempt of `task` runs on this worker (`own`), or is left to a better peer that is
+/// worth waiting for.
 pub(super) fn place(
     task: &Task,
     own: &Candidate,

@@ -1,8 +1,8 @@
 //! Recognizes a host that lacks a program which the command runs. Shells report that as 126 or 127.
 //!
-//! If several tasks end like this and none otherwise, the worker stops: it would fail every task,
-//! faster than other workers can do them. A persistent command that keeps exiting while it loads, for
-//! longer than a service needs to start, is as good as missing.
+//! If several tasks end with these codes and no task ends otherwise, the worker stops: it would fail every task
+//! faster than other workers can do them. A persistent command also counts as missing if it keeps exiting while it
+//! loads, for longer than a service needs to start.
 
 use crate::consumer::core::{ExitStatus, Outcome, messages};
 use crate::stderr::error_line;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use work_queue::base::{Fault, Kind, escape};
 use work_queue::task::Task;
 
-/// If the first this many tasks all exit as if a program were missing, the host is at fault.
+/// How many tasks must exit as if a program were missing, with no other result, before the host is blamed.
 const THRESHOLD: usize = 3;
 
 #[derive(Debug, Default)]
@@ -68,7 +68,7 @@ impl MissingProgram {
         }
     }
 
-    /// The error with which the worker must stop, once.
+    /// Removes and returns the error with which the worker must stop, if there is such an error.
     pub fn take_fault(&mut self) -> Option<Fault> {
         self.fault.take()
     }

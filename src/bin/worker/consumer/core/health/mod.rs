@@ -32,8 +32,8 @@ use work_queue::queues::ReplyPolicy;
 use work_queue::task::Task;
 use work_queue::task::headers::{self, Place};
 
-/// A failed task with a priority returns to the front of the queue, and would be every probe. So when a
-/// probe is due, such tasks are left out for this long. It is one of the default retry delays.
+/// How long a failed task with a priority is deferred when a probe is due. Such a task returns to the front of the
+/// queue, and would otherwise be chosen for every probe. The value is one of the default retry delays.
 const PRIORITY_DEFERRAL: Duration = Duration::from_secs(4);
 
 /// What a worker does with a task for which it has a free slot.
@@ -44,7 +44,7 @@ pub(super) enum Placement {
     Unknown,
     /// A peer makes the last attempt.
     Peer,
-    /// The task leaves the queue for this time, so that another can be the probe.
+    /// The task leaves the queue for this time, so that another task can be the probe.
     Later(Duration),
 }
 
@@ -61,7 +61,7 @@ pub(super) enum Decision {
     Fail(Fault),
 }
 
-/// An attempt that has succeeded or failed by itself.
+/// An attempt that has succeeded or failed without being interrupted or cancelled.
 pub(super) struct Attempt<'a> {
     pub task: &'a Task,
     pub outcome: &'a Outcome,
@@ -90,7 +90,7 @@ struct Rules {
     worker_id: String,
     host: String,
     exits_when_empty: bool,
-    /// `--exit-when-empty` or `--until-done`.
+    /// The worker has `--exit-when-empty` or `--until-done`.
     ends_with_job: bool,
 }
 
@@ -102,7 +102,8 @@ pub(super) struct HostHealth {
     missing_program: MissingProgram,
     done: u64,
     failed: u64,
-    /// Free retries and deferrals need copies: a quorum queue discards a task that is requeued too often.
+    /// Whether the worker can publish copies of tasks. Free retries and deferrals need copies, because a quorum
+    /// queue discards a task that is requeued too often.
     can_copy: bool,
     decisions: VecDeque<Decision>,
 }
@@ -134,12 +135,12 @@ impl HostHealth {
         self.decisions.pop_front()
     }
 
-    /// The numbers of attempts that have succeeded and that have failed.
+    /// Returns how many attempts have succeeded and how many have failed.
     pub fn attempts(&self) -> (u64, u64) {
         (self.done, self.failed)
     }
 
-    /// The number of different tasks that have failed since the last success.
+    /// Returns the number of different tasks that have failed since the last success.
     pub fn failures_in_a_row(&self) -> usize {
         self.breaker.failed_tasks()
     }
@@ -153,7 +154,7 @@ impl HostHealth {
         self.breaker.is_open()
     }
 
-    /// When failures count again, if the worker is waiting out an outage.
+    /// Returns when failures use up retries again, if the worker is waiting out an outage.
     pub fn outage_ends_at(&self) -> Option<Instant> {
         self.breaker.outage_ends_at()
     }
@@ -162,7 +163,7 @@ impl HostHealth {
         self.breaker.blocks_starts()
     }
 
-    /// The slot in which the latest probe has started.
+    /// Returns the slot in which the latest probe has started.
     pub fn probe_slot(&self) -> Option<usize> {
         self.breaker.probe_slot()
     }
@@ -187,8 +188,9 @@ impl HostHealth {
         self.breaker.on_peer_recovered(now);
     }
 
-    /// Returns whether the task gets its attempt back, because this host may lack a program. An input that
-    /// `has_failed_earlier`, in another session of its run, is no evidence for that.
+    /// Returns whether this host may lack a program that the command runs, in which case the attempt does not
+    /// count. `has_failed_earlier` means that the input failed in an earlier session of its run, so its failure is
+    /// no evidence against the host.
     pub fn may_lack_program(
         &mut self,
         task: &Task,
@@ -199,7 +201,8 @@ impl HostHealth {
             return false;
         }
         let blames_task = has_failed_earlier || self.rules.policy.blames_task(&outcome.status);
-        // Another worker keeps trying, since a service that the program needs may still be starting.
+        // A worker that does not exit with the job keeps trying, since a service that the program needs may still
+        // be starting.
         let may_give_up =
             self.rules.ends_with_job && !matches!(self.rules.mode, BreakerMode::Outage(_));
         let is_suspected = if outcome.is_unread && may_give_up {
@@ -296,7 +299,8 @@ impl HostHealth {
         }
     }
 
-    /// Lets the next probe start if it is due, or closes the breaker if the running one is old.
+    /// Lets the next probe start if it is due, or closes the breaker if the running probe has lasted long enough to
+    /// count as a success.
     pub fn on_time(&mut self, probe: Probe, now: Instant) {
         if self.probe_passes_at(probe).is_some_and(|at| at <= now) {
             let event = self.breaker.on_long_probe();
@@ -306,7 +310,7 @@ impl HostHealth {
         }
     }
 
-    /// When [`Self::on_time`] has something to do.
+    /// Returns when [`Self::on_time`] must next be called.
     pub fn wakes_at(&self, probe: Probe) -> Option<Instant> {
         self.breaker.next_probe().or(self.probe_passes_at(probe))
     }

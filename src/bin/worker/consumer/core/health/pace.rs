@@ -1,8 +1,8 @@
 //! How long a worker with an open breaker waits between two probes.
 //!
-//! Beside a healthy peer, which does the work, the gap doubles. Otherwise the whole job is waiting and
-//! the next task may simply be a good one, so the gap grows slowly: 100 probes take 16 s, and the gap
-//! stays at 2 % of the time that the failures have lasted.
+//! While a healthy peer does the work, the gap doubles after each probe. Otherwise the whole job is waiting and the
+//! next task may well succeed, so the gap grows slowly: 100 probes take 16 s, and the gap stays at 2 % of the time
+//! that the failures have lasted.
 
 use std::time::Duration;
 use work_queue::base::Backoff;
@@ -33,7 +33,8 @@ impl Pace {
         self.steep.step()
     }
 
-    /// The gap of one of `workers` that all probe. Together they keep the pace of a lone worker.
+    /// Returns the next gap for this worker when `workers` workers are probing. Together they probe as often as a
+    /// lone worker does.
     pub fn shared_by(&mut self, workers: usize) -> Duration {
         let mut gap = Duration::ZERO;
         for _ in 0..workers {
@@ -48,7 +49,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// How many probes each of `workers` makes within this time.
+    /// Returns how many probes each of `workers` workers makes within `seconds`.
     fn probes(workers: usize, seconds: u64) -> usize {
         let (mut pace, mut elapsed) = (Pace::default(), Duration::ZERO);
         let times = std::iter::repeat_with(|| {

@@ -1,7 +1,7 @@
 //! What a worker knows about the other workers of its queue.
 //!
-//! The circuit `breaker` and the placement of a `last_attempt` share one survey, whose result is
-//! reused for a while. A worker whose tasks all succeed never makes one.
+//! The circuit `breaker` and the placement of a `last_attempt` share one survey, whose result is reused for a
+//! while. A worker whose tasks all succeed never makes a survey.
 
 use super::thresholds::FIRST_ATTEMPTS_TO_TRIP;
 use crate::consumer::core::PeerSurvey;
@@ -19,8 +19,8 @@ const LIFETIME_PER_PEER: Duration = Duration::from_millis(100);
 /// A result is also used for this many times the duration of its survey, since tasks wait for it.
 const LIFETIME_FACTOR: u32 = 4;
 
-/// A peer is remembered through this many inconclusive surveys without its reply. A slow broker must
-/// not set a broken host loose, but peers that never reply must not block the job either.
+/// A peer is remembered through this many inconclusive surveys without its reply. A slow broker must not make a
+/// broken host believe that it has no peers, but peers that never reply must not block the job either.
 const MAX_MISSED_SURVEYS: u32 = 3;
 
 /// Another worker with a command.
@@ -57,11 +57,11 @@ impl Peer {
         }
     }
 
-    /// Whether the peer has a free slot, or has started a task within this time.
+    /// Whether the peer has a free slot, or has started a task within the last `time`.
     pub fn has_had_room_within(&self, time: Duration) -> bool {
         let status = &self.status;
         let is_recent = |task: &RunningTask| Duration::from_millis(task.age_ms) < time;
-        // A long list is cut, and lacks the latest tasks.
+        // A long list of running tasks is truncated, and then lacks the latest tasks.
         (status.tasks.len() as u64) < status.slots || status.tasks.iter().any(is_recent)
     }
 
@@ -87,7 +87,7 @@ pub(super) struct Peers {
     /// When the pending survey started.
     asked_at: Option<Instant>,
     fresh_until: Option<Instant>,
-    /// Some peer had succeeded, and was still doing well when such peers were last seen.
+    /// A task had succeeded on some peer, and at least one such peer was not failing when they were last seen.
     has_seen_success: bool,
 }
 
@@ -110,8 +110,8 @@ impl Peers {
         peers.any(|peer| peer.takes_tasks() && !peer.keeps_failing())
     }
 
-    /// The peers that could run a last attempt. One that has succeeded counts even if it keeps
-    /// failing, because the retries of bad tasks gather at the end of a job.
+    /// Returns the peers that could run a last attempt. A peer on which a task has succeeded counts even if it
+    /// keeps failing, because the retries of bad tasks gather at the end of a job.
     pub fn candidates(&self) -> impl Iterator<Item = &Peer> {
         let peers = self.by_id.values();
         peers.filter(|peer| peer.takes_tasks() && (peer.has_succeeded() || !peer.keeps_failing()))
@@ -125,12 +125,12 @@ impl Peers {
         }
     }
 
-    /// Whether some peer was seen to succeed, and none that has is left.
+    /// Whether tasks have succeeded on some peers, and none of those peers takes tasks any more.
     pub fn have_successful_ones_left(&self) -> bool {
         self.has_seen_success && !self.candidates().any(Peer::has_succeeded)
     }
 
-    /// Returns false if a survey is pending already.
+    /// Records the start of a survey. Returns false if a survey is already pending.
     pub fn start_survey(&mut self, now: Instant) -> bool {
         let is_new = self.asked_at.is_none();
         self.asked_at.get_or_insert(now);

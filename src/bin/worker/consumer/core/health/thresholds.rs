@@ -38,12 +38,12 @@ pub(super) struct Streak {
 }
 
 impl Streak {
-    /// The number of different tasks that have failed.
+    /// Returns the number of different tasks that have failed.
     pub fn len(&self) -> usize {
         self.tasks.len().max(self.first_attempts)
     }
 
-    /// The exit status and last line of stderr of the latest failure, escaped.
+    /// Returns the exit status and the error line of stderr of the latest failure, escaped.
     pub fn last_error(&self) -> &str {
         &self.last_error
     }

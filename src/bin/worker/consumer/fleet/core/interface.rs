@@ -36,18 +36,18 @@ pub enum Notice {
     NotPaused,
     /// The circuit breaker has closed.
     Recovered,
-    /// Whether the worker holds tasks although the broker counts no consumer of it.
+    /// Whether the worker holds tasks although the broker counts none of its consumers.
     Uncounted(bool),
     /// The broker does not allow the worker to receive requests, for this reason.
     RequestsRefused(String),
-    /// The cancellation with this timestamp has hit a running task.
+    /// The cancellation with this timestamp has terminated a running task.
     Terminated(u64, TerminatedTask),
     /// Time has passed.
     Time,
 }
 
 impl Notice {
-    /// What the fleet must know of an event of the worker's core.
+    /// Converts an event of the worker's core into a notice, if the event concerns the fleet.
     pub fn of(event: &Event) -> Option<Self> {
         match event {
             Event::Paused { .. } => Some(Self::Paused),
@@ -114,7 +114,7 @@ pub enum Command {
     Send(Outbound),
 }
 
-/// One optional job of the listener. Each needs its own permissions and may fail alone.
+/// One optional job of the listener. Each duty needs its own permissions, and may fail independently of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Duty {
     /// Poll whether the stream exists.

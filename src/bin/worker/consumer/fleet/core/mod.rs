@@ -32,14 +32,14 @@ use visibility::Visibility;
 use work_queue::base::{Fault, Limit};
 use work_queue::queues::Declare;
 
-/// How often the workers of a queue announce that a breaker has closed, at most.
+/// The shortest time between two announcements, by any workers of a queue, that a circuit breaker has closed.
 const RECOVERY_INTERVAL: Duration = Duration::from_secs(5);
 
 pub struct Settings {
     /// With [`Declare::No`] the fleet does nothing.
     pub declare: Declare,
     pub host: String,
-    /// The name that `-S` has for the host, or nothing.
+    /// The name by which `-S` refers to the host; empty without `-S`.
     pub alias: String,
     pub pid: u32,
     /// False for workers that simulate work, or that do not acknowledge after the task.
@@ -81,7 +81,7 @@ impl Fleet {
         self.actions.pop_front()
     }
 
-    /// When the fleet needs a [`Notice::Time`].
+    /// Returns when the fleet needs a [`Notice::Time`].
     pub fn wakes_at(&self) -> Option<Instant> {
         let timers = [self.stream.state.deadline(), self.scarcity.next_expiry()];
         timers.into_iter().flatten().min()
@@ -130,7 +130,8 @@ impl Fleet {
         }
     }
 
-    /// The workers that recover because of an announcement do not repeat it.
+    /// Announces to all workers that this worker's breaker has closed, unless some worker has announced that
+    /// recently. Workers that recover because of an announcement therefore do not repeat it.
     fn announce_recovery(&mut self) {
         if self
             .recovered_at

@@ -48,7 +48,7 @@ impl Receipts {
         self.waiting.pop_front().map(|(_, reply_to)| reply_to)
     }
 
-    /// The tasks that the cancellations with this timestamp have terminated.
+    /// Returns the tasks that were terminated by cancellations with the timestamp `cancelled_at`.
     pub fn terminated_at(&self, cancelled_at: u64) -> Vec<TerminatedTask> {
         let matching = self.terminated.iter().filter(|(at, _)| *at == cancelled_at);
         matching.map(|(_, task)| task.clone()).collect()

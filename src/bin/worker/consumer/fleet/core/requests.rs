@@ -19,7 +19,7 @@ impl Fleet {
                 marker,
                 ..
             } => {
-                // The job ends with a survey of all workers.
+                // The job ends with a survey of all workers, so the responder connects in advance.
                 if (1..=SMALL_FLEET).contains(&workers)
                     && !self.scarcity.contains(Limit::Connections)
                 {
@@ -107,7 +107,8 @@ impl Fleet {
         }
     }
 
-    /// The status is queried by an action, so that it includes the effects of the earlier ones.
+    /// Queues a reply to `to`. The status is queried by an action, so that it includes the effects of earlier
+    /// actions.
     fn queue_reply(&mut self, to: ReplyAddress, outcome: Outcome) {
         self.actions
             .push_back(Action::QueryStatus(PendingReply { to, outcome }));

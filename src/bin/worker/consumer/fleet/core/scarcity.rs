@@ -48,7 +48,7 @@ impl Scarcity {
     }
 }
 
-/// The warning that a worker prints when it releases `resource`.
+/// Returns the warning that a worker prints when it releases `resource`.
 pub fn warning(resource: Limit) -> String {
     let name = match resource {
         Limit::Connections => "connection",

@@ -22,7 +22,7 @@ pub(super) struct Stream {
     is_paused: bool,
     /// The current failure to read the stream has been reported.
     has_warned: bool,
-    /// Why the stream cannot be read, unless it was deleted and so has nothing to obey.
+    /// Why the stream cannot be read. A deleted stream is no error, because it has no cancellations or pauses.
     pub error: Option<String>,
     /// A refresh request arrived during a failure, and is refused if the next attempt fails too.
     pub is_last_attempt: bool,
@@ -33,7 +33,8 @@ pub fn is_permanent(fault: &Fault) -> bool {
     is_deleted(fault) || matches!(fault.kind, Kind::Refused | Kind::Config)
 }
 
-/// A stream that is still recovering also causes a 404, but a transient one.
+/// Whether `fault` means that the stream was deleted. A stream that is still recovering also causes a 404, but that
+/// error is transient.
 fn is_deleted(fault: &Fault) -> bool {
     !fault.is_transient() && fault.reply().is_some_and(|reply| reply.code == 404)
 }

@@ -40,7 +40,7 @@ impl StreamState {
         }
     }
 
-    /// Until when tasks wait; `None` if they may start.
+    /// Returns until when tasks must wait, or `None` if they may start.
     pub fn deadline(self) -> Option<Instant> {
         match self {
             Self::Probing { deadline } | Self::Reading { deadline } => Some(deadline),
@@ -52,7 +52,7 @@ impl StreamState {
         !matches!(self, Self::Probing { .. } | Self::Absent)
     }
 
-    /// The state after a temporary failure. Repeated failures do not extend the wait.
+    /// Returns the state after a temporary failure. Repeated failures do not extend the wait.
     pub fn after_failure(self, now: Instant) -> Self {
         match self {
             Self::UpToDate => Self::reading(now),
@@ -61,7 +61,7 @@ impl StreamState {
         }
     }
 
-    /// The state in which tasks run regardless, once the deadline has passed.
+    /// Returns the state in which tasks run without the stream, if the deadline has passed.
     pub fn expired(self, now: Instant) -> Option<Self> {
         match self {
             Self::Probing { deadline } if now >= deadline => Some(Self::Absent),

@@ -1,7 +1,8 @@
 //! Keeps a worker countable for `worker wait`, `stop` and `delete`, or warns that it is not.
 //!
-//! A worker is normally on the roster. Without permission for that, it is counted as a consumer of
-//! the work queue, and while it does not consume, as one of `Auxiliary::Unlisted`.
+//! A worker is normally on the roster, a queue whose consumers are the workers that reply to requests. A worker
+//! that lacks the permission for that is counted as a consumer of the work queue. While it does not consume tasks,
+//! it is counted as a consumer of `Auxiliary::Unlisted`.
 
 use super::Fleet;
 use work_queue::base::Limit;
@@ -24,7 +25,7 @@ impl Visibility {
 }
 
 impl Fleet {
-    /// The value of the latest [`super::Notice::Uncounted`].
+    /// Returns the value of the latest [`super::Notice::Uncounted`].
     pub fn is_uncounted(&self) -> bool {
         self.visibility.is_uncounted
     }

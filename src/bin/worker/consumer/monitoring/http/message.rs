@@ -10,14 +10,12 @@ const BAD_REQUEST: &str = "400 Bad Request";
 const METHOD_NOT_ALLOWED: &str = "405 Method Not Allowed";
 const TOO_LARGE: &str = "431 Request Header Fields Too Large";
 
-/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
     /// The status code and reason phrase.
     pub status: &'static str,
     /// The media type of the body.
     pub content_type: &'static str,
-    /// The response body.
     pub body: String,
 }
 

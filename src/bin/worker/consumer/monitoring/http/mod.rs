@@ -1,7 +1,7 @@
 //! A minimal HTTP server for metrics and health probes.
 //!
-//! Each client gets a thread and a deadline, so a slow or silent one occupies only its own
-//! connection. The number of connections, their duration and the request size are all bounded.
+//! Each client gets a thread and a deadline, so a slow or silent client occupies only its own connection. The
+//! number of connections, their duration and the request size are all bounded.
 
 mod listener;
 mod message;
