@@ -151,6 +151,7 @@ fn only_a_start_that_may_have_failed_on_the_data_advises_moving_it() {
     assert!(advises("{case_clause,eof}", true));
     assert!(!advises("{case_clause,eof}", false));
     assert!(!advises("failed_to_prepare_configuration", true));
+    assert!(!advises("Killed", true));
     assert!(!advises("{cannot_listen,eaddrinuse}", true));
 }
 

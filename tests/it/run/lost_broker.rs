@@ -72,11 +72,12 @@ fn inputs_that_are_gone_from_the_queue_are_sent_again() {
 #[test]
 fn pruning_keeps_the_ledger_of_a_line() {
     let user = User::new();
-    user.again("", "a").expect(0);
+    user.again("", "a c").expect(0);
     let name = user.latest_name();
+    user.start("", "by-hand").ended().expect(0);
     user.bash("for _ in 1 2 3 4; do for _ in 1 2 3 4 5; do worker run true ::: a & done; wait; done; worker run true ::: a").expect(0);
     user.worker(&format!("history -q {name}")).expect(73);
-    assert_eq!(user.again("", "a b").expect(0).stdout, outputs("b"));
+    assert_eq!(user.again("", "a by-hand b").expect(0).stdout, outputs("b"));
 }
 
 /// Each call has a name, a machine ID and processes of its own, so its broker is killed when it ends.

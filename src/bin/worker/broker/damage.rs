@@ -10,7 +10,7 @@ use work_queue::history::now_ms;
 pub(super) const DATA_DIRECTORY: &str = "data";
 
 const CONSEQUENCES: &str = "That loses the tasks of `new_task`, dead letters, results and histories. Jobs keep their \
-    ledgers and continue from their lines, which `worker jobs` prints. You can remove the moved data later";
+    ledgers and continue from their lines, which `worker jobs` prints; such a line needs its list again, even if that came from a pipe. You can remove the moved data later";
 
 /// What must be moved aside.
 #[derive(Clone, Copy, PartialEq, Eq)]

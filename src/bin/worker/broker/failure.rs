@@ -13,12 +13,16 @@ use work_queue::base::redact;
 /// An Erlang term can fill many screens.
 const MAX_CHARS: usize = 300;
 
-/// The words by which RabbitMQ blames its settings or a port.
-const OTHER_CAUSES: [&str; 4] = [
+/// These words in the output of a failed start blame the settings, a port, a permission or a signal.
+const OTHER_CAUSES: [&str; 8] = [
     "failed_to_prepare_configuration",
     "failed_to_parse_",
     "eaddrinuse",
     "dist_port_already_used",
+    "failed to open log file",
+    "eacces",
+    "Killed",
+    "Terminated",
 ];
 
 /// The sentence on a broker that has died after its start.

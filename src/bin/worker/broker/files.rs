@@ -35,6 +35,14 @@ pub(super) fn check_not_exhausted(directory: &Path) -> Result<(), Fault> {
 }
 
 fn exhausted(directory: &Path, files: OpenFiles) -> Fault {
+    if files.limit_after_restart() > files.limit {
+        let text = format!(
+            "the private broker has run out of its {} open files; after this line, it starts with a higher limit:",
+            files.limit
+        );
+        return Fault::new(Kind::Unreachable, text)
+            .with_commands(vec!["worker broker stop".to_owned()]);
+    }
     let text = format!(
         "the private broker has run out of its {} open files, of which each old job keeps some. {}. \
          Otherwise",

@@ -274,7 +274,7 @@ fn start(
             other_series(&format!(" ({cause})"))
         } else if had_data && explanation.may_be_damage {
             let text = format!(
-                "RabbitMQ has exited: {cause}. Its data may be damaged, as by a power cut. To start anew"
+                "RabbitMQ has exited: {cause}. If the next start fails in the same way, its data may be damaged, as by a power cut. To start anew"
             );
             with_remedy(Kind::Unreachable, &text, path, Unusable::Data)
         } else {

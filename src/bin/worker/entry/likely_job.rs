@@ -7,7 +7,7 @@ use std::env;
 use std::io::{self, IsTerminal as _};
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{Kind, interrupt_handle, quoted};
-use work_queue::output::Report;
+use work_queue::output::{Report, is_stdout_piped};
 use work_queue::queues::{QueueName, inspect_briefly};
 
 /// The options that show that a queue is meant.
@@ -66,7 +66,7 @@ pub(super) fn guess(action: &Action, args: &EntryArgs, report: &Report) -> Guess
     }
     // A script may use a status as a probe, and must then get the answer for its queue.
     let is_probe = matches!(action, Action::Status(_));
-    if action.only_shows() && (report.is_terminal() || !is_probe) {
+    if action.only_shows() && (report.is_terminal() || (is_stdout_piped() && !is_probe)) {
         report.note(&format!("showing job {name}, the latest in this directory"));
         return Guess::Job(name);
     }

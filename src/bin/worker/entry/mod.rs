@@ -39,9 +39,9 @@ pub fn run(args: &EntryArgs, report: &mut Report) -> anyhow::Result<ExitCode> {
     match &args.subcommand {
         Some(WorkerCommand::Jobs(own)) => {
             let common = &args.worker.common;
-            let select = |name| run::select_job(name, common, &args.given, report);
-            match args.job.as_ref().map(select).transpose()? {
-                Some((job, common)) => run::list_jobs(own, Some(&job.name), &common, report),
+            let locate = |name| run::locate_job(name, common, &args.given, report);
+            match args.job.as_ref().map(locate).transpose()? {
+                Some((job, _, common)) => run::list_jobs(own, Some(&job.name), &common, report),
                 None => run::list_jobs(own, None, common, report),
             }
         }

@@ -38,6 +38,8 @@ fn damaged_data_is_moved_aside_by_the_printed_lines_and_jobs_continue() {
     let listed = owner.worker("jobs --log-format json").expect(69);
     let job = &listed.events("job")[0];
     assert_eq!((&job["done"], &job["left"]), (&1.into(), &1.into()));
+    let named = owner.worker("jobs --job half").expect(69);
+    assert!(named.stdout.contains("half"), "{named}");
     let listed = listed.says("That loses").says("continue from their lines");
     assert!(owner.file("data").exists());
     assert!(!steps(&listed).contains("state.json"), "{listed}");

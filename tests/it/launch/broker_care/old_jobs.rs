@@ -38,6 +38,10 @@ fn a_new_job_is_refused_before_the_broker_runs_out_of_files() {
     let long_form = owner.worker("run --resume -q old1 sh task ::: a b");
     long_form.expect(0).says("2 done");
 
+    let listed = owner.worker("jobs --delete-older-than 0");
+    listed
+        .expect(1)
+        .says("1 finished job that --resume has used, such as old1");
     let deleted = owner.worker("jobs --delete-older-than 0 --yes").expect(0);
     assert_eq!(deleted.stdout.matches("Deleted job").count(), jobs);
     assert_eq!(owner.worker("run echo ::: a").expect(0).stdout, "a\n");

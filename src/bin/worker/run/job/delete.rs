@@ -25,8 +25,11 @@ pub fn delete_jobs(
         return Ok(ExitCode::DONE);
     }
     if consent == Consent::Missing {
+        warn_about_ledgers(jobs, report);
         let jobs = counted(jobs.len() as u64, "job");
-        let text = format!("nothing was deleted; to delete {jobs} with all inputs, add --yes");
+        let text = format!(
+            "nothing was deleted; to delete {jobs} with their ledgers and queues, add --yes"
+        );
         return Err(Fault::new(Kind::Other, text));
     }
     let mut code = ExitCode::DONE;
@@ -47,6 +50,19 @@ pub fn delete_jobs(
         }
     }
     report.result().map(|()| code)
+}
+
+/// Names the finished jobs that a line with `--resume` still relies on.
+fn warn_about_ledgers(jobs: &[&Job], report: &Report) {
+    let is_relied_on = |job: &&&Job| job.record.keeps_ledger && job.record.has_succeeded();
+    let mut relied_on = jobs.iter().filter(is_relied_on);
+    if let Some(first) = relied_on.next() {
+        report.warn_always(&format!(
+            "this includes {} that --resume has used, such as {}; after the deletion, such a line runs all its inputs again",
+            counted(1 + relied_on.count() as u64, "finished job"),
+            first.name
+        ));
+    }
 }
 
 fn delete(job: &Job, connector: &Connector, report: &Report) -> Result<(), Fault> {

@@ -68,7 +68,7 @@ pub fn list_jobs(
     let api = Address::given(args.management.clone())?;
     let broker = Broker::open(common, &args.given, report);
     if broker.is_err() && args.delete_older_than.is_none() {
-        offline::print_from_ledgers(common, report);
+        offline::print_from_ledgers(only, common, report);
     }
     let broker = broker?;
     let interrupt = on_signal(SignalEscalation::FIRST, || {})?;

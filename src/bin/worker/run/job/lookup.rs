@@ -33,13 +33,24 @@ pub fn select_job(
     given: &[GivenOption],
     report: &Report,
 ) -> anyhow::Result<(Job, Common)> {
-    let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
-    announce(name, &job, report);
-    let mut common = reach_job(&job, reach, common, given, report)?;
+    let (job, reach, mut common) = locate_job(name, common, given, report)?;
     if reach == Reach::Private {
         common = common.for_queue(job.name.clone(), private::running_url(report)?);
     }
     Ok((job, common))
+}
+
+/// Like [`select_job`], but starts no broker.
+pub fn locate_job(
+    name: &QueueName,
+    common: &Common,
+    given: &[GivenOption],
+    report: &Report,
+) -> Result<(Job, Reach, Common), Fault> {
+    let (job, reach) = find_job(name, common, report)?.ok_or_else(|| no_job(name))?;
+    announce(name, &job, report);
+    let common = reach_job(&job, reach, common, given, report)?;
+    Ok((job, reach, common))
 }
 
 /// The job of `--job`.

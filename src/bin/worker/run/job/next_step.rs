@@ -19,8 +19,17 @@ pub(super) fn note(job: &Job, figures: Figures, has_queue: bool, broker: &Broker
     };
     let is_gone = figures.state == State::Failed && figures.dead == 0;
     let needs_list = is_gone || !has_queue || figures.state == State::Incomplete;
+    let line = broker.next_line(job, needs_list);
     report.note(&text);
-    report.line_on_stderr(&format!("  {}", broker.next_line(job, needs_list)));
+    report.line_on_stderr(&format!("  {line}"));
+    if let Some(placeholder) = ["<INPUTS>", "<LIST>"]
+        .into_iter()
+        .find(|it| line.contains(it))
+    {
+        report.note(&format!(
+            "replace {placeholder} with the job's whole list, which the job does not keep"
+        ));
+    }
 }
 
 /// Mentions the inputs that are left only because they wait for a retry. No column of the table shows them.

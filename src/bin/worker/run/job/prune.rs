@@ -1,6 +1,7 @@
 //! Deletes old jobs that have succeeded. Of a job that keeps its ledger, only the queues go.
 
 use super::broker::deletion_config;
+use super::record::Kinship;
 use super::store::Job;
 use super::transition::Transition;
 use crate::admin;
@@ -17,13 +18,35 @@ pub fn prune(earlier: &[Job], connector: &Connector, report: &mut Report) {
     let connector = connector.without_retries();
     let old = earlier.iter().skip(KEPT_JOBS - 1);
     for job in old.filter(|job| job.record.has_succeeded() && !job.record.queues.is_pruned) {
-        if delete(job, &connector, report).is_err_and(|fault| fault.is_transient()) {
+        if delete(job, amends_line(job, earlier), &connector, report)
+            .is_err_and(|fault| fault.is_transient())
+        {
             return;
         }
     }
 }
 
-fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), Fault> {
+/// Whether `job` has run a few inputs by hand since the last call of a line with `--resume`. The next call of that line
+/// needs its results. A run of most of the list is not kept, because such runs may come every day.
+fn amends_line(job: &Job, earlier: &[Job]) -> bool {
+    let own = &job.record;
+    earlier.iter().map(|other| &other.record).any(|line| {
+        line.keeps_ledger
+            && line.started_ms < own.started_ms
+            && own
+                .sent
+                .zip(line.sent)
+                .is_none_or(|(own, all)| own <= all / 2)
+            && line.kinship(own) == Some(Kinship::SameLine)
+    })
+}
+
+fn delete(
+    job: &Job,
+    amends_line: bool,
+    connector: &Connector,
+    report: &mut Report,
+) -> Result<(), Fault> {
     let Some(lock) = job.try_lock()? else {
         return Ok(());
     };
@@ -35,7 +58,7 @@ fn delete(job: &Job, connector: &Connector, report: &mut Report) -> Result<(), F
     if !admin::delete_if_empty(&deletion_config(connector, &job, report)?, report)? {
         return Ok(());
     }
-    if job.record.keeps_ledger {
+    if job.record.keeps_ledger || amends_line {
         return job.advance(Transition::Pruned);
     }
     job.remove(lock);

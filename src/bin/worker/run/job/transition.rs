@@ -138,7 +138,10 @@ impl Record {
                 }
             }
             Transition::Concluded(outcome) => self.conclude(outcome),
-            Transition::Pruned => self.queues.is_pruned = true,
+            Transition::Pruned => {
+                self.queues.is_pruned = true;
+                self.keeps_ledger = true;
+            }
         }
     }
 

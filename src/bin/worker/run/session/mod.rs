@@ -40,7 +40,7 @@ use work_queue::amqp::Connection;
 use work_queue::amqp::connector::{Connector, RetryFor};
 use work_queue::base::{ExitCode, Fault, Kind, is_interrupted, sleep_until};
 use work_queue::new_task::joblog::LogMode;
-use work_queue::output::{Report, Verbosity};
+use work_queue::output::Report;
 use work_queue::queues::{Auxiliary, QueueName, inspect_briefly};
 
 /// How often the queue is counted while there is a sender and no worker.
@@ -87,7 +87,7 @@ impl<'a> Session<'a> {
     /// Sends the list, if there is one, and runs the tasks.
     pub fn run(mut self, origin: Origin, report: &mut Report) -> anyhow::Result<ExitCode> {
         let is_new = matches!(origin, Origin::New(_));
-        self = self.admit(&origin, report)?;
+        crowding::remind(self.broker, report);
         let (feed, is_first_call, earlier_options) = match origin {
             Origin::New(feed) => (Some(*feed), self.job.record.keeps_ledger, None),
             Origin::Later {
@@ -189,23 +189,6 @@ impl<'a> Session<'a> {
             errors,
         };
         conclusion.finish(Some(&config), report)
-    }
-
-    /// Removes a new job again if old jobs have left the broker no room for it.
-    fn admit(self, origin: &Origin, report: &Report) -> Result<Self, Fault> {
-        let check = || crowding::check_room(self.broker, report);
-        let Some(Err(refusal)) = matches!(origin, Origin::New(_)).then(check) else {
-            crowding::remind(self.broker, report);
-            return Ok(self);
-        };
-        let interrupt = &self.signals.first;
-        let connector = self.broker.connector(admin::RETRY_FOR, interrupt, None)?;
-        let config = admin_config(&connector, &self.job.name)?;
-        let mut silent = report.for_thread(Verbosity::Quiet);
-        if admin::delete_if_empty(&config, &mut silent).unwrap_or(false) {
-            self.job.remove(self.lock);
-        }
-        Err(refusal)
     }
 
     /// These fields only serve messages, so a failure stops nothing. The conclusion replaces the reason.

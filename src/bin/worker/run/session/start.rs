@@ -7,6 +7,7 @@ use super::{Origin, Session};
 use crate::admin;
 use crate::observe::Leftovers;
 use crate::run::job::broker::{Broker, with_connection};
+use crate::run::job::crowding;
 use crate::run::job::ledger::matching::Matcher;
 use crate::run::job::ledger::{Ledger, Order};
 use crate::run::job::line_lock::LineLock;
@@ -110,6 +111,7 @@ impl NewJob<'_> {
             .transpose()?;
         let (record, program) = (&self.record, self.plan.work.program());
         let broker = Broker::for_new_job(common, &request.given, report)?;
+        crowding::check_room(&broker, report)?;
         if self.plan.work.runs_inputs() && !broker.is_private {
             report.warn("each input is a command, so whoever can send to the job's queue can run commands as you");
         }

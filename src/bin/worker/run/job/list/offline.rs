@@ -7,11 +7,14 @@ use crate::run::job::counts::{Figures, Progress};
 use crate::run::job::store::Job;
 use work_queue::cli::Common;
 use work_queue::output::Report;
+use work_queue::queues::QueueName;
 
 /// Leaves out what cannot be read, because the broker's error follows in any case.
-pub(super) fn print_from_ledgers(common: &Common, report: &mut Report) {
+pub(super) fn print_from_ledgers(only: Option<&QueueName>, common: &Common, report: &mut Report) {
     let jobs = store(common, report).map(|store| store.jobs());
-    let rows: Vec<Row> = jobs.into_iter().flatten().rev().filter_map(row).collect();
+    let mut jobs = jobs.unwrap_or_default();
+    jobs.retain(|job| only.is_none_or(|name| job.name == *name));
+    let rows: Vec<Row> = jobs.into_iter().rev().filter_map(row).collect();
     print(&rows, &[], report);
     if !rows.is_empty() {
         report.note("the broker does not start, so this is from the ledgers, where failed inputs count as left");
