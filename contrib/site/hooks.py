@@ -16,6 +16,8 @@ def on_page_markdown(markdown: str, page: Any, **_context: object) -> str:
     """Replaces the help texts of the command reference by text that wraps, with a heading for each option."""
     if page.file.src_uri != REFERENCE:
         return markdown
+    # Many options share a word with a topic, whose own page should be the first result of a search.
+    page.meta["search"] = {"boost": 0.5}
     return re.sub(r"^(#+ (.*)\n\n)```text\n((?s:.*?))^```", help_section, markdown, flags=re.MULTILINE)
 
 
