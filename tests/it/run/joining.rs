@@ -25,7 +25,10 @@ fn a_worker_joins_with_the_command_the_directory_and_the_options_of_the_job() {
     user.wait_until_ran("a bad slow");
     user.write("go", "");
     let joined = joined.ended().expect(0).says("is printed here");
-    assert_eq!(joined.says(": 2 done").stdout, outputs("a") + "begin bad\n");
+    assert_eq!(
+        joined.says("this worker: 2 done").stdout,
+        outputs("a") + "begin bad\n"
+    );
     let run = run.ended().expect(0).says("3 done");
     assert_eq!(
         run.says("other workers did 2 inputs").stdout,
@@ -39,6 +42,10 @@ fn joining_refuses_what_would_run_the_inputs_in_another_way() {
     let user = User::new();
     user.worker("--job x -- true").expect(2).says("no COMMAND");
     user.worker("--job x --ack auto").expect(2).says("--ack");
+    user.worker("--job x --output y/{}")
+        .expect(2)
+        .says("--output cannot change");
+    user.worker("--output y/{}").expect(2).says("COMMAND");
     user.worker("--job x").expect(73).says("there is no job");
 
     let mut command = user.command("run -j 1");
@@ -158,4 +165,77 @@ fn a_joined_worker_leaves_the_files_to_the_same_line_typed_again() {
     user.write("go", "");
     joined.ended().expect(75).says(": 1 done");
     second.stopped();
+}
+
+/// A run with one slot, whose commands wait for the file `go`.
+fn start_with_output(user: &User, options: &str, inputs: &str) -> Running {
+    let mut command = user.command(&format!("run -j 1 --prefetch 1 --grace 10ms {options}"));
+    let line = "echo {} >> ran; until [ -e go ]; do sleep 0.02; done; echo old > {out}";
+    command.args([line, ":::"]).args(inputs.split(' '));
+    env::spawn(command)
+}
+
+#[test]
+fn a_joined_worker_leaves_the_files_to_a_corrected_command() {
+    let user = User::new();
+    let first = start_with_output(&user, "--output {}.txt", "a b c");
+    user.wait_until_ran("a");
+    let joined = env::spawn(user.command("--job last --grace 1m"));
+    user.wait_until_ran("a b");
+    first.stopped().expect(75);
+    user.bash("worker run --output {}.txt 'echo new {} > {out}' ::: a b c")
+        .expect(0);
+    joined.ended().expect(75).says("makes the same files");
+    assert_eq!(user.bash("cat *.txt").stdout, "new a\nnew b\nnew c\n");
+}
+
+#[test]
+fn a_joined_worker_keeps_the_workdir() {
+    let user = User::new();
+    let mut command = user.command("run -S 1/: --prefetch 1 --workdir");
+    let line = "echo {} >> ../ran; until [ {} != a ] || [ -e c ]; do sleep 0.02; done; touch {}";
+    command
+        .arg(user.path("other"))
+        .args([line, ":::", "a", "b", "c"]);
+    let run = env::spawn(command);
+    user.wait_until_ran("a");
+    user.worker("--job last").expect(0);
+    run.ended().expect(0);
+    assert_eq!(user.bash("ls other").stdout, "a\nb\nc\n");
+}
+
+#[test]
+fn a_plain_worker_without_the_option_does_not_hide_a_collision() {
+    let user = User::new();
+    let run = start_with_output(&user, "--output {.}.txt", "a.mov a.avi");
+    user.wait_until_ran("a.mov");
+    let name = user.latest_name();
+    let plain = user.worker(&format!("-q {name} --history --max-tasks 1 -- touch {{}}"));
+    assert!(plain.stdout.contains("belongs to input 1"), "{plain}");
+    user.write("go", "");
+    run.ended().expect(1);
+    assert!(!user.path("a.avi").exists());
+}
+
+#[test]
+fn a_joined_worker_says_that_the_list_was_cut_short() {
+    let user = User::new();
+    user.bash("mkfifo list");
+    let mut options = std::fs::File::options();
+    let mut list = options
+        .read(true)
+        .write(true)
+        .open(user.path("list"))
+        .unwrap();
+    std::io::Write::write_all(&mut list, b"a\n").unwrap();
+    let mut command = user.command("run -a list");
+    command.arg("echo {} >> ran");
+    let mut run = env::spawn(command);
+    user.wait_until_ran("a");
+    let mut joined = env::spawn(user.command("--job last"));
+    joined.message("joining job");
+    run.kill();
+    let message = joined.message("before its whole list was sent");
+    assert!(message.contains("worker run --resume"), "{message}");
+    joined.stopped();
 }

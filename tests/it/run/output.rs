@@ -217,5 +217,5 @@ fn output_that_went_elsewhere_is_reported() {
     let other = format!("--history --max-tasks 1 -q {} -- true", user.latest_name());
     user.worker(&other).expect(0);
     let resumed = user.worker("run --resume").expect(0).says("2 done");
-    resumed.says("the output of 1 successful input is missing");
+    resumed.says("another worker has printed the stdout of 1 successful input");
 }

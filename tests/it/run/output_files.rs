@@ -250,3 +250,80 @@ fn a_pipe_is_never_replaced() {
     user.bash(line).expect(1).says("no regular file");
     user.bash("test -p a").expect(0);
 }
+
+#[test]
+fn the_only_copy_of_a_moved_input_is_kept_and_named() {
+    let user = User::new();
+    let copies = || user.bash("cat out/.wq-*/*/a").stdout;
+    user.write("a", "only");
+    let line = "worker run --output out/{} 'mv {} {out} && test -e go' ::: a";
+    user.bash(line).expect(1).says("is kept in `out/.wq-");
+    user.bash(line).expect(1).says("is kept in `out/.wq-");
+    user.bash("echo new > a; touch go");
+    user.bash(line).expect(0);
+    assert_eq!(copies(), "only\n");
+}
+
+#[test]
+fn a_moved_input_outlasts_a_kill_even_beside_an_older_result() {
+    let user = User::new();
+    user.bash("mkdir out; touch -d -1min out/a; echo only > a");
+    let mut command = user.command("run --output out/{}");
+    command.args(["mv {} {out} && echo {} >> ran && sleep 600", ":::", "a"]);
+    let mut killed = env::spawn(command);
+    user.wait_until_ran("a");
+    killed.kill();
+    let resumed = user.worker("run --resume");
+    resumed.expect(1).says("is kept in `out/.wq-");
+    assert_eq!(user.bash("cat out/.wq-*/*/a").stdout, "only\n");
+}
+
+#[test]
+fn a_final_name_that_a_failed_command_wrote_is_never_up_to_date() {
+    let user = User::new();
+    let line = "worker run --output out/{} \
+        'test -e go || { echo half > out/{}; exit 1; }; touch {out}' ::: a";
+    user.bash(line).expect(1).says("`out/a` may be incomplete");
+    user.bash(line).expect(1).says("`out/a` may be incomplete");
+    user.bash("rm out/a; touch go");
+    user.bash(line).expect(0).says("1 done");
+    assert_eq!(listing(&user), "a");
+}
+
+#[test]
+fn another_template_is_a_change_of_a_named_job_and_no_repeat_of_a_line() {
+    let user = User::new();
+    let call = |options| user.worker(&format!("run --resume {options} touch {{out}} ::: a"));
+    call("--output one/{}").expect(0);
+    let other = call("--output two/{}").expect(0);
+    assert!(!other.stderr.contains("warning"), "{other}");
+    let options = format!("--quiet -q {} --output three/{{}}", user.latest_name());
+    call(&options).expect(0).says("changes; it had `two/{}`");
+}
+
+#[test]
+fn outputs_collide_in_any_spelling_and_inside_one_another() {
+    let user = User::new();
+    let line = "mkdir s; ln -s . link; worker run --output {.}.mp4 'touch {out}; :' \
+        ::: a.mov $PWD/a.avi s/../a.mkv link/a.ogv s/a.mov";
+    let ended = user.bash(line).expect(1);
+    ended.says("2 done, 3 failed").says("`{}.mp4`");
+    let line = "worker run --output out/{} 'mkdir {out}; :' ::: d/e d d/f g g/h";
+    user.bash(line).expect(1).says("3 done, 2 failed");
+}
+
+#[test]
+fn an_unfinished_input_owns_its_output_only_if_the_file_exists() {
+    let user = User::new();
+    let call = |inputs| {
+        let line = "worker run --resume --retries 0 --output {.}.o 'test -e go && touch {out}'";
+        user.bash(&format!("{line} ::: {inputs}"))
+    };
+    call("a.mov b.mov").expect(1);
+    // This is what a kill between the rename and the ledger's entry leaves.
+    user.bash("touch a.o go");
+    call("a.avi b.avi")
+        .expect(1)
+        .says("`a.o` belongs to input 1");
+    assert!(user.path("b.o").exists());
+}

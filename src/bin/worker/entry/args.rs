@@ -5,6 +5,7 @@ use crate::broker::BrokerArgs;
 use crate::consumer::WorkerArgs;
 use crate::run::{self, JobsArgs, RunArgs};
 use crate::ssh::HOST_LIST_TIP;
+use clap::builder::Resettable;
 use clap::{Command, Parser, Subcommand};
 use std::ffi::OsString;
 use work_queue::cli::{CommandLine, Common, GivenOption};
@@ -25,6 +26,8 @@ const USAGE: &str = "worker [OPTIONS] [-- COMMAND [ARG]...]
 #[derive(Debug, Parser)]
 #[command(name = "worker", version, max_term_width = 100, override_usage = USAGE)]
 #[command(mut_group("what_to_run", |group| group.arg("job")))]
+// With `--job`, `job_mistake` says that the option cannot change.
+#[command(mut_arg("output", |arg| arg.requires(Resettable::Reset).requires("what_to_run")))]
 #[command(
     disable_help_subcommand = true,
     subcommand_help_heading = "Subcommands"

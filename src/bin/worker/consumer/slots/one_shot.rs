@@ -42,7 +42,7 @@ const QUOTED_CSV: &str = "a task looks like CSV with quotes, which --colsep does
     file with `new_task --csv FILE` and name its columns with `worker --fields`";
 
 const INPUT_AS_OPTION: &str = "an input begins with a dash, so the command may take it for an option; \
-    if it is a file name, write `-- {}` or `./{}`";
+    if it is a file name, write `./{}`, or `-- {}` if the command accepts that";
 
 const BRACES_IN_SCRIPT: &str = "the script did not read its task, and its braces are passed as they \
     are; to fill them, write `--fields -- sh -c '… \"$1\"' sh {name}`, or likewise with --colsep; if \
@@ -80,7 +80,10 @@ pub(super) fn serve(slot: &Slot, requests: &Receiver<Request>) {
                 Some(template) => {
                     output_file::make(slot, template, &job.task, |it| start(Some(it)))
                 }
-                None => start(None),
+                None => match output_file::conflict(&job.task) {
+                    Some(reason) => Ok(ExitStatus::Impossible(reason).into()),
+                    None => start(None),
+                },
             };
             let is_large = run
                 .as_ref()

@@ -80,7 +80,7 @@ impl Others {
         }
         if count > 0 {
             report.warn_always(&format!(
-                "the output of {} is missing; another worker has printed it",
+                "another worker has printed the stdout of {}, so this run does not print it",
                 counted(count, "successful input")
             ));
         }

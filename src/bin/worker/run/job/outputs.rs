@@ -1,18 +1,22 @@
 //! Gives each file of `--output` to one input. A second input would otherwise find that file up to date.
 //!
 //! The first input of a list owns its output. A later list may have another order, so the job's directory
-//! remembers the owners, and an input that has succeeded keeps its output.
+//! remembers the owners, and an input keeps its output if it has succeeded or if the file exists.
+//!
+//! No output may be inside another, because a directory that was made as a parent would be up to date. So the first
+//! input below a directory owns that directory too, under a name with a final slash.
 
 use super::ledger::MAX_DIGESTS;
 use super::store::Job;
 use crate::template::{OUT_COLUMN, OutputTemplate};
 use ring::digest::{SHA256, digest};
+use std::cell::OnceCell;
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Write as _};
 use std::num::NonZeroU64;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Component, PathBuf};
+use std::path::{self, Component, Path, PathBuf};
 use work_queue::base::{Fault, Kind};
 use work_queue::new_task::Record;
 
@@ -26,42 +30,83 @@ struct Owner {
     /// Equal inputs share their output.
     input: [u8; 8],
     position: u64,
+    /// The input is from an earlier list and has no success, but it may have made its output just before a crash.
+    is_unfinished: bool,
 }
 
-/// The input of each output. No I/O.
+/// The input of each output.
 pub struct Owners {
     template: OutputTemplate,
-    owners: HashMap<OutputDigest, Owner>,
+    by_name: HashMap<OutputDigest, Owner>,
+    /// The directory in which the commands run.
+    workdir: PathBuf,
+    real_workdir: OnceCell<PathBuf>,
+    /// The directory of the latest output, as written and resolved. The next output is usually in it too.
+    latest_parent: Option<(PathBuf, PathBuf)>,
 }
 
 impl Owners {
     pub fn new(template: OutputTemplate) -> Self {
         Self {
             template,
-            owners: HashMap::new(),
+            by_name: HashMap::new(),
+            workdir: ".".into(),
+            real_workdir: OnceCell::new(),
+            latest_parent: None,
         }
     }
 
-    /// Marks `record` if another input owns its output. Otherwise returns the entry that makes it the owner.
-    pub fn claim(&mut self, record: &mut Record) -> Option<Entry> {
+    /// Marks `record` if another input owns its output. Otherwise returns the entries that make it the owner.
+    pub fn claim(&mut self, record: &mut Record) -> Vec<Entry> {
         // The worker reports an input that has no output.
-        let path = self.template.path(&record.body).ok()?;
-        let path: PathBuf = path
-            .components()
-            .filter(|it| *it != Component::CurDir)
-            .collect();
-        let output = short_digest(path.as_os_str().as_encoded_bytes());
+        let Some(name) = self.name_of(&record.body) else {
+            return Vec::new();
+        };
         let own = Owner {
             input: short_digest(&record.body),
             position: record.number,
+            is_unfinished: false,
         };
-        let owner = self.owners.entry(output).or_insert(own);
-        if owner.input != own.input {
-            record.same_output_as = NonZeroU64::new(owner.position);
-            return None;
+        let parents = || {
+            name.ancestors()
+                .skip(1)
+                .filter(|it| it.file_name().is_some())
+        };
+        let output = as_output(&name);
+        let rivals = [(output, &*name), (as_parent(&name), &*name)].into_iter();
+        let mut rivals = rivals.chain(parents().map(|it| (as_output(it), it)));
+        let exists = |name| self.workdir.join(name).symlink_metadata().is_ok();
+        let rival = rivals.find_map(|(digest, name)| {
+            let owner = self.by_name.get(&digest)?;
+            (owner.input != own.input && (!owner.is_unfinished || exists(name))).then_some(owner)
+        });
+        if let Some(rival) = rival {
+            record.same_output_as = NonZeroU64::new(rival.position);
+            return Vec::new();
         }
-        let entry = [&output[..], &own.input, &own.position.to_le_bytes()].concat();
-        entry.try_into().ok()
+        let mut entries = Vec::new();
+        for digest in parents().map(as_parent).chain([output]) {
+            let is_free = self.by_name.get(&digest).is_none_or(|it| it.is_unfinished);
+            if is_free {
+                self.by_name.insert(digest, own);
+            }
+            if is_free || digest == output {
+                let entry = [&digest[..], &own.input, &own.position.to_le_bytes()].concat();
+                entries.extend(Entry::try_from(entry));
+            }
+        }
+        entries
+    }
+
+    /// The name of an input's output in every spelling. It is relative if possible, because the job may move.
+    fn name_of(&mut self, body: &[u8]) -> Option<PathBuf> {
+        let path = self.template.path(body).ok()?;
+        let (parent, file) = (path.parent()?, path.file_name()?);
+        let workdir = self.real_workdir.get_or_init(|| resolve(&self.workdir));
+        let known = self.latest_parent.take().filter(|(it, _)| it == parent);
+        let resolved = known.unwrap_or_else(|| (parent.to_owned(), resolve(&workdir.join(parent))));
+        let real = self.latest_parent.insert(resolved).1.join(file);
+        Some(real.strip_prefix(workdir).unwrap_or(&real).to_owned())
     }
 }
 
@@ -74,10 +119,11 @@ pub struct Outputs {
 }
 
 impl Outputs {
-    /// Restores the owners that have succeeded.
+    /// Restores the owners of the earlier lists.
     pub fn open(job: &Job, template: OutputTemplate) -> Result<Self, Fault> {
         let ledger = job.read_ledger()?;
         let mut owners = Owners::new(template);
+        owners.workdir = job.record.workdir().unwrap_or(owners.workdir);
         let mut restore = || {
             // The batch tells jobs of one name apart.
             let path = job.file(&format!("outputs-{}", job.record.batch));
@@ -93,9 +139,20 @@ impl Outputs {
                     reader.read_exact(field)?;
                 }
                 let position = u64::from_le_bytes(position);
-                if position > 0 && ledger.has_succeeded(position) {
-                    let owner = Owner { input, position };
-                    owners.owners.entry(output).or_insert(owner);
+                let is_free = owners
+                    .by_name
+                    .get(&output)
+                    .is_none_or(|it| it.is_unfinished);
+                if position > 0 && is_free {
+                    let is_unfinished = !ledger.has_succeeded(position);
+                    owners.by_name.insert(
+                        output,
+                        Owner {
+                            input,
+                            position,
+                            is_unfinished,
+                        },
+                    );
                 }
             }
             io::Result::Ok(file)
@@ -119,8 +176,10 @@ impl Outputs {
         let mut entries = Vec::new();
         for record in records {
             // No later list can continue a longer job.
-            let entry = self.owners.claim(record);
-            entries.extend(entry.filter(|_| record.number <= MAX_DIGESTS));
+            let claimed = self.owners.claim(record);
+            if record.number <= MAX_DIGESTS {
+                entries.extend(claimed);
+            }
         }
         if entries.is_empty() {
             return Ok(());
@@ -130,6 +189,34 @@ impl Outputs {
         let synced = written.and_then(|()| self.file.sync_data());
         synced.map_err(|error| self.job.cannot_write(&error))
     }
+}
+
+/// The absolute path of `directory` without links and `..`. The directory need not exist.
+fn resolve(directory: &Path) -> PathBuf {
+    let directory = path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    let mut existing = directory.ancestors().filter_map(|ancestor| {
+        Some((
+            ancestor.canonicalize().ok()?,
+            directory.strip_prefix(ancestor).ok()?,
+        ))
+    });
+    let (mut real, rest) = existing.next().unwrap_or((PathBuf::new(), &directory));
+    for component in rest.components() {
+        if component == Component::ParentDir {
+            real.pop();
+        } else {
+            real.push(component);
+        }
+    }
+    real
+}
+
+fn as_output(name: &Path) -> OutputDigest {
+    short_digest(name.as_os_str().as_encoded_bytes())
+}
+
+fn as_parent(name: &Path) -> OutputDigest {
+    as_output(&name.join(""))
 }
 
 fn short_digest<const N: usize>(bytes: &[u8]) -> [u8; N] {

@@ -135,6 +135,11 @@ impl Record {
         Name::Workdir.value(&self.work().options).map(PathBuf::from)
     }
 
+    /// The template of `--output`.
+    pub fn output(&self) -> Option<OsString> {
+        Name::Output.value(&self.work().options).map(OsString::from)
+    }
+
     pub fn workdir_place(&self) -> Option<Place> {
         let place = self.places.workdir.clone();
         place.or_else(|| Some(Place::without_identity(&self.workdir()?)))
@@ -200,6 +205,10 @@ impl Record {
 
     /// What this job is to the `line` of a call, which is the record that a new job would get.
     pub fn kinship(&self, line: &Self) -> Option<Kinship> {
+        // Another template makes other files, so neither job has done the other's work.
+        if self.output() != line.output() {
+            return None;
+        }
         let is_same_command = self.command == line.command;
         if !is_same_command && as_one_word(&self.command) != as_one_word(&line.command) {
             return None;

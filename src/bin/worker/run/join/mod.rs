@@ -21,6 +21,8 @@ use crate::consumer::{self, JobEnd};
 use crate::terms;
 use sink::PrintingSink;
 use std::cell::RefCell;
+use std::env;
+use std::path::{Path, PathBuf};
 use watch::Sequel;
 use work_queue::base::{
     ExitCode, Fault, Kind, SignalEscalation, keep_hangup_ignored, on_signal, working_directory,
@@ -43,7 +45,7 @@ pub fn join_mistake(given: &[GivenOption]) -> Option<String> {
     let is_free = |option: &&GivenOption| FREE.iter().any(|scope| scope.has(&option.name));
     let fixed = given.iter().find(|option| !is_free(option))?;
     Some(format!(
-        "--{} cannot be used with --job, which runs inputs as the job does",
+        "--{} cannot change with --job, which runs inputs as the job does",
         fixed.name
     ))
 }
@@ -104,7 +106,8 @@ fn work_on(
     let progress = ProgressDisplay::start(config, worker.has_hosts(), report);
     let (tally, mut job) = (RefCell::default(), job.clone());
     let end = loop {
-        let sink = PrintingSink::new(&job, &run_options, &tally, report)?;
+        let resume_line = broker.next_line(&job, true);
+        let sink = PrintingSink::new(&job, &run_options, resume_line, &tally, report)?;
         match consumer::run_job(&worker, &sink, report) {
             Ok(JobEnd::Finished) => drop(sink),
             end => break end,
@@ -115,7 +118,7 @@ fn work_on(
         }
     };
     drop(progress);
-    let has_failures = tally.into_inner().finish(&job.name, report)?;
+    let has_failures = tally.into_inner().finish(report)?;
     Ok(match end? {
         JobEnd::Finished if !has_failures => ExitCode::DONE,
         JobEnd::Finished | JobEnd::Doubtful => ExitCode::FAILURE,
@@ -127,14 +130,36 @@ fn work_on(
 fn own_work(mut work: Work, given: &[GivenOption]) -> Work {
     work.options
         .retain(|option| !is_one_of(option, &[Name::MaxTasks, Name::Metrics]));
-    // `-S :` stands for a `--workdir` on this machine.
-    let hosts = within(&work.options, &[Scope::Hosts]);
-    let is_local = work.has(Name::Workdir) && hosts.iter().all(|host| host.value() == ":");
-    if !is_local && within(given, &[Scope::Hosts]).is_empty() {
-        work.options.retain(|option| {
-            !Scope::Hosts.has(&option.name) && !is_one_of(option, &[Name::Workdir, Name::Env])
-        });
+    let hosts = within(given, &[Scope::Hosts]);
+    if hosts.iter().any(|host| host.value() != ":") {
+        work.override_with(given);
+        return work;
+    }
+    let workdir = local_workdir(&work);
+    work.options
+        .retain(|option| !Scope::Hosts.has(&option.name) && !Name::Workdir.matches(option));
+    if workdir.is_none() && hosts.is_empty() {
+        Name::Env.remove_from(&mut work.options);
     }
     work.override_with(given);
+    if let Some(workdir) = workdir.filter(|_| !work.has(Name::Workdir)) {
+        // `-S :` stands for a `--workdir` on this machine.
+        if hosts.is_empty() {
+            work.options.push(Name::Sshlogin.with_value(":"));
+        }
+        work.options.push(Name::Workdir.with_value(workdir));
+    }
     work
+}
+
+/// What the job's `--workdir` means on this machine. Over ssh, a relative name starts at the home directory.
+fn local_workdir(work: &Work) -> Option<PathBuf> {
+    let workdir = Path::new(Name::Workdir.value(&work.options)?);
+    let is_local = |option: &GivenOption| {
+        let hosts = option.value().to_string_lossy();
+        hosts.split(',').any(|host| host.ends_with(':'))
+    };
+    let has_local_host = within(&work.options, &[Scope::Hosts]).iter().any(is_local);
+    let home = env::var_os("HOME").filter(|_| !has_local_host && workdir != Path::new("."));
+    Some(PathBuf::from(home.unwrap_or_default()).join(workdir))
 }

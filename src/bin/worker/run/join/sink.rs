@@ -13,12 +13,13 @@ use std::cell::RefCell;
 use std::ops::Range;
 use work_queue::base::{Fault, InterruptHandle, WhenInterrupted, interrupt_handle};
 use work_queue::output::{Report, Verbosity, stdout_fault};
-use work_queue::queues::QueueName;
 
 pub struct PrintingSink<'a> {
     job: Job,
     settings: JobSettings,
     may_halt: bool,
+    /// The line that resumes the job with its list.
+    resume_line: String,
     finished: Vec<Range<u64>>,
     report: Report,
     notices: (Sender<Notice>, Receiver<Notice>),
@@ -39,13 +40,13 @@ pub struct Tally {
 
 impl Tally {
     /// Prints the totals, and returns whether an input has failed here. Fails if output is lost.
-    pub fn finish(self, job: &QueueName, report: &Report) -> Result<bool, Fault> {
+    pub fn finish(self, report: &Report) -> Result<bool, Fault> {
         if !report.is_quiet() && !report.is_json() {
             let mut parts = vec![format!("{} done", self.done)];
             let others = [(self.up_to_date, "up to date"), (self.failed, "failed")];
             let others = others.into_iter().filter(|(count, _)| *count > 0);
             parts.extend(others.map(|(count, label)| format!("{count} {label}")));
-            let totals = format!("this part of job {job}: {}", parts.join(", "));
+            let totals = format!("this worker: {}", parts.join(", "));
             for line in [vec![totals], self.hosts.remarks()].concat() {
                 report.line_on_stderr(&line);
             }
@@ -58,6 +59,7 @@ impl<'a> PrintingSink<'a> {
     pub fn new(
         job: &Job,
         options: &RunOptions,
+        resume_line: String,
         tally: &'a RefCell<Tally>,
         report: &Report,
     ) -> Result<Self, Fault> {
@@ -71,6 +73,7 @@ impl<'a> PrintingSink<'a> {
                 ..options.settings(job.record.batches(), has_terminal)
             },
             may_halt: options.may_halt(),
+            resume_line,
             finished: job.read_ledger()?.finished(),
             report: report.for_thread(Verbosity::Verbose),
             notices: unbounded(),
@@ -111,7 +114,8 @@ impl OutcomeSink for PrintingSink<'_> {
             wake();
         };
         let until = self.lifetime.1.clone();
-        let watching = watch::start(&self.job, self.may_halt, until, &self.report, leave);
+        let line = self.resume_line.clone();
+        let watching = watch::start(&self.job, self.may_halt, line, until, &self.report, leave);
         if let Err(fault) = watching {
             self.report.warn_always(&fault.to_string());
         }

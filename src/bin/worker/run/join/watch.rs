@@ -3,7 +3,6 @@
 use crate::consumer::JobEnd;
 use crate::run::job::record::Record;
 use crate::run::job::store::Job;
-use crate::run::line::name::Name;
 use crate::sink::Halt;
 use std::time::{Duration, Instant};
 use work_queue::base::{Fault, WhenInterrupted, sleep_until, spawn};
@@ -29,12 +28,14 @@ pub enum Sequel {
 pub fn start(
     job: &Job,
     may_halt: bool,
+    resume_line: String,
     until: WhenInterrupted,
     report: &Report,
     leave: impl FnOnce(Halt) + Send + 'static,
 ) -> Result<(), Fault> {
     let (job, report) = (job.clone(), report.for_thread(Verbosity::Normal));
     spawn("record", move || {
+        let mut resume_line = Some(resume_line);
         while sleep_until(Instant::now() + POLL_INTERVAL, &until).is_ok() {
             let Ok(Some(current)) = job.reload() else {
                 continue;
@@ -43,8 +44,26 @@ pub fn start(
                 announce_departure(&job, &reason, &report);
                 return leave(halt);
             }
+            if let Some(line) = resume_line.take_if(|_| is_cut_short(&current)) {
+                report.warn_always(&format!(
+                    "the run of job {} has stopped before its whole list was sent, so this worker cannot \
+                     finish the job; to resume it: {line}",
+                    job.name
+                ));
+            }
         }
     })
+}
+
+/// Whether the run has stopped while it was sending its list.
+fn is_cut_short(job: &Job) -> bool {
+    let is_open = |job: &Job| job.record.sent.is_none() && job.record.end.is_none();
+    // The run may have sent the rest and ended since the record was read.
+    is_open(job)
+        && !job.is_running()
+        && job
+            .reload()
+            .is_ok_and(|it| it.as_ref().is_some_and(is_open))
 }
 
 /// Why a worker that has `joined` a job must not go on, now that the job is as in `current`.
@@ -53,7 +72,7 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
     if !is_same_work(record, &joined.record) {
         return Some((Halt::Terminate, OTHER_COMMAND.to_owned()));
     }
-    let needs_run = may_halt || record.work().has(Name::Output);
+    let needs_run = may_halt || record.output().is_some();
     if !needs_run || record.end.is_some() || current.is_running() {
         return None;
     }
@@ -64,18 +83,28 @@ fn reason_to_leave(joined: &Job, current: &Job, may_halt: bool) -> Option<(Halt,
             "it has --halt, and its run has stopped".to_owned(),
         ));
     }
-    // The line was typed again without `--resume`, and both jobs would make each file at the same time.
+    // The line was typed again, perhaps with a corrected command, and both jobs would make each file.
     let is_successor = |other: &Job| {
         other.record.started_ms > record.started_ms
-            && is_same_work(&other.record, record)
-            && other.is_running()
+            && other.record.output() == record.output()
+            && other.record.commands_place().latest() == record.commands_place().latest()
+            && (other.is_running() || !is_same_work(&other.record, record))
     };
     let successor = current.store().jobs().into_iter().find(is_successor)?;
     let reason = format!(
         "a newer job makes the same files; to join that job, use {}",
         successor.name.as_option("--job")
     );
-    Some((Halt::Drain, reason))
+    // The newer job would take a result of the earlier command for up to date.
+    let is_corrected = !is_same_work(&successor.record, record);
+    Some((
+        if is_corrected {
+            Halt::Terminate
+        } else {
+            Halt::Drain
+        },
+        reason,
+    ))
 }
 
 /// Waits for the run of a `job` whose queue is empty. A run that resumes the job first cancels the earlier

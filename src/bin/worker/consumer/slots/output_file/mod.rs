@@ -2,8 +2,9 @@
 //!
 //! `target` finds the file and decides whether it is up to date. If it is not, the command writes into a
 //! `staging` directory, and a rename commits the result. `tree` syncs and removes what a command has written.
-//! No state is kept, so a second delivery of a task is harmless.
+//! The only state is the `mark` of a staging directory, so a second delivery of a task is harmless.
 
+mod mark;
 mod staging;
 mod target;
 mod tree;
@@ -15,7 +16,7 @@ use crate::consumer::core::{CannotRun, ExitStatus, Input};
 use crate::consumer::run_output::RunOutput;
 use crate::template::OutputTemplate;
 use rustix::io::Errno;
-use staging::{Commit, Staging};
+use staging::{Commit, Leftover, Staging};
 use std::path::Path;
 use std::sync::Arc;
 use work_queue::base::escape;
@@ -35,16 +36,20 @@ pub(super) fn make(
         Ok(target) => target,
         Err(reason) => return Ok(ExitStatus::Impossible(reason).into()),
     };
+    let sources = target.count_sources();
+    if let Some(reason) = describe_leftover(&target, sources) {
+        return Ok(ExitStatus::Impossible(format!("after an earlier attempt, {reason}")).into());
+    }
     if target.is_up_to_date() {
         if target.is_whole_input() {
             slot.note_once(IN_PLACE);
         }
-        staging::remove_all_attempts(target.path());
+        staging::remove_all_attempts(target.path(), sources);
         let mut skipped = RunOutput::from(ExitStatus::Exit(0));
         skipped.outcome.is_up_to_date = true;
         return Ok(skipped);
     }
-    let staging = match Staging::create(target.path()) {
+    let mut staging = match Staging::create(target.path(), sources) {
         Ok(staging) => staging,
         Err(error) if is_shortage(&error) => return Err(CannotRun::ForNow(error.to_string())),
         Err(error) => {
@@ -52,7 +57,10 @@ pub(super) fn make(
             return Ok(ExitStatus::NotStarted(reason).into());
         }
     };
-    let mut run = run(staging.path())?;
+    let run = run(staging.path());
+    let sources = target.count_sources();
+    staging.set_sources(sources);
+    let mut run = run?;
     let status = &mut run.outcome.status;
     if slot.control().is_interrupted() || slot.was_signalled_with_worker() {
         // A command that traps TERM may exit with 0 and leave half a file.
@@ -70,7 +78,34 @@ pub(super) fn make(
     if *status != ExitStatus::Exit(0) && staging.is_evicted() && target.is_up_to_date() {
         *status = ExitStatus::Exit(0);
     }
+    drop(staging);
+    if *status != ExitStatus::Exit(0) {
+        if let Some(reason) = describe_leftover(&target, sources) {
+            *status = ExitStatus::Impossible(format!("{}; {reason}", status.describe()));
+        }
+    }
     Ok(run)
+}
+
+/// Why a worker without `--output` must not run `task`, if its run has found a collision.
+pub(super) fn conflict(task: &Task) -> Option<String> {
+    let position = headers::count(task, headers::SAME_OUTPUT_AS);
+    (position > 0)
+        .then(|| format!("under the --output of its run, its output belongs to input {position}"))
+}
+
+/// Says why no further attempt may run until the user has looked at what an attempt has left.
+fn describe_leftover(target: &Target<'_>, sources: usize) -> Option<String> {
+    Some(match staging::find_leftover(target.path(), sources)? {
+        Leftover::Kept(directory) => format!(
+            "its input file is gone, so what the command wrote is kept in `{}`",
+            escape(directory.as_os_str().as_encoded_bytes())
+        ),
+        Leftover::StrayOutput => format!(
+            "`{target}` may be incomplete, because the command wrote that file instead of {{out}}; \
+             move it away or delete it"
+        ),
+    })
 }
 
 /// Tells the core whether `task` would start a process, and so needs a turn under `--rate`.

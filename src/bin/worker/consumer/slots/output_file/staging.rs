@@ -6,7 +6,10 @@
 //! An attempt that has committed its result *evicts* all others. An attempt that has failed evicts the earlier
 //! ones whose lock is free. A lock may not reach other hosts, so an evicted attempt may still be running. Its
 //! directory is therefore renamed before it is emptied, and the attempt commits nothing from then on.
+//!
+//! The directory's name also has a `mark`, which says when the directory must stay.
 
+use super::mark::{Mark, Stamp};
 use super::tree;
 use ring::digest::{SHA256, digest};
 use rustix::fs::{FlockOperation, flock};
@@ -32,27 +35,43 @@ pub(super) enum Commit {
     },
 }
 
-/// The directory of one attempt, which is removed on drop.
+/// What an attempt has left for the user to look at.
+pub(super) enum Leftover {
+    /// This directory may have the only copy of an input file.
+    Kept(PathBuf),
+    /// A command that has failed has written the output itself.
+    StrayOutput,
+}
+
+/// The directory of one attempt, which is removed on drop unless it is a [`Leftover`].
 pub(super) struct Staging {
     output: PathBuf,
     directory: PathBuf,
     /// Holds the lock, and keeps the directory's inode number from being used again.
     handle: File,
     path: PathBuf,
+    /// How many of the files that the input names existed before the command.
+    sources_before: usize,
+    sources_after: usize,
+    older_output: Option<Stamp>,
 }
 
 impl Staging {
-    /// Also creates the missing parents of `output`.
-    pub fn create(output: &Path) -> io::Result<Self> {
+    /// Also creates the missing parents of `output`. The input names so many `sources` that exist.
+    pub fn create(output: &Path, sources: usize) -> io::Result<Self> {
         check_replaceable(output)?;
         // The command may change its directory.
         let output = path::absolute(output)?;
         let directory = attempts_of(&output).join(Uuid::now_v7().simple().to_string());
+        let directory = Mark::Started(sources).on(&directory);
         create_attempt(&directory)?;
-        let handle = File::open(&directory).inspect_err(|_| remove_own(&directory))?;
+        let handle = File::open(&directory).inspect_err(|_| remove_own(&directory, sources))?;
         let _ = flock(&handle, FlockOperation::NonBlockingLockExclusive);
         Ok(Self {
             path: directory.join(output.file_name().unwrap_or_default()),
+            older_output: Stamp::of(&output),
+            sources_before: sources,
+            sources_after: sources,
             output,
             directory,
             handle,
@@ -62,6 +81,11 @@ impl Staging {
     /// The value of `{out}`.
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Records how many `sources` the command has left.
+    pub fn set_sources(&mut self, sources: usize) {
+        self.sources_after = sources;
     }
 
     /// Whether the directory is gone. The command may have made it again, without its earlier content.
@@ -90,7 +114,7 @@ impl Staging {
         }
         // The sync then covers the removal too.
         tree::remove(&self.directory);
-        remove_all_attempts(&self.output);
+        remove_all_attempts(&self.output, self.sources_before);
         tree::sync(parent(&self.output))?;
         Ok(Commit::Done)
     }
@@ -99,40 +123,97 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         // After a commit, nothing is left.
-        if parent(&self.directory).exists() {
-            remove_own(&self.directory);
+        if !parent(&self.directory).exists() {
+            return;
+        }
+        let _ = flock(&self.handle, FlockOperation::Unlock);
+        // Another attempt that has changed the output has also evicted this attempt, or will evict the mark.
+        let stray = Stamp::of(&self.output).filter(|it| Some(*it) != self.older_output);
+        let may_mark = !self.is_evicted() && !is_precious(&self.directory, self.sources_after);
+        let mark = |stamp| fs::rename(&self.directory, Mark::Stray(stamp).on(&self.directory));
+        if !(may_mark && stray.is_some_and(|stamp| mark(stamp).is_ok())) {
+            remove_own(&self.directory, self.sources_after);
         }
     }
 }
 
+/// Finds what forbids a further attempt at `output`, whose input names so many `sources` that exist.
+pub(super) fn find_leftover(output: &Path, sources: usize) -> Option<Leftover> {
+    let attempts = list(&attempts_of(output));
+    attempts
+        .into_iter()
+        .find_map(|path| match Mark::of(&path)? {
+            Mark::Started(before) | Mark::Kept(before) => {
+                (before > sources && has_content(&path) && !is_locked(&path)).then(|| {
+                    let kept = Mark::Kept(before).on(&path);
+                    Leftover::Kept(fs::rename(&path, &kept).map_or(path, |()| kept))
+                })
+            }
+            Mark::Stray(stamp) => {
+                (Stamp::of(output) == Some(stamp)).then_some(Leftover::StrayOutput)
+            }
+        })
+}
+
 /// Removes what any attempt has left of an `output` that is up to date.
-pub(super) fn remove_all_attempts(output: &Path) {
-    evict(&attempts_of(output), |_| true);
+pub(super) fn remove_all_attempts(output: &Path, sources: usize) {
+    evict(&attempts_of(output), sources, |_| true);
 }
 
 /// Removes an attempt's `directory`, and the directories of earlier attempts that were killed.
-fn remove_own(directory: &Path) {
-    tree::remove(directory);
-    evict(parent(directory), |other| {
+fn remove_own(directory: &Path, sources: usize) {
+    if !is_precious(directory, sources) {
+        tree::remove(directory);
+    }
+    evict(parent(directory), sources, |other| {
         other < directory && !is_locked(other)
     });
 }
 
 /// Removes the selected directories in `attempts`, and `attempts` itself if it is empty then.
-fn evict(attempts: &Path, is_selected: impl Fn(&Path) -> bool) {
+fn evict(attempts: &Path, sources: usize, is_selected: impl Fn(&Path) -> bool) {
     let has_entries = |error: io::Error| error.kind() != ErrorKind::NotFound;
-    if !fs::remove_dir(attempts).is_err_and(has_entries) || !is_real_directory(attempts) {
+    if !fs::remove_dir(attempts).is_err_and(has_entries) {
         return;
     }
-    let entries = fs::read_dir(attempts).into_iter().flatten().flatten();
-    let paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    for path in paths.iter().filter(|it| is_attempt(it) && is_selected(it)) {
+    let paths = list(attempts);
+    for path in paths
+        .iter()
+        .filter(|it| is_selected(it) && !is_precious(it, sources))
+    {
         let evicted = attempts.join(format!("{}.{EVICTED}", Uuid::now_v7().simple()));
         if fs::rename(path, &evicted).is_ok() {
             tree::remove(&evicted);
         }
     }
     let _ = fs::remove_dir(attempts);
+}
+
+/// The directories of the attempts in `attempts`.
+fn list(attempts: &Path) -> Vec<PathBuf> {
+    if !is_real_directory(attempts) {
+        return Vec::new();
+    }
+    let entries = fs::read_dir(attempts).into_iter().flatten().flatten();
+    let paths = entries.map(|entry| entry.path());
+    paths.filter(|it| is_attempt(it)).collect()
+}
+
+/// Whether an attempt's `directory` may have the only copy of an input file, now that so many `sources` exist.
+fn is_precious(directory: &Path, sources: usize) -> bool {
+    match Mark::of(directory) {
+        Some(Mark::Started(before)) => before > sources && has_content(directory),
+        Some(Mark::Kept(_)) => has_content(directory),
+        Some(Mark::Stray(_)) | None => false,
+    }
+}
+
+/// A directory that cannot be read may have content.
+fn has_content(directory: &Path) -> bool {
+    match fs::read_dir(directory) {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(error) => error.kind() != ErrorKind::NotFound,
+    }
 }
 
 fn create_attempt(directory: &Path) -> io::Result<()> {
@@ -199,7 +280,7 @@ mod tests {
     use tempfile::TempDir;
 
     fn writing(output: &Path, content: &str) -> Staging {
-        let staging = Staging::create(output).unwrap();
+        let staging = Staging::create(output, 0).unwrap();
         fs::write(staging.path(), content).unwrap();
         staging
     }
@@ -253,8 +334,8 @@ mod tests {
         let foreign = other.path().join(Uuid::now_v7().to_string());
         fs::create_dir(&foreign).unwrap();
         std::os::unix::fs::symlink(other.path(), attempts_of(&output)).unwrap();
-        assert!(Staging::create(&output).is_err());
-        remove_all_attempts(&output);
+        assert!(Staging::create(&output, 0).is_err());
+        remove_all_attempts(&output, 0);
         assert!(foreign.exists());
 
         let output = directory.path().join("b");

@@ -1,6 +1,7 @@
 //! The file that an input makes, and whether that file is up to date.
 
 use crate::template::{OUT_COLUMN, OutputTemplate};
+use std::cell::Cell;
 use std::ffi::OsStr;
 use std::fmt;
 use std::fs::{self, Metadata};
@@ -50,10 +51,27 @@ impl<'a> Target<'a> {
         output.is_dir() || (output.is_file() && !self.template.any_value(self.body, is_newer_file))
     }
 
-    /// The error of an input whose output is that of the input at `position`.
+    /// How many of the files and directories that the input names exist.
+    pub(super) fn count_sources(&self) -> usize {
+        let count = Cell::new(0);
+        self.template.any_value(self.body, |name| {
+            let exists = fs::symlink_metadata(OsStr::from_bytes(name)).is_ok();
+            count.set(count.get() + usize::from(exists));
+            false
+        });
+        count.get()
+    }
+
+    /// The error of an input whose output is, contains or is inside that of the input at `position`.
     pub fn conflict_with(&self, position: u64) -> String {
+        let extension = self
+            .path
+            .extension()
+            .map_or(b"out".as_slice(), OsStr::as_bytes);
         format!(
-            "its output `{self}` belongs to input {position}; --output must give each input its own"
+            "its output `{self}` belongs to input {position}, or one output is inside the other; --output \
+             must give each input its own name, for example with `{{}}.{}`, which keeps the input's extension",
+            escape(extension)
         )
     }
 

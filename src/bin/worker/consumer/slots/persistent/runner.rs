@@ -12,6 +12,7 @@ use crate::consumer::core::{CannotRun, ExitStatus, Job, Outcome};
 use crate::consumer::inbox::Incoming;
 use crate::consumer::slots::config::Protocol;
 use crate::consumer::slots::output::Capture;
+use crate::consumer::slots::output_file;
 use crate::consumer::slots::process::activity::IdleCalls;
 use crate::consumer::slots::process::child::PIPE_CAPACITY;
 use crate::consumer::slots::process::watchdog::Entry;
@@ -189,7 +190,8 @@ impl Runner<'_> {
                 return Err(broken_protocol());
             }
             self.wait_for_restart(|| self.slot.control().is_interrupted());
-            let encoded = codec::encode(self.protocol, &job.task);
+            let encoded = output_file::conflict(&job.task)
+                .map_or_else(|| codec::encode(self.protocol, &job.task), Err);
             let is_interrupted = match encoded {
                 Ok(_) => self.slot.control().is_interrupted(),
                 Err(_) => !self.slot.control().try_release(),

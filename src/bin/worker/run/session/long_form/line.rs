@@ -7,7 +7,7 @@ use crate::run::job::store::Job;
 use crate::run::job::word::display;
 use crate::run::line::name::{Name, is_among, is_internal};
 use crate::run::line::request::Request;
-use work_queue::base::Fault;
+use work_queue::base::{Fault, escape};
 use work_queue::cli::Common;
 use work_queue::output::Report;
 use work_queue::queues::QueueName;
@@ -71,6 +71,15 @@ pub fn compare_lines(
     } else if has_work && old.end.is_none() {
         // The line that a run has printed may be pasted outside its script.
         old.needs.check(name)?;
+    }
+    if old.output() != line.output() {
+        let earlier = old.output().map_or("none".to_owned(), |it| {
+            format!("`{}`", escape(it.as_encoded_bytes()))
+        });
+        report.warn_always(&format!(
+            "the --output of job {name} changes; it had {earlier}; an input that has succeeded is skipped, \
+             so to make all files, run the line without --resume and -q"
+        ));
     }
     if !old.runs_in(&line.directory()) {
         report.warn_always(&format!(
